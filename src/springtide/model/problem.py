@@ -8,12 +8,16 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     `object` is `Kind/namespace/name` as far as they are known, or `items[3]`; `field` is the path
     inside it, empty when the whole object is meant; `message` is a sentence with the remedy.
+
+    `is_blocking` marks a problem that makes the result incomplete, such as a dropped workload or a
+    vendor that is not modelled. Commands print these first and do not exit with 0.
     """
 
     source: str
     object: str
     field: str = ""
     message: str
+    is_blocking: bool = False
 
     @property
     def text(self) -> str:
