@@ -1,16 +1,21 @@
 # Springtide from a shell: every target sets up what it needs first, and `make` alone lists them.
-# Needs Python 3.11 to 3.13 and make, nothing else. Works offline once set up.
+# Needs Python 3.11 to 3.14 and make, nothing else. Works offline once set up.
 
 PYTHON ?= python3
 VENV ?= .venv
 ARGS ?=
+JOBS ?= auto
+E2E_JOBS ?= 2
 
 BIN := $(VENV)/bin
 # Written last, so that an interrupted installation has no stamp and is done again from the start.
 LOCKED := $(VENV)/.locked
 INSTALLED := $(VENV)/.installed
-QUIETLY := --quiet --disable-pip-version-check
-COMPILE := $(BIN)/uv pip compile pyproject.toml --universal --generate-hashes --no-annotate \
+DEV_INSTALLED := $(VENV)/.dev-installed
+# Most installed modules are never imported, and compiling them takes longer than installing them.
+PIP_INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --no-deps
+PYTEST := $(BIN)/python -m pytest
+COMPILE := $(BIN)/uv pip compile --universal --generate-hashes --no-annotate \
 	--custom-compile-command "make lock" --quiet
 
 # A Python asked for by name replaces an environment that was made with another one.
@@ -26,45 +31,48 @@ endif
 
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: setup
-setup: $(INSTALLED) ## Create .venv from the hashed lock (PYTHON=python3.12 picks the interpreter)
+setup: $(DEV_INSTALLED) $(INSTALLED) ## Create .venv with the development tools (PYTHON=python3.12 selects the interpreter)
 
-$(LOCKED): requirements/dev.txt
+$(LOCKED): requirements/run.txt requirements/build.txt
 	@rm -f $(LOCKED) $(INSTALLED)
-	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 13))' || { \
-		echo "$(PYTHON) is no Python 3.11, 3.12 or 3.13: name one, as in" \
+	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))' || { \
+		echo "Python 3.11 to 3.14 is required, and $(PYTHON) is another version. Select one, as in" \
 			"'make setup PYTHON=python3.12'." >&2; exit 1; }
 	$(PYTHON) -m venv --clear $(VENV)
-	$(BIN)/python -m pip install $(QUIETLY) --require-hashes \
-		-r requirements/dev.txt
+	$(PIP_INSTALL) --require-hashes -r requirements/run.txt -r requirements/build.txt
+	@touch $@
+
+$(DEV_INSTALLED): $(LOCKED) requirements/dev.txt
+	$(PIP_INSTALL) --require-hashes -r requirements/dev.txt
 	@touch $@
 
 $(INSTALLED): $(LOCKED) pyproject.toml
 	@rm -f $@
-	$(BIN)/python -m pip install $(QUIETLY) --no-deps --no-build-isolation --editable .
+	$(PIP_INSTALL) --no-build-isolation --editable .
 	@$(BIN)/python -m compileall -q src/springtide
 	@touch $@
 
 .PHONY: demo
-demo: setup ## Plan examples/warm-group: the decision table and the reasons
-	@$(BIN)/springtide plan examples/warm-group || test $$? -eq 1 # 1 says that some pods fit nowhere
+demo: $(INSTALLED) ## Install the runtime dependencies and plan an example cluster
+	@$(BIN)/springtide demo $(ARGS)
 
 .PHONY: test
-test: setup ## Run the tests (ARGS="tests/unit -k memory" picks some)
-	$(BIN)/python -m pytest $(ARGS)
+test: setup ## Run the tests that need no cluster, in parallel (ARGS="tests/unit -k memory" selects some)
+	$(PYTEST) -n $(JOBS) -m "not e2e and not soak" $(ARGS)
 
 .PHONY: coverage
 coverage: setup ## Run the tests and report the branches that none of them took
-	$(BIN)/coverage run -m pytest $(ARGS)
+	$(BIN)/coverage run -m pytest -m "not e2e and not soak" $(ARGS)
 	$(BIN)/coverage report
 
 .PHONY: check
 check: setup ## Check format, lint, types, layers and the rules of tools/tidy.py
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
-	$(BIN)/mypy $(wildcard src tests tools bench examples)
+	$(BIN)/mypy
 	$(BIN)/lint-imports
 	$(BIN)/python tools/tidy.py
 
@@ -110,13 +118,18 @@ controlplane: setup ## Build the control plane for tests with Go, once, into a c
 	@$(BIN)/python tools/controlplane/build.py
 
 .PHONY: e2e
-e2e: controlplane ## Run the tests against a real control plane (ARGS="-k silent" picks some)
-	$(BIN)/python -m pytest tests/e2e tests/contract $(ARGS)
+e2e: controlplane kubectl ## Run the tests against a real control plane, etcd and Prometheus (needs Go)
+	$(PYTEST) -n $(E2E_JOBS) -m e2e $(ARGS)
+
+.PHONY: soak
+soak: controlplane kubectl ## Run the long tests: memory growth, mixed versions, long simulations
+	$(PYTEST) -m soak $(ARGS)
 
 .PHONY: lock
 lock: setup ## Compile requirements/*.txt from pyproject.toml (ARGS=--upgrade takes newer versions)
-	$(COMPILE) --output-file requirements/run.txt $(ARGS)
-	$(COMPILE) --group dev --output-file requirements/dev.txt $(ARGS)
+	$(COMPILE) --group build --output-file requirements/build.txt $(ARGS)
+	$(COMPILE) pyproject.toml --output-file requirements/run.txt $(ARGS)
+	$(COMPILE) pyproject.toml --group dev --output-file requirements/dev.txt $(ARGS)
 
 .PHONY: clean
 clean: ## Remove the environment, caches and results

@@ -1,17 +1,49 @@
-"""Settings that every test runs under.
+"""Test tiers, and settings that apply to every test."""
 
-Generated tests are not judged by time: a timing on a shared machine says nothing about the code, and
-`timeout` in pyproject.toml still ends a test that hangs. The rest is hypothesis' own choice, which
-under CI draws the same examples in every run.
-"""
+from pathlib import Path
 
+import pytest
 from hypothesis import HealthCheck, settings
 
+HERE = Path(__file__).parent
+NOT_APPLICABLE = "not applicable:"
+
+# Property tests draw the same examples in every run. They have no deadline, because timings on a
+# shared machine say nothing about the code; `timeout` in pyproject.toml still ends a test that hangs.
 settings.register_profile(
     "springtide",
     parent=settings(),
     deadline=None,
+    derandomize=True,
+    database=None,
     print_blob=True,
     suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("springtide")
+
+
+def pytest_addoption(parser):
+    parser.addoption(
+        "--fail-on-skip",
+        action="store_true",
+        help=f"Fail skipped tests, unless the reason starts with {NOT_APPLICABLE!r}.",
+    )
+
+
+def pytest_itemcollected(item):
+    """Mark the tests in tests/e2e and tests/soak with their tier."""
+    folder = item.path.relative_to(HERE).parts[0]
+    if folder in {"e2e", "soak"} and item.get_closest_marker("soak") is None:
+        item.add_marker(folder)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    """Keep a missing program from passing CI as a skip."""
+    report = yield
+    if report.skipped and not hasattr(report, "wasxfail") and item.config.option.fail_on_skip:
+        reason = report.longrepr[2].removeprefix("Skipped: ")
+        if not reason.startswith(NOT_APPLICABLE):
+            report.outcome = "failed"
+            report.longrepr = f"Skipped under --fail-on-skip: {reason}"
+    return report

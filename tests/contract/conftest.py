@@ -11,7 +11,10 @@ from tests.contract.kubesites import KUBERNETES
 from tests.contract.memorysite import MEMORY
 from tests.contract.stores import Play, World
 
-WORLDS = (MEMORY, ETCD, KUBERNETES, REAL_KUBERNETES)
+WORLDS = (
+    *(pytest.param(each, id=each.name) for each in (MEMORY, KUBERNETES)),
+    *(pytest.param(each, id=each.name, marks=pytest.mark.e2e) for each in (ETCD, REAL_KUBERNETES)),
+)
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -21,7 +24,7 @@ def shared() -> Iterator[None]:
     SHARED.close()
 
 
-@pytest.fixture(params=WORLDS, ids=[each.name for each in WORLDS])
+@pytest.fixture(params=WORLDS)
 def play(request: pytest.FixtureRequest, tmp_path: Path) -> Play:
     """Return what plays a scene, at one kind of store after the other."""
     world: World = request.param

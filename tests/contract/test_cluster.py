@@ -153,9 +153,10 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane | N
         yield found
 
 
-@pytest.fixture(params=["memory", "http", "real"])
-def build(request: pytest.FixtureRequest, tmp_path: Path, plane: ControlPlane | None) -> Build:
+@pytest.fixture(params=["memory", "http", pytest.param("real", marks=pytest.mark.e2e)])
+def build(request: pytest.FixtureRequest, tmp_path: Path) -> Build:
     """What opens a world of each implementation."""
+    plane = request.getfixturevalue("plane") if request.param == "real" else None
     if request.param == "real" and plane is None:
         pytest.skip(MISSING)
 

@@ -21,7 +21,7 @@ from tests.contract.etcdsite import KEYS, PACE, SERVICES, followed, store_at
 from tests.contract.stores import member, names, record, status
 from tests.etcds import MISSING, program, running
 
-pytestmark = pytest.mark.skipif(not program(), reason=MISSING)
+pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
 
 
 def test_a_member_asks_little_while_nothing_happens(tmp_path: Path) -> None:

@@ -21,7 +21,7 @@ from tests.contract.etcdsite import KEYS, SERVICES, followed, store_at
 from tests.contract.stores import member, names, record
 from tests.etcds import MISSING, Etcd, Given, program, running
 
-pytestmark = pytest.mark.skipif(not program(), reason=MISSING)
+pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
 
 
 async def with_users(etcd: Etcd) -> None:

@@ -25,7 +25,7 @@ from tests.contract.stores import eventually, record, repeats, status
 from tests.etcds import MISSING, Etcd, program, running
 from tests.tcpproxy import Line, Mode, line
 
-pytestmark = pytest.mark.skipif(not program(), reason=MISSING)
+pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
 
 WATCH = b"/v3/watch"
 

@@ -28,6 +28,8 @@ ASKED: Final = replace(
     custom=(Policy(name="rooms", aggregation=SUM), Policy(name="sent", unit="By", aggregation=SUM)),
 )
 
+pytestmark = pytest.mark.e2e
+
 
 def member(index: int) -> Scraped:
     """Return one member that has used something, at the time that it really is."""

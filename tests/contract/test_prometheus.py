@@ -47,7 +47,7 @@ def standin(text: str) -> Iterator[str]:
         yield api.url
 
 
-@pytest.fixture(params=["standin", "real"])
+@pytest.fixture(params=["standin", pytest.param("real", marks=pytest.mark.e2e)])
 def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
     """What starts one of the two."""
     program = shutil.which("prometheus")

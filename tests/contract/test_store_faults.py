@@ -107,7 +107,7 @@ def test_one_that_was_cut_off_loses_member_and_lock_and_is_registered_again(play
 
     async def scene(site: Site) -> None:
         if not site.traits.has_leases:
-            pytest.skip("members do not live by leases here")
+            pytest.skip("not applicable: members do not live by leases here")
         a, b = await site.store("chat-0"), await site.store("chat-1")
         async with following(site, a) as heard, following(site, b) as other:
             await b.join(member("chat-1", labels=LABELS))

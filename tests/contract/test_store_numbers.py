@@ -16,13 +16,13 @@ def is_held(*holders: str) -> Callable[[NumbersRead], bool]:
 
 def _needs_leases(site: Site) -> None:
     if not site.traits.has_leases:
-        pytest.skip("members do not live by leases here")
+        pytest.skip("not applicable: members do not live by leases here")
 
 
 def test_where_members_have_no_leases_there_are_no_numbers_to_claim(play: Play) -> None:
     async def scene(site: Site) -> None:
         if site.traits.has_leases:
-            pytest.skip("members live by leases here")
+            pytest.skip("not applicable: members live by leases here")
         store = await site.store("chat-0")
 
         with pytest.raises(Denied, match="etcd"):

@@ -117,7 +117,7 @@ def test_what_is_looked_at_may_become_something_else(play: Play) -> None:
 def test_values_of_all_workloads_lie_elsewhere(play: Play) -> None:
     async def scene(site: Site) -> None:
         if not site.traits.has_leases:
-            pytest.skip("a ConfigMap of values belongs to one workload")
+            pytest.skip("not applicable: a ConfigMap of values belongs to one workload")
         store = await site.store("chat-0")
         shared = Folder(name="regions", has_target=False)
         store.look_at({shared, Folder(name="regions")})

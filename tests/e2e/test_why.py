@@ -77,7 +77,7 @@ def test_the_extender_answers_through_the_api_server_and_the_cluster_without_it(
 ) -> None:
     address, port = own_address(), free_port()
     if not address:
-        pytest.skip("this machine has no address but the loopback one")
+        pytest.skip("not applicable: this machine has no address but the loopback one")
     plane = planes(Setup())
     pod = share_of_a_card("big", memory_mib=900_000, cores=10)
     plane.create(PODS, pod)

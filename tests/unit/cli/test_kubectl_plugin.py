@@ -12,6 +12,8 @@ from tools import kubectl as fetching
 
 EXAMPLE = ROOT / "examples" / "card-memory"
 
+pytestmark = pytest.mark.e2e
+
 
 @pytest.fixture
 def kubectl(tmp_path: Path) -> "Kubectl":
