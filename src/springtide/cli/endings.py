@@ -4,9 +4,12 @@ from typing import Final
 
 from springtide.base.errors import SpringtideError
 
+INCOMPLETE: Final = 1
 USAGE: Final = 2
 UNREACHABLE: Final = 3
 DENIED: Final = 4
+# EX_SOFTWARE of sysexits.h.
+INTERNAL_ERROR: Final = 70
 INTERRUPTED: Final = 130
 # As a shell says of a program that the signal of a broken pipe ended.
 UNREAD: Final = 141

@@ -15,7 +15,7 @@ from springtide.cli.options import Cluster
 from springtide.cli.plan_table import Style, Times
 from springtide.cli.planning import View
 from springtide.cli.terminal import Terminal, standard_output
-from springtide.cli.warning import warn
+from springtide.cli.warning import print_problems
 from springtide.cli.watching import watched
 from springtide.edge.machine import MachineClock
 
@@ -43,8 +43,7 @@ def answer(question: Question, view: View) -> WhyReport:
     """Print the answer and return it."""
     with watched(view.verbosity) as onlooker:
         report, times = _explained(question, MachineClock(), onlooker)
-    if view.has_warnings:
-        warn(report.problems)
+    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
     terminal = standard_output()
     text = _text(report, times, view, terminal)
     if text:

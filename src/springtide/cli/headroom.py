@@ -8,6 +8,7 @@ from typing import Final, Literal, cast
 
 import click
 
+from springtide.cli.endings import INCOMPLETE
 from springtide.cli.options import (
     Chain,
     Cluster,
@@ -37,8 +38,8 @@ Nothing is changed anywhere.
   springtide headroom -A
   kubectl get nodes,pods -A -o json | springtide headroom --chart
 
-Exit codes: 0 answered, 2 wrong usage or input, 3 the cluster cannot be reached, 4 its nodes or pods
-may not be read.
+Exit codes: 0 answered, 1 the result is incomplete, 2 wrong usage or input, 3 the cluster cannot be
+reached, 4 its nodes or pods may not be read.
 """
 
 Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
@@ -138,7 +139,7 @@ def headroom(
     from springtide.cli import headroom_answer  # noqa: PLC0415
 
     to_read, live = inputs(ctx, (*paths, *filenames), cluster)
-    headroom_answer.answer(
+    report = headroom_answer.answer(
         headroom_answer.Question(
             paths=(*to_read, *groups),
             cluster=live,
@@ -160,3 +161,5 @@ def headroom(
             verbosity=verbosity,
         ),
     )
+    if any(problem.is_blocking for problem in report.problems):
+        ctx.exit(INCOMPLETE)

@@ -12,7 +12,7 @@ from springtide.cli import formats, headroom_chart, headroom_rows, headroom_svg,
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
 from springtide.cli.terminal import Terminal, standard_output
-from springtide.cli.warning import warn
+from springtide.cli.warning import print_problems
 from springtide.cli.watching import watched
 from springtide.edge.files import read, write
 from springtide.edge.machine import MachineClock
@@ -52,8 +52,7 @@ def answer(question: Question, view: View) -> HeadroomReport:
     """Print the answer and return it."""
     with watched(view.verbosity) as onlooker:
         report, times = answered(question, onlooker)
-    if view.has_warnings:
-        warn(report.problems)
+    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
     if view.svg is not None:
         write(view.svg, headroom_svg.drawn(report).encode())
     terminal = standard_output()

@@ -15,7 +15,8 @@ from springtide import __version__
 from springtide.base.errors import SpringtideError
 from springtide.cli.bench import bench
 from springtide.cli.completion import completion
-from springtide.cli.endings import INTERRUPTED, UNREAD, USAGE, Ended
+from springtide.cli.demo import demo
+from springtide.cli.endings import INTERNAL_ERROR, INTERRUPTED, UNREAD, USAGE, Ended
 from springtide.cli.extender import extender
 from springtide.cli.headroom import headroom
 from springtide.cli.options import NearestGroup
@@ -29,13 +30,14 @@ from springtide.cli.why import why
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
+_TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 
 
 @click.group(
     cls=NearestGroup,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog="Exit codes: 0 yes, 1 no, 2 wrong usage or input, 3 cluster or server unreachable, "
-    "4 denied, 130 interrupted.",
+    "4 denied, 70 internal error, 130 interrupted.",
 )
 @click.version_option(__version__, message="springtide %(version)s")
 def springtide() -> None:
@@ -57,6 +59,7 @@ springtide.add_command(snapshot)
 springtide.add_command(extender)
 springtide.add_command(replicas)
 springtide.add_command(bench)
+springtide.add_command(demo)
 springtide.add_command(completion)
 
 
@@ -79,7 +82,25 @@ def _ended(path: str, arguments: Sequence[str]) -> int:
         from springtide.cli import completing  # noqa: PLC0415 - only completion needs it
 
         return completing.answer(springtide, instruction)
-    return run(arguments, prog_name=program(path))
+    try:
+        return run(arguments, prog_name=program(path))
+    except Exception as error:  # noqa: BLE001 - Python's own exit code, 1, would mean "does not fit"
+        _report_internal_error(error)
+        return INTERNAL_ERROR
+
+
+def _report_internal_error(error: Exception) -> None:
+    import traceback  # noqa: PLC0415 - not needed at start-up
+
+    if os.environ.get(_TRACEBACK):
+        traceback.print_exception(error)
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    where = f"{frame.filename.rpartition('/springtide/')[2]}:{frame.lineno}"
+    click.echo(
+        f"Internal error: {error!r:.200} at {where}. This is a bug in Springtide {__version__}. "
+        f"Run the command with {_TRACEBACK}=1 and report the output.",
+        err=True,
+    )
 
 
 def program(path: str) -> str | None:

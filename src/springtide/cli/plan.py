@@ -42,7 +42,8 @@ No other server is talked to, except scheduler extenders if --call-extenders is 
   springtide plan -A --groups groups.yaml
   kubectl get nodes,pods,daemonsets -A -o json | springtide plan --groups groups.yaml
 
-Exit codes: 0 every pending pod can run after the plan, 1 some cannot, 2 wrong usage or input,
+Exit codes: 0 every pending pod can run after the plan, 1 some cannot or the result is incomplete,
+2 wrong usage or input,
 3 the cluster cannot be reached, or a scheduler extender that has to agree gave no answer,
 4 nodes or pods of the cluster may not be read.
 """

@@ -231,7 +231,7 @@ def _not_evaluated(item: NotEvaluated) -> str:
     rule = item.rule or "the rule that reads it"
     why = (
         f"The input lacks claims that {rule} needs"
-        if item.field == CLAIMS
+        if item.field in {CLAIMS, "resourceClaims"}
         else f"This version does not apply {rule}"
     )
     return f"Not looked at: {wish}{field} of {pods}. {why}; {effect}."

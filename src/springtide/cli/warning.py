@@ -1,11 +1,37 @@
-"""What was wrong with the input, told on standard error."""
+"""Prints the problems of the input."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 import click
 
 from springtide.apps.planner.report import ProblemReport
+from springtide.cli.layout import paragraph
 from springtide.cli.plan_table import problem_text
+from springtide.cli.terminal import standard_output
+
+_BLOCKING_SHOWN_MAX: Final = 10
+
+
+def print_problems(problems: Sequence[ProblemReport], *, output: str, has_warnings: bool) -> None:
+    """Print blocking problems ahead of the result, and all problems with `--warnings`.
+
+    Blocking problems are part of a table. With machine-readable output they go to standard error.
+    """
+    if has_warnings:
+        warn(problems)
+    texts = [f"Incomplete: {problem_text(each)}" for each in problems if each.is_blocking]
+    if not texts:
+        return
+    if hidden := texts[_BLOCKING_SHOWN_MAX:]:
+        texts[_BLOCKING_SHOWN_MAX:] = [f"... and {len(hidden)} more; --warnings lists them."]
+    if output in {"table", "wide"}:
+        terminal = standard_output()
+        lines = (line for text in texts for line in paragraph(text, width=terminal.width))
+        terminal.write("".join(f"{click.style(line, fg='yellow')}\n" for line in lines))
+    elif not has_warnings:
+        for text in texts:
+            click.echo(text, err=True)
 
 
 def warn(problems: Iterable[ProblemReport]) -> None:

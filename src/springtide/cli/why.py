@@ -43,8 +43,8 @@ answers; -A, policies, and -f beside it have the cluster itself read. Nothing is
   springtide why team-a/train-0 --server https://127.0.0.1:8443 --insecure-skip-tls-verify
   kubectl get nodes,pods -A -o json | springtide why -n team-a train-0
 
-Exit codes: 0 every pod that was asked about fits a node or has one, 1 some do not, 2 wrong usage or
-input, 3 the cluster or --server cannot be reached, 4 its nodes or pods may not be read.
+Exit codes: 0 every pod that was asked about fits a node or has one, 1 some do not or the result is
+incomplete, 2 wrong usage or input, 3 the cluster or --server cannot be reached, 4 its nodes or pods may not be read.
 """
 
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.planner.completeness import is_complete
 from springtide.apps.planner.gang_report import gang_report, held_back, limited_by
 from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.report import (
@@ -63,12 +64,17 @@ def compose(
     return PlanReport(
         summary=" ".join(
             [
-                summary(plan, len(picture.waiting)),
+                summary(plan, len(picture.waiting))
+                if picture.waiting or plan.steps or is_complete(problems)
+                else "No pending pod was evaluated.",
                 *held_back(plan.gangs),
                 *_beyond_nodes(stuck, len(picture.waiting)),
             ]
         ),
-        is_satisfied=not stuck and not picture.denied and all(each.is_met for each in plan.gangs),
+        is_satisfied=is_complete(problems)
+        and not stuck
+        and not picture.denied
+        and all(each.is_met for each in plan.gangs),
         pending=len(picture.waiting),
         fitting=tuple(FittingPod(pod=pod.key, node=node) for pod, node in plan.fitting),
         groups=tuple(_group(item, plan) for item in picture.groups),
@@ -89,7 +95,11 @@ def problem_reports(problems: Iterable[Problem]) -> tuple[ProblemReport, ...]:
     """Return the problems of the input as the answer has them."""
     return tuple(
         ProblemReport(
-            source=item.source, object=item.object, field=item.field, message=item.message
+            source=item.source,
+            object=item.object,
+            field=item.field,
+            message=item.message,
+            is_blocking=item.is_blocking,
         )
         for item in problems
     )

@@ -185,12 +185,16 @@ class ExtenderReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ProblemReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Something in the input that was left out or closed, and what to do about it."""
+    """Something in the input that was left out or closed, and what to do about it.
+
+    A problem that `is_blocking` makes the result incomplete.
+    """
 
     source: str
     object: str
     field: str
     message: str
+    is_blocking: bool = False
 
 
 class InputReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -3,6 +3,7 @@
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.planner.completeness import missing_objects
 from springtide.apps.planner.compose import compose
 from springtide.apps.planner.decisions import told_of
 from springtide.apps.planner.families import Policies
@@ -75,7 +76,7 @@ def run(
         answer,
         picture,
         read=input_report(found, notes),
-        problems=stage.problems,
+        problems=(*stage.problems, *missing_objects(found, picture.waiting)),
         extenders=account.reports,
         remedies=remedies(answer.obstacles, judges, stage.families, picture),
     )

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.planner.completeness import is_complete, missing_objects
 from springtide.apps.planner.compose import not_evaluated, problem_reports
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.gang_places import Standing
@@ -58,12 +59,13 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
         *scheduler_notes(stage.judges, looked_at, found.selecting),
         *_first_come(answers, others=len(stage.picture.waiting) - 1),
     )
+    problems = (*stage.problems, *missing_objects(found, looked_at))
     return WhyReport(
-        fits=all(each.fits for each in answers),
+        fits=is_complete(problems) and all(each.fits for each in answers),
         pods=answers,
         not_evaluated=not_evaluated(looked_at),
         extenders=account.reports,
-        problems=problem_reports(stage.problems),
+        problems=problem_reports(problems),
         input=input_report(found, (*notes, *account.notes)),
     )
 
