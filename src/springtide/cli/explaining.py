@@ -18,6 +18,7 @@ from springtide.cli.terminal import Terminal, standard_output
 from springtide.cli.warning import warn
 from springtide.cli.watching import watched
 from springtide.edge.machine import MachineClock
+from springtide.model.device_model import DeviceModelOption
 
 __all__ = ["Question", "View", "answer"]
 
@@ -33,6 +34,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     node_policy: str
     device_policy: str
     is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
     server: str = ""
     skips_verification: bool = False
@@ -86,6 +88,7 @@ def _request(question: Question) -> Request:
             node=question.node_policy,
             device=question.device_policy,
             is_strict=question.is_strict,
+            device_model=question.device_model,
         ),
         tells_all_nodes=question.tells_all_nodes,
     )

@@ -124,6 +124,7 @@ def headroom(
     node_policy: str,
     device_policy: str,
     strict_hami: bool,
+    device_model: Literal["auto", "hami", "plain"],
     cluster: Cluster,
     warnings: bool,
     no_headers: bool,
@@ -150,6 +151,7 @@ def headroom(
             node_policy=node_policy,
             device_policy=device_policy,
             is_strict=strict_hami,
+            device_model=device_model,
         ),
         headroom_answer.View(
             output=output,

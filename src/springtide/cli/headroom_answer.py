@@ -16,6 +16,7 @@ from springtide.cli.warning import warn
 from springtide.cli.watching import watched
 from springtide.edge.files import read, write
 from springtide.edge.machine import MachineClock
+from springtide.model.device_model import DeviceModelOption
 from springtide.model.pod import Pod
 from springtide.wire.documents import decode
 
@@ -34,6 +35,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     node_policy: str
     device_policy: str
     is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
 
 
@@ -81,6 +83,7 @@ def answered(
             node=question.node_policy,
             device=question.device_policy,
             is_strict=question.is_strict,
+            device_model=question.device_model,
         ),
     )
     report = run(found, request, clock=clock, manifests=manifests, onlooker=onlooker)

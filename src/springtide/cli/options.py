@@ -333,7 +333,7 @@ groups_option: Final = click.option(
 
 def policy_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Give a command the options for pods that do not say how their devices are to be chosen."""
-    return _NODE_POLICY(_DEVICE_POLICY(_STRICT_HAMI(command)))
+    return _NODE_POLICY(_DEVICE_POLICY(_STRICT_HAMI(_DEVICE_MODEL(command))))
 
 
 def telling_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
@@ -354,6 +354,14 @@ _DEVICE_POLICY: Final = click.option(
     default="spread",
     show_default=True,
     help="How it picks devices on a node for pods that do not say it.",
+)
+_DEVICE_MODEL: Final = click.option(
+    "--device-model",
+    type=NearestChoice(("auto", "hami", "plain")),
+    default="auto",
+    show_default=True,
+    help="Allocate GPUs and NPUs by HAMi's rules, count them as plain extended resources, or "
+    "detect the model for each pod and node.",
 )
 _STRICT_HAMI: Final = click.option(
     "--strict-hami",

@@ -21,6 +21,7 @@ from springtide.edge.machine import MachineClock, SeededRng
 from springtide.engine.capacity.quotas import Quota
 from springtide.engine.capacity.scene import Bounds, Manner
 from springtide.engine.capacity.similarity import Similarity
+from springtide.model.device_model import DeviceModelOption
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,6 +35,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     node_policy: str
     device_policy: str
     is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
     namespace: str = ""
     balances: bool = False
@@ -100,6 +102,7 @@ def _request(question: Question) -> Request:
             node=question.node_policy,
             device=question.device_policy,
             is_strict=question.is_strict,
+            device_model=question.device_model,
         ),
         bounds=Bounds(
             nodes_total_max=question.nodes_total_max,

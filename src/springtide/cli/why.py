@@ -4,7 +4,7 @@ Everything behind the options is in `explaining`, which is imported when the com
 """
 
 import os
-from typing import Final
+from typing import Final, Literal
 
 import click
 from click.core import ParameterSource
@@ -25,7 +25,7 @@ from springtide.cli.verbosity import verbose_option
 
 FITS: Final = 0
 FITS_NOT: Final = 1
-_VIEW: Final = ("all_namespaces", "node_policy", "device_policy", "strict_hami")
+_VIEW: Final = ("all_namespaces", "node_policy", "device_policy", "strict_hami", "device_model")
 
 HELP: Final = """Say why pods have no node: node by node, device by device, and what would help.
 
@@ -97,6 +97,7 @@ def why(
     node_policy: str,
     device_policy: str,
     strict_hami: bool,
+    device_model: Literal["auto", "hami", "plain"],
     server: str,
     insecure_skip_tls_verify: bool,
     cluster: Cluster,
@@ -135,6 +136,7 @@ def why(
             node_policy=node_policy,
             device_policy=device_policy,
             is_strict=strict_hami,
+            device_model=device_model,
         ),
         explaining.View(
             output=output,

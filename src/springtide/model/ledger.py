@@ -14,6 +14,7 @@ from typing import Final, TypeVar
 
 import msgspec
 import numpy as np
+import numpy.typing as npt
 
 from springtide.base.taints import Taint
 from springtide.model.changelog import ChangeLog
@@ -82,7 +83,8 @@ class Ledger:
     `hostname` codes its hostname, 0 where there is none. `namespaces` holds the labels of the
     cluster's namespaces; whoever makes the ledger sets it before anything is asked. `held_claims` are
     the claims of devices that came with holdings. `quotas` are those of the namespaces; whoever makes the
-    ledger gives their limits before anything is held.
+    ledger gives their limits before anything is held. `hami_nodes` names, by family, the nodes and
+    templates that HAMi manages even if they have no usable registration.
     """
 
     def __init__(self) -> None:
@@ -113,6 +115,7 @@ class Ledger:
         self.claimed: dict[str, int] = {}
         self.holdings: dict[str, Holding] = {}
         self.namespaces: Mapping[str, Mapping[str, str]] = {}
+        self.hami_nodes: Mapping[str, frozenset[str]] = {}
         self.presences = Presences(FIRST_ROWS)
         self.held_claims = HeldClaims()
         self.quotas = Quotas()
@@ -234,6 +237,11 @@ class Ledger:
         if columns is None:
             columns = self.devices[family] = DeviceColumns(family, len(self.born))
         return columns
+
+    def is_registered(self, family: str, rows: npt.NDArray[np.intp]) -> Bool:
+        """Return which of these rows have registered devices of a family."""
+        columns = self.devices.get(family)
+        return np.zeros(len(rows), np.bool_) if columns is None else columns.kind.take(rows) >= 0
 
     def view(self, row: int, family: str) -> DeviceView | None:
         """Return one node's devices of a family and their use, or None if it has none."""

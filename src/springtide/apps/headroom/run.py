@@ -10,6 +10,7 @@ from springtide.apps.headroom.choosing import Request, Subjects, chosen
 from springtide.apps.headroom.compose import Answered, compose
 from springtide.apps.headroom.pools import pools
 from springtide.apps.headroom.report import HeadroomReport
+from springtide.apps.planner.device_problems import device_problems
 from springtide.apps.planner.gang_places import Standing
 from springtide.apps.planner.onlooker import NOBODY, Onlooker
 from springtide.apps.planner.picture import Picture
@@ -70,7 +71,7 @@ def run(
         left_out=asked.left_out,
         gangs=gangs,
         read=input_report(found, notes),
-        problems=stage.problems,
+        problems=(*stage.problems, *device_problems(waiting, found, stage.device_models)),
     )
 
 

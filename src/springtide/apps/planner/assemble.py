@@ -8,11 +8,13 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from springtide.apps.planner.device_models import DeviceModelSelector
 from springtide.apps.planner.gangs import gathered
 from springtide.apps.planner.namespace_quotas import beyond_quota, charges_of, quotas_of
 from springtide.apps.planner.node_groups import add_node, registered_on, sized_groups, usable
 from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.pods_read import everyone, shares_of, sorted_out
+from springtide.apps.planner.registrations import close_stale_registrations, unbooked_pods
 from springtide.engine.dynamic_resources.copies import slices_by_node
 from springtide.engine.framework.ask import keys_read
 from springtide.engine.framework.default_selector import DefaultSelectors
@@ -33,20 +35,24 @@ def assemble(
     families: Mapping[str, DeviceFamily],
     *,
     spreading: frozenset[str] = frozenset(),
+    selector: DeviceModelSelector | None = None,
 ) -> Picture:
     """Return the picture of everything that was read.
 
     `spreading` are the schedulers that spread pods hard which state no constraint.
     """
+    selector = selector or DeviceModelSelector(found, families)
+    families = selector.nodes.families
     problems: list[Problem] = []
     ledger = Ledger()
     ledger.namespaces = found.namespaces
     ledger.quotas = quotas_of(found.quotas, families, problems=problems)
     registered = {node.name: add_node(ledger, node, families, problems) for node in found.nodes}
+    problems.extend(close_stale_registrations(ledger, families))
     for group in found.groups:
         if group.template is not None:
             registered[group.template.name] = registered_on(group.template, families)
-    pods, denied = everyone(found, families, problems)
+    pods, denied = everyone(found, families, problems, selector)
     placed, waiting, apart = sorted_out(pods, ledger.rows, found.device_objects)
     defaults = DefaultSelectors(found.selecting, spreading) if spreading else None
     read_keys = _read_keys(found, pods, waiting, defaults)
@@ -63,6 +69,7 @@ def assemble(
             if (row := ledger.rows.get(place)) is not None
         ]
     )
+    problems.extend(unbooked_pods(placed, ledger, selector))
     for pod, place in placed:
         if place not in ledger.rows:
             ledger.quotas.stand(pod.namespace, charges_of(pod, families, quotas=ledger.quotas))
@@ -83,12 +90,14 @@ def assemble(
         registered=registered,
         pods_on=pods_on,
         daemons=daemon_sets(found.daemon_sets, pods),
-        profiles=usable(found.profiles, families, problems),
+        profiles=usable(found.profiles, families, problems) if families else (),
         families=tuple(families),
     )
+    groups = sized_groups(found, fleet, problems)
+    ledger.hami_nodes = selector.nodes.with_templates(groups)
     return Picture(
         ledger=ledger,
-        groups=sized_groups(found, fleet, problems),
+        groups=groups,
         waiting=tuple(waiting),
         gangs=together.gangs,
         apart=tuple(apart),

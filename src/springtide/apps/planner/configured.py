@@ -3,7 +3,7 @@
 Loaded only where the input has a configuration.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from springtide.apps.planner.schedulers import Claimable, Schedulers, default_rules
 from springtide.engine.framework.profiles import (
@@ -18,12 +18,14 @@ from springtide.wire.configurations import SCHEDULER_KIND, Given
 from springtide.wire.kubescheduler import CONSTRUCTION_FAULTS, refusal
 
 
-def configured(given: Given, objects: Claimable) -> Schedulers:
+def configured(
+    given: Given, objects: Claimable, device_resources: Iterable[str] = ()
+) -> Schedulers:
     """Return whose rules judge, or raise InvalidDocument if the scheduler does not start."""
     scheduler = _started(given)
     by_name = {profile.name: objects.framework(profile.framework) for profile in scheduler.profiles}
     return Schedulers(
-        framework=default_rules(given.configuration.ignored_by_scheduler, objects),
+        framework=default_rules(device_resources, objects),
         by_name=by_name,
         managed=frozenset(
             each.name

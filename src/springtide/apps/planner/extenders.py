@@ -6,11 +6,12 @@ the answer says so.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
 from springtide.apps.planner.report import ExtenderReport
+from springtide.engine.framework.requests import resource_names
 from springtide.engine.placement.extenders import Failed
 from springtide.engine.placement.family import DeviceFamily
 from springtide.model.pod import Pod, PodSpec
@@ -34,7 +35,7 @@ class Sorted(msgspec.Struct, frozen=True, kw_only=True):
         if spec.scheduler_name not in self.schedulers:
             return False
         managed = {each.name for each in extender.managed_resources}
-        return not managed or not managed.isdisjoint(_names(spec))
+        return not managed or not managed.isdisjoint(resource_names(spec))
 
 
 def sorted_out(given: Given | None, families: Mapping[str, DeviceFamily]) -> Sorted:
@@ -54,13 +55,6 @@ def sorted_out(given: Given | None, families: Mapping[str, DeviceFamily]) -> Sor
         others=tuple(others),
         schedulers=frozenset(each.scheduler_name or "" for each in profiles),
     )
-
-
-def _names(spec: PodSpec) -> Iterator[str]:
-    """Yield the names of the resources that the containers state, whatever the quantity."""
-    for container in (*spec.containers, *spec.init_containers):
-        for name, _ in (*container.requests, *container.limits):
-            yield name
 
 
 # What the answer says

@@ -7,6 +7,7 @@ import msgspec
 
 from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.placement.policy import Policy, PolicyTable
+from springtide.model.device_model import DeviceModelOption
 from springtide.policies import fragmentation
 from springtide.vendors import ascend, nvidia
 
@@ -14,12 +15,14 @@ from springtide.vendors import ascend, nvidia
 class Policies(msgspec.Struct, frozen=True, kw_only=True):
     """The scheduler's own placement policies, for pods that name none (HAMi's flags).
 
-    Strictly, placements have HAMi's peculiarities too.
+    Strictly, placements have HAMi's peculiarities too. `device_model` overrides the detection of
+    HAMi in offline commands.
     """
 
     node: str = "binpack"
     device: str = "spread"
     is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
 
 
 SHIPPED: Final = Policies(node=fragmentation.NAME, device=fragmentation.NAME)

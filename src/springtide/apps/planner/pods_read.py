@@ -9,9 +9,9 @@ from springtide.apps.planner.device_claims import (
     waits_for_claims,
     without_device_claims,
 )
+from springtide.apps.planner.device_models import DeviceModelSelector
 from springtide.engine.framework.claims import named_disks
 from springtide.engine.framework.scheduling_gates import pre_enqueue
-from springtide.engine.placement.admission import admitted
 from springtide.engine.placement.family import DeviceFamily
 from springtide.model.device import Share
 from springtide.model.ledger import Ledger
@@ -26,13 +26,17 @@ from springtide.wire.k8s.foreign import CLAIM_VOLUMES
 
 
 def everyone(
-    found: Input, families: Mapping[str, DeviceFamily], problems: list[Problem]
+    found: Input,
+    families: Mapping[str, DeviceFamily],
+    problems: list[Problem],
+    selector: DeviceModelSelector | None = None,
 ) -> tuple[list[Pod], list[tuple[Pod, str]]]:
     """Return all pods, those of manifests as admission would store them, and whom it would deny."""
+    selector = selector or DeviceModelSelector(found, families)
     pods = [*found.pods]
     denied: list[tuple[Pod, str]] = []
     for manifest in found.manifests:
-        answer = admitted(manifest, families)
+        answer = selector.admit(manifest)
         if isinstance(answer, Refusal):
             denied.append((manifest, f"would be denied at admission: {answer.text}"))
         else:

@@ -81,6 +81,8 @@ def _present(picture: Picture) -> Iterator[str]:
 
 def _missing(pod_class: PodClass, judges: Schedulers, nobodys: frozenset[str]) -> list[str]:
     """Return the resources of devices that the pods' scheduler looks for on nodes, in vain."""
+    if not pod_class.framework.device_model.requires_hami:
+        return []
     scheduler = pod_class.framework.spec.scheduler_name
     framework = judges.by_name.get(scheduler, judges.framework)
     return [

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from springtide.apps.planner.compose import compose
 from springtide.apps.planner.decisions import told_of
+from springtide.apps.planner.device_problems import device_problems, webhook_remedies
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.limits import idle_limits
 from springtide.apps.planner.namespace_quotas import overdrawn
@@ -75,9 +76,10 @@ def run(
         answer,
         picture,
         read=input_report(found, notes),
-        problems=stage.problems,
+        problems=(*stage.problems, *device_problems(picture.waiting, found, stage.device_models)),
         extenders=account.reports,
-        remedies=remedies(answer.obstacles, judges, stage.families, picture),
+        remedies=remedies(answer.obstacles, judges, stage.families, picture)
+        | webhook_remedies(answer.obstacles, stage.device_models),
     )
 
 

@@ -3,7 +3,7 @@
 Without a configuration in the input everybody is judged by the default rules, and the resources of
 all device families are left to their scheduler extender. With one, a pod is judged by the profile of
 its `schedulerName`; pods of a scheduler that has none there are judged by the default rules, and the
-answer says so.
+answer says so. A pod's device model may have the device resources counted all the same.
 """
 
 from collections import Counter
@@ -61,13 +61,13 @@ def schedulers(
 
     All of them judge claims by the same objects.
     """
+    managed = [name for family in families.values() for name in family.resource_names()]
     if given is None:
-        managed = (name for family in families.values() for name in family.resource_names())
         return Schedulers(framework=default_rules(managed, objects))
     # Few inputs have a configuration, and every start would pay for loading what sets it up.
     from springtide.apps.planner.configured import configured  # noqa: PLC0415
 
-    return configured(given, objects)
+    return configured(given, objects, managed)
 
 
 def default_rules(ignored: Iterable[str], objects: Claimable) -> Framework:

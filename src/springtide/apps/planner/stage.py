@@ -9,6 +9,7 @@ from springtide.apps.planner import inspection
 from springtide.apps.planner.assemble import assemble
 from springtide.apps.planner.choosing import within
 from springtide.apps.planner.consulting import Consulted, consulted
+from springtide.apps.planner.device_models import DeviceModelSelector
 from springtide.apps.planner.families import Policies, policy_table
 from springtide.apps.planner.learning import learn
 from springtide.apps.planner.onlooker import NOBODY, Onlooker, looking_at
@@ -33,6 +34,7 @@ class Stage(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     families: Mapping[str, DeviceFamily]
+    device_models: DeviceModelSelector
     picture: Picture
     judges: Schedulers
     heard: Consulted
@@ -64,7 +66,8 @@ def staged(
     selectors = Selectors()
     claimable = Claimable(storage=found.storage, devices=found.device_objects, selectors=selectors)
     judges = schedulers(found.scheduler, kinds, claimable)
-    picture = assemble(found, kinds, spreading=judges.spreading)
+    device_models = DeviceModelSelector(found, kinds, policies.device_model)
+    picture = assemble(found, kinds, spreading=judges.spreading, selector=device_models)
     notes: tuple[str, ...] = ()
     if namespace:
         picture, notes = within(picture, namespace)
@@ -73,6 +76,7 @@ def staged(
         learn(table, picture, kinds, policies)
         yield Stage(
             families=kinds,
+            device_models=device_models,
             picture=picture,
             judges=judges,
             heard=heard,
@@ -92,6 +96,7 @@ def staged(
                 devices=found.device_objects,
                 defaults=picture.defaults,
                 quotas=picture.ledger.quotas,
+                device_model=device_models.select,
             ),
             problems=(
                 *found.problems,

@@ -6,6 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.planner.compose import not_evaluated, problem_reports
+from springtide.apps.planner.device_problems import device_problems, webhook_remedy
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.gang_places import Standing
 from springtide.apps.planner.onlooker import NOBODY, Onlooker
@@ -63,7 +64,9 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
         pods=answers,
         not_evaluated=not_evaluated(looked_at),
         extenders=account.reports,
-        problems=problem_reports(stage.problems),
+        problems=problem_reports(
+            (*stage.problems, *device_problems(looked_at, found, stage.device_models))
+        ),
         input=input_report(found, (*notes, *account.notes)),
     )
 
@@ -134,6 +137,7 @@ class _Asker:
             tables=stage.tables,
             message="" if found.fits else self._message(who.pod, found),
             remedy=_correction(found.pod_class)
+            or webhook_remedy(who.pod, stage.device_models)
             or remedy(found.pod_class, stage.judges, stage.families, stage.picture),
             tells_all_nodes=self._request.tells_all_nodes,
         )

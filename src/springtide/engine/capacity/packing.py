@@ -36,6 +36,7 @@ class Packing:
         self._start = start
         self._existing = start.overlay.ledger.count
         self._devices = start.devices
+        self._allocatable = amounts(start.template.node.allocatable)
         self._port_sets: Interner[frozenset[HostPort]] = Interner()
         free, ports = self._fresh()
         self._free_fresh: Int64 = free
@@ -168,7 +169,12 @@ class Packing:
         room = np.full(free.shape[1], np.iinfo(np.int64).max)
         framework = self._start.tables.framework_of(batch.pod_class)
         for name, quantity in batch.pod_class.amounts:
-            if quantity > 0 and framework.counts(name):
+            # The template passed the filter, so its devices provide what it does not list.
+            if (
+                quantity > 0
+                and self._allocatable.get(name)
+                and framework.counts(name, batch.pod_class.framework)
+            ):
                 index = self._names_of_resources.code(name)
                 room = np.minimum(room, np.maximum(free[index], 0) // quantity)
         return room

@@ -13,7 +13,7 @@ from typing import Final
 import numpy as np
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Rows
+from springtide.engine.placement.family import Ask, Rows
 from springtide.engine.placement.tables import Tables
 from springtide.model.columns import Bool, Interner
 from springtide.model.device import DeviceView, Inventory, Share, empty_view, nameless
@@ -48,7 +48,7 @@ class DeviceStates:
     def takers(self, states: Rows, pod_class: PodClass) -> Bool:
         """Return which of these states may take one more pod; False is final."""
         takes = np.ones(len(states), np.bool_)
-        for ask in pod_class.asks:
+        for ask in self._requests(pod_class):
             columns = self._columns.get(ask.family)
             if columns is None:
                 return np.zeros(len(states), np.bool_)
@@ -58,7 +58,7 @@ class DeviceStates:
     def walk(self, state: int, pod_class: PodClass, limit: int) -> list[int]:
         """Return the states that placing up to `limit` pods passes through, from this one on."""
         states = [state]
-        if not pod_class.asks:
+        if not self._requests(pod_class):
             return states * (limit + 1)
         while len(states) <= limit:
             following = self._following(states[-1], pod_class)
@@ -66,6 +66,12 @@ class DeviceStates:
                 break
             states.append(following)
         return states
+
+    def _requests(self, pod_class: PodClass) -> Sequence[Ask]:
+        """Return the device requests that apply on these nodes."""
+        if not pod_class.allows_plain_nodes:
+            return pod_class.asks
+        return [ask for ask in pod_class.asks if ask.family in self._columns]
 
     def _following(self, state: int, pod_class: PodClass) -> int:
         key = (state, pod_class)
@@ -77,7 +83,7 @@ class DeviceStates:
     def _step(self, state: int, pod_class: PodClass) -> int:
         views = dict(self._states.values[state])
         taken: Taken = []
-        for ask in pod_class.asks:
+        for ask in self._requests(pod_class):
             view = views.get(ask.family)
             answer = None if view is None else self._tables.place_on(ask, view)
             if view is None or answer is None or isinstance(answer, Refusal):

@@ -68,6 +68,8 @@ def _largest(wish: Wish, fits: Fits, free: Sequence[int]) -> int | None:
 
 def _written_anew(pod: Pod, trial: Trial) -> Pod | None:
     """Return the pod as admission would store it, None if it would be denied."""
+    if not trial.class_of(pod).framework.device_model.requires_hami:
+        return pod
     answer = admitted(pod, trial.tables.families)
     return None if isinstance(answer, Refusal) else answer
 

@@ -70,8 +70,10 @@ def _unsure(tables: Tables, pod_class: PodClass, rows: Rows) -> Rows:
         return rows
     is_sure = np.ones(len(rows), np.bool_)
     for ask in tables.asks_of(pod_class):
-        columns = tables.ledger.devices[ask.family]
-        is_sure &= tables.families[ask.family].evaluate(ask, columns, rows).is_exact
+        registered = tables.ledger.is_registered(ask.family, rows)
+        if registered.any():
+            columns, family = tables.ledger.devices[ask.family], tables.families[ask.family]
+            is_sure[registered] &= family.evaluate(ask, columns, rows[registered]).is_exact
     unsure: Rows = rows[~is_sure]
     return unsure
 

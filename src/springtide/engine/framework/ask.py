@@ -9,6 +9,7 @@ import msgspec
 
 from springtide.base.selectors import Selector
 from springtide.engine.dynamic_resources.naming import DeviceAsk, device_ask
+from springtide.model.device_model import HAMI_MODEL, DeviceModel
 from springtide.model.neighbours import ALONE
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.presence import read_labels
@@ -33,6 +34,7 @@ class PodAsk(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fals
     uid: str = ""
     default_selector: Selector | None = None
     device_ask: DeviceAsk | None = None
+    device_model: DeviceModel = HAMI_MODEL
 
     @property
     def reads_others(self) -> bool:
@@ -47,6 +49,7 @@ def ask_of(
     keys: frozenset[str] | None = None,
     devices: DeviceObjects | None = None,
     default_selector: Selector | None = None,
+    device_model: DeviceModel = HAMI_MODEL,
 ) -> PodAsk:
     """Return what the pod asks; its namespace and labels only count if some rule reads them.
 
@@ -66,6 +69,7 @@ def ask_of(
         if devices is not None and pod.spec.device_claims
         else None,
         default_selector=default_selector,
+        device_model=device_model,
     )
 
 

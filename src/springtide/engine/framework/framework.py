@@ -160,9 +160,9 @@ class Framework:
             names = {rule.name for rule in self.rules}
             self._unprepared = frozenset(names - config.pre_filters)
 
-    def counts(self, resource: str) -> bool:
+    def counts(self, resource: str, ask: PodAsk | None = None) -> bool:
         """Return whether a shortage of this resource keeps pods away."""
-        return self.judges(self._fit.name) and self._fit.counts(resource)
+        return self.judges(self._fit.name) and self._fit.counts(resource, ask)
 
     def prepares(self, rule: str) -> bool:
         """Return whether the plugin of this name is asked before any row is looked at."""

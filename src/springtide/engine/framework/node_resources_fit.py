@@ -46,14 +46,21 @@ class NodeResourcesFit:
         asked = pod_requests(ask.spec)
         native = (name for name in NATIVE_ORDER if name in asked)
         scalar = sorted(name for name in asked if name not in NATIVE_ORDER)
-        counted = (name for name in (*native, *scalar) if asked[name] > 0 and self.counts(name))
+        counted = (
+            name for name in (*native, *scalar) if asked[name] > 0 and self.counts(name, ask)
+        )
         return Ready(
-            _Asked([(PODS, 1), *((name, asked[name]) for name in counted)], self._delegated)
+            _Asked(
+                [(PODS, 1), *((name, asked[name]) for name in counted)],
+                self._delegated,
+                dict(ask.device_model.per_node),
+            )
         )
 
-    def counts(self, name: str) -> bool:
+    def counts(self, name: str, ask: PodAsk | None = None) -> bool:
         """Return whether a shortage of this resource keeps pods away; `pods` always does."""
-        return name == PODS or (is_counted(name) and not self._is_ignored(name))
+        is_forced = ask is not None and name in ask.device_model.counted
+        return name == PODS or (is_counted(name) and (is_forced or not self._is_ignored(name)))
 
     def _is_ignored(self, name: str) -> bool:
         # kube-scheduler ignores extended resources only, whatever its configuration lists.
@@ -63,7 +70,10 @@ class NodeResourcesFit:
 
 
 class _Asked:
-    def __init__(self, amounts: list[tuple[str, int]], delegated: frozenset[str]) -> None:
+    def __init__(
+        self, amounts: list[tuple[str, int]], delegated: frozenset[str], families: dict[str, str]
+    ) -> None:
+        self._families = families
         self._amounts = amounts
         self._delegated = delegated & {name for name, _ in amounts}
         self._wanted: Int64 | None = None
@@ -97,7 +107,7 @@ class _Asked:
         """
         known = [resources.known(name) for name, _ in self._amounts]
         indices = [index for index in known if index is not None]
-        if len(indices) < len(known) or len(known) > BITS or self._delegated:
+        if len(indices) < len(known) or len(known) > BITS or self._delegated or self._families:
             return None
         height = max(indices) + 1
         wanted = np.full((height, 1), _NOTHING, np.int64)
@@ -113,16 +123,16 @@ class _Asked:
         resources, cells = ledger.resources, selected.cells
         for bit, (name, wanted) in enumerate(self._amounts):
             index = resources.known(name)
-            is_delegated = name in self._delegated
-            if index is None and is_delegated:
-                continue
             if index is None:
-                shortages.add_everywhere(bit)
-                continue
-            have = resources.allocatable[index][cells]
-            short: Bool = have - resources.used[index][cells] < wanted
-            if is_delegated:
+                have = used = np.zeros(len(selected.rows), np.int64)
+            else:
+                have, used = resources.allocatable[index][cells], resources.used[index][cells]
+            short: Bool = have - used < wanted
+            if name in self._delegated:
                 short &= have > 0
+            elif name in self._families:
+                # A template with a device profile need not list the resource.
+                short &= (have > 0) | ~ledger.is_registered(self._families[name], selected.rows)
             if np.count_nonzero(short):
                 shortages.add(bit, short, short & (have < wanted) if name != PODS else None)
         return shortages.outcome
@@ -148,11 +158,6 @@ class _Shortages:
         self._octets[octet] = weighted if known is None else known | weighted
         if unresolvable is not None:
             self._unresolvable |= unresolvable
-
-    def add_everywhere(self, bit: int) -> None:
-        """Note that nobody has any of a resource, which no node and no pod has named yet."""
-        everywhere: Bool = np.ones(len(self._unresolvable), np.bool_)
-        self.add(bit, everywhere, everywhere)
 
     @property
     def outcome(self) -> Outcome | None:

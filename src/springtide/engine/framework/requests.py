@@ -41,6 +41,13 @@ def pod_host_ports(spec: PodSpec) -> tuple[HostPort, ...]:
     return tuple(_normal(port) for port in ports if port.port > 0)
 
 
+@lru_cache(maxsize=SPEC_CACHE_ENTRIES)
+def resource_names(spec: PodSpec) -> frozenset[str]:
+    """Return the resource names in the requests and limits of all containers."""
+    containers = (*spec.containers, *spec.init_containers)
+    return frozenset(name for each in containers for name, _ in (*each.requests, *each.limits))
+
+
 def is_counted(name: str) -> bool:
     """Return whether kube-scheduler counts what pods ask under this name."""
     return name != PODS and (name in NATIVE_NAMES or is_scalar_resource(name))

@@ -21,6 +21,7 @@ from springtide.engine.headroom.verdicts import (
 from springtide.engine.headroom.walking import Walks
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.family import Filling, Rows
+from springtide.engine.placement.plain_nodes import has_all_families
 from springtide.engine.placement.tables import Tables
 from springtide.model.columns import Bool, Int64
 from springtide.model.ledger import Ledger
@@ -45,14 +46,24 @@ def filled(pod_class: PodClass, tables: Tables, walks: Walks) -> Room:
     if not len(rows):
         return Room(counts=counts, refusals=refusals)
     limits = np.minimum(_resource_room(pod_class, tables, rows), _port_room(pod_class, tables))
+    counts[rows] = limits
+    registered = rows[has_all_families(pod_class, tables.ledger, rows)]
+    if len(registered):
+        refusals += _limit_by_devices(pod_class, tables, walks, registered, counts)
+    refusals += _by_rules(pod_class, tables, rows, counts)
+    return Room(counts=counts, refusals=refusals, is_cut=bool((counts >= ROOM_MAX).any()))
+
+
+def _limit_by_devices(
+    pod_class: PodClass, tables: Tables, walks: Walks, rows: Rows, counts: Int64
+) -> Refusals:
+    """Lower `counts` to what the rows' devices take, and yield why they reject the next pod."""
+    limits = counts[rows]
     devices = _device_room(pod_class, tables, rows)
     known = ~devices.is_walked
     counts[rows[known]] = np.minimum(limits, devices.counts)[known]
-    refusals += walks.over(pod_class, rows[~known], limits[~known], counts)
-    refusals += _by_rules(pod_class, tables, rows, counts)
-    is_full = known & (devices.counts < limits)
-    refusals += _by_devices(pod_class, tables, rows, devices, is_full)
-    return Room(counts=counts, refusals=refusals, is_cut=bool((counts >= ROOM_MAX).any()))
+    yield from walks.over(pod_class, rows[~known], limits[~known], counts)
+    yield from _by_devices(pod_class, tables, rows, devices, known & (devices.counts < limits))
 
 
 def _resource_room(pod_class: PodClass, tables: Tables, rows: Rows) -> Int64:
@@ -60,9 +71,12 @@ def _resource_room(pod_class: PodClass, tables: Tables, rows: Rows) -> Int64:
     resources, framework = tables.ledger.resources, tables.framework_of(pod_class)
     for name, quantity in pod_class.amounts:
         index = resources.known(name)
-        if quantity > 0 and index is not None and framework.counts(name):
-            free = resources.allocatable[index, rows] - resources.used[index, rows]
-            np.minimum(room, free // quantity, out=room)
+        if quantity > 0 and index is not None and framework.counts(name, pod_class.framework):
+            have = resources.allocatable[index, rows]
+            # These rows passed the filter, so their devices provide what they do not list.
+            np.minimum(
+                room, (have - resources.used[index, rows]) // quantity, out=room, where=have > 0
+            )
     return room
 
 

@@ -35,6 +35,7 @@ def stands_alone(pod_class: PodClass, tables: Tables) -> bool:
     reads_others = spec.neighbours.may_exclude or bool(framework.config.default_spread)
     return (
         table.prepared.lasts_by_row
-        and not (spec.volumes or spec.device_claims)
+        and not (spec.volumes or spec.device_claims or tables.claims_devices(pod_class))
+        and not (pod_class.allows_plain_nodes and len(pod_class.asks) > 1)
         and not (table.prepared.cluster_checks and reads_others)
     )

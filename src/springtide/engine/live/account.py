@@ -13,6 +13,7 @@ from springtide.engine.live.live import Live
 from springtide.engine.live.stock import Kept, Known
 from springtide.engine.live.tracking import Reservation
 from springtide.engine.placement.family import DeviceFamily, Registration
+from springtide.engine.placement.handshake import down_since
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 
@@ -26,6 +27,9 @@ def node_as_used(known: Known, families: Mapping[str, DeviceFamily]) -> Node:
             kept = known.kinds.get(kind.word)
             if kept is not None:
                 changes |= _registered(kept, kind)
+                if kept.inventory is not None and down_since(kind, node) is not None:
+                    # The handshake has not timed out yet, which a reader without a clock cannot see.
+                    changes[kind.handshake] = None
     told = {name: text for name, text in changes.items() if node.annotations.get(name) != text}
     return replace(node, annotations=_changed(node.annotations, told)) if told else node
 

@@ -10,16 +10,12 @@ same conclusion, and devices do not come back for a while each time somebody ask
 """
 
 from datetime import UTC, datetime
-from typing import Final
 
 import msgspec
 
 from springtide.engine.placement.family import Registration
+from springtide.engine.placement.handshake import REQUESTING, TIME_FORMAT, down_since, kubelet_count
 from springtide.model.node import Node
-from springtide.model.resources import lookup
-
-REQUESTING: Final = "Requesting"
-_FORMAT: Final = "%Y-%m-%d %H:%M:%S"
 
 
 class Seen(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,13 +53,10 @@ def judged(
 
     `offset_s` is local time's from UTC, in which handshakes are written.
     """
-    quantity = lookup(node.allocatable, kind.count)
-    count = 0 if quantity is None else quantity.value()
-    asked = node.annotations.get(kind.handshake, "")
-    answer = _answered(asked, count, now_s=now_s, timeout_s=timeout_s, offset_s=offset_s)
+    answer = _answered(kind, node, now_s=now_s, timeout_s=timeout_s, offset_s=offset_s)
     registered = node.annotations.get(kind.annotations[0])
     if kind.is_counted:
-        after = _counted(seen, answer, count=count, registered=registered)
+        after = _counted(seen, answer, count=kubelet_count(kind, node), registered=registered)
     else:
         after = Seen(registered=registered, is_in=_is_in(seen, answer))
     # kube-scheduler may have heard of devices that are back before us, and tried its pods in vain: to be
@@ -75,29 +68,21 @@ def judged(
 
 def request(now_s: float, *, offset_s: int) -> str:
     """Return what the scheduler writes to ask a plugin whether it is there."""
-    return f"{REQUESTING}_{datetime.fromtimestamp(int(now_s) + offset_s, UTC).strftime(_FORMAT)}"
+    return (
+        f"{REQUESTING}_{datetime.fromtimestamp(int(now_s) + offset_s, UTC).strftime(TIME_FORMAT)}"
+    )
 
 
-def _answered(asked: str, count: int, *, now_s: float, timeout_s: float, offset_s: int) -> _Answer:
-    if REQUESTING not in asked:
+def _answered(
+    kind: Registration, node: Node, *, now_s: float, timeout_s: float, offset_s: int
+) -> _Answer:
+    if REQUESTING not in node.annotations.get(kind.handshake, ""):
         return _Answer(is_alive=True, is_new=True)
-    asked_s = _asked_s(asked, offset_s)
-    if asked_s is None or count > 0:
+    asked_s = down_since(kind, node, offset_s=offset_s)
+    if asked_s is None:
         return _Answer(is_alive=True)
     is_waiting = now_s < asked_s + timeout_s
     return _Answer(is_alive=is_waiting, until_s=asked_s + timeout_s if is_waiting else None)
-
-
-def _asked_s(asked: str, offset_s: int) -> float | None:
-    """Return when a plugin was asked, None if nobody can read it: then it counts as alive."""
-    _, separator, text = asked.partition("_")
-    if not separator:
-        return None
-    try:
-        moment = datetime.strptime(text, _FORMAT).replace(tzinfo=UTC)
-    except ValueError:
-        return None
-    return moment.timestamp() - offset_s
 
 
 def _is_in(seen: Seen, answer: _Answer) -> bool:

@@ -22,9 +22,11 @@ from springtide.engine.framework.requests import (
     pod_requests,
 )
 from springtide.engine.framework.unstated import unstated
+from springtide.engine.placement.admission import admitted
 from springtide.engine.placement.family import Ask, DeviceFamily
 from springtide.engine.placement.quota import is_limited
 from springtide.model.device import Share
+from springtide.model.device_model import HAMI_MODEL, DeviceModel
 from springtide.model.ledger import Holding, Unstated
 from springtide.model.pod import HostPort, Pod, PodSpec
 from springtide.model.presence import Presence, presence
@@ -64,6 +66,11 @@ class PodClass(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
     quota: str = ""
 
     @property
+    def allows_plain_nodes(self) -> bool:
+        """Return whether `asks` apply only on HAMi nodes, while other nodes count resources."""
+        return bool(self.framework.device_model.per_node)
+
+    @property
     def names_devices(self) -> bool:
         """Return whether the pods require devices by id, which no future node can have."""
         return any(ask.names_devices for ask in self.asks)
@@ -84,7 +91,8 @@ class Classifier:
     `keys` are the labels that rules between pods read. With None there are no such rules, and
     namespaces and labels do not part classes. With `devices` it is known what pods claim. `appearance`
     says what scheduler extenders see of a pod; without it none is asked. `defaults` knows who is spread
-    by default, and `quotas` which namespaces are limited.
+    by default, and `quotas` which namespaces are limited. `device_model` selects each pod's device
+    model; the default is HAMi's.
     """
 
     def __init__(
@@ -96,7 +104,9 @@ class Classifier:
         appearance: Callable[[Pod], str] | None = None,
         defaults: DefaultSelectors | None = None,
         quotas: Quotas = NO_QUOTAS,
+        device_model: Callable[[Pod], DeviceModel] | None = None,
     ) -> None:
+        self._device_model = device_model
         self._families = families
         self._quotas = quotas
         self._devices = devices
@@ -132,6 +142,7 @@ class Classifier:
             keys=self._keys,
             devices=self._devices,
             default_selector=None if self._defaults is None else self._defaults.of(pod),
+            device_model=HAMI_MODEL if self._device_model is None else self._device_model(pod),
         )
         appearance = "" if self._appearance is None else self._appearance(pod)
         quota = pod.namespace if self._quotas.limited(pod.namespace) else ""
@@ -156,14 +167,7 @@ class Classifier:
         return self._keys is not None
 
     def _build(self, pod: Pod, ask: PodAsk, appearance: str) -> PodClass:
-        asks: list[Ask] = []
-        refusal: Refusal | None = None
-        for family in self._families.values():
-            answer = family.ask(pod)
-            if isinstance(answer, Refusal):
-                refusal = refusal or answer
-            elif answer is not None:
-                asks.append(answer)
+        asks, refusal = self._device_requests(pod, ask.device_model)
         return PodClass(
             framework=ask,
             asks=tuple(asks),
@@ -179,6 +183,22 @@ class Classifier:
             appearance=appearance,
             quota=self._quota_of(pod, asks),
         )
+
+    def _device_requests(self, pod: Pod, model: DeviceModel) -> tuple[list[Ask], Refusal | None]:
+        if model.is_plain:
+            return [], None
+        # The webhook's defaults apply on HAMi nodes only, so they are not in the pod's spec.
+        if model.per_node and isinstance(mutated := admitted(pod, self._families), Pod):
+            pod = mutated
+        asks: list[Ask] = []
+        refusal: Refusal | None = None
+        for family in self._families.values():
+            answer = family.ask(pod)
+            if isinstance(answer, Refusal):
+                refusal = refusal or answer
+            elif answer is not None:
+                asks.append(answer)
+        return asks, refusal
 
     def _quota_of(self, pod: Pod, asks: Sequence[Ask]) -> str:
         families = (self._families[ask.family] for ask in asks)

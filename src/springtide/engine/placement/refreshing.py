@@ -5,6 +5,7 @@ rules say that read other nodes may change anywhere, so it lies over the rest an
 """
 
 from collections.abc import Callable, Sequence
+from typing import Final
 
 import numpy as np
 
@@ -12,6 +13,7 @@ from springtide.engine.framework.framework import PreparedAsk
 from springtide.engine.framework.verdicts import PASSES, Verdicts, chosen
 from springtide.engine.placement.family import Ask, Rows
 from springtide.engine.placement.grounds import Grounds
+from springtide.engine.placement.plain_nodes import has_all_families, is_plain
 from springtide.engine.placement.screening import Screen
 from springtide.engine.placement.shared_nodes import loads_of_all
 from springtide.engine.placement.table import (
@@ -28,6 +30,9 @@ from springtide.model.columns import Bool, Float32
 from springtide.model.ledger import Ledger
 
 Evaluate = Callable[[PreparedAsk, Ledger, Rows], Verdicts]
+
+_PLAIN_SCORE: Final = np.finfo(np.float32).max
+"""Plain nodes are preferred, which leaves HAMi's devices to the pods that can run nowhere else."""
 
 
 class Refresher:
@@ -133,8 +138,12 @@ class Refresher:
         if table.pod_class.refusal is not None:
             table.code[left] = SENSELESS
             return
+        allows_plain = table.pod_class.allows_plain_nodes
         for index, ask in enumerate(table.asks):
-            if len(left):
+            if allows_plain:
+                self._fitting(table, index, ask, left[~is_plain(self._ledger, ask.family, left)])
+                left = left[table.code[left] == FITS]
+            elif len(left):
                 left = self._fitting(table, index, ask, left)
         if len(left) and table.is_scored:
             table.rank[left] = self._scores(table, left)
@@ -179,6 +188,15 @@ class Refresher:
         return verdicts.fits
 
     def _scores(self, table: Table, rows: Rows) -> Float32:
+        if not table.pod_class.allows_plain_nodes:
+            return self._device_scores(table, rows)
+        scores = np.full(len(rows), _PLAIN_SCORE, np.float32)
+        registered = has_all_families(table.pod_class, self._ledger, rows)
+        if registered.any():
+            scores[registered] = self._device_scores(table, rows[registered])
+        return scores
+
+    def _device_scores(self, table: Table, rows: Rows) -> Float32:
         """Return the scores of rows that fit: the policy's, or else the last family's."""
         ledger, asks = self._ledger, table.asks
         if table.policy is not None:
@@ -209,7 +227,7 @@ class Refresher:
         by_devices = (code == FITS) | (code == DEVICES) | (code == EXACT)
         rows = np.flatnonzero(~table.told[:count] & by_devices)
         for index, ask in enumerate(table.asks):
-            own = rows[table.family[rows] == index]
+            own = rows[(table.family[rows] == index) & self._ledger.is_registered(ask.family, rows)]
             if len(own):
                 self._tell(table, ask, own)
 

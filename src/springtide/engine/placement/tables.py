@@ -191,6 +191,8 @@ class Tables:
         allocations: list[Allocation] = []
         shares: list[tuple[str, tuple[Share, ...]]] = []
         for ask in self.asks_of(pod_class):
+            if pod_class.allows_plain_nodes and ask.family not in self.ledger.inventories_at(row):
+                continue
             answer = self._exact.on_row(ask, row)
             if isinstance(answer, Refusal):
                 return answer

@@ -1,0 +1,85 @@
+"""Finds out which nodes and node groups run HAMi's device plugin, and which a stock one."""
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from msgspec.structs import replace
+
+from springtide.engine.capacity.situation import SizedGroup
+from springtide.engine.placement.family import DeviceFamily
+from springtide.engine.placement.reasons import NODE_UNREGISTERED
+from springtide.engine.simulation.profiled import profile_of, promised
+from springtide.engine.simulation.sanitise import mirrored
+from springtide.engine.simulation.templates import Template, members
+from springtide.model.node import Node
+from springtide.wire.documents import Input
+
+
+class DeviceNodes:
+    """The providers of the resources that count devices, such as `nvidia.com/gpu`.
+
+    `family_of` maps those resources to their device family. HAMi provides `hami_resources` on some
+    node or group, and a stock device plugin or a DRA driver provides `plain_resources`. `hami_nodes`
+    are node names by family: the node or its group is registered or has a device profile.
+    """
+
+    def __init__(self, found: Input, families: Mapping[str, DeviceFamily]) -> None:
+        self.families = families
+        self._profiles = found.profiles
+        kinds = [(name, kind) for name, each in families.items() for kind in each.registrations()]
+        self._family_by_annotation = {kind.annotations[0]: name for name, kind in kinds}
+        self.family_of = {kind.count: name for name, kind in kinds}
+        self.hami_nodes: dict[str, set[str]] = {name: set() for name in families}
+        self.plain_resources = {
+            each.extended_resource for each in found.device_objects.classes.values()
+        }
+        for node, hami_families in self._classify(found):
+            for family in hami_families:
+                self.hami_nodes[family].add(node.name)
+            self.plain_resources.update(
+                name
+                for name, quantity in node.allocatable
+                if name in self.family_of
+                and quantity.nano
+                and self.family_of[name] not in hami_families
+            )
+        self.hami_resources = {
+            name for name, family in self.family_of.items() if self.hami_nodes[family]
+        }
+
+    def with_templates(self, groups: Iterable[SizedGroup]) -> dict[str, frozenset[str]]:
+        """Return `hami_nodes` plus the templates whose registration or device profile is unusable."""
+        unusable = [
+            (family, group.template.node.name)
+            for group in groups
+            if isinstance(group.template, Template)
+            for family, refusal in group.template.refusals
+            if refusal.reasons != (NODE_UNREGISTERED,)
+        ]
+        return {
+            family: frozenset(names).union(name for each, name in unusable if each == family)
+            for family, names in self.hami_nodes.items()
+        }
+
+    def _classify(self, found: Input) -> Iterator[tuple[Node, set[str]]]:
+        """Yield every node and group template with the families that HAMi manages on it."""
+        by_name = {node.name: self._evidence(node) for node in found.nodes}
+        for group in found.groups:
+            nodes = members(group, found.nodes)
+            shared = {family for node in nodes for family in by_name[node.name]}
+            if group.profile and nodes:
+                shared |= self._evidence(nodes[0], group.profile)
+            if group.template is not None:
+                template = replace(group.template, labels=mirrored(group.template.labels))
+                shared |= self._evidence(template, group.profile)
+                yield template, shared
+            by_name.update((node.name, shared) for node in nodes)
+        yield from ((node, by_name[node.name]) for node in found.nodes)
+
+    def _evidence(self, node: Node, profile_name: str = "") -> set[str]:
+        """Return the families that the node registers or that its device profile describes."""
+        known = self._family_by_annotation
+        families = {known[key] for key in node.annotations if key in known}
+        profile = profile_of(node, self._profiles, named=profile_name)
+        if profile is not None:
+            families.update(name for name in self.families if promised(name, profile) is not None)
+        return families

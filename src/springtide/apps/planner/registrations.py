@@ -1,0 +1,88 @@
+"""Checks HAMi's annotations against the kubelet's view: stopped plugins and unrecorded pods."""
+
+from collections.abc import Iterable, Mapping
+
+from msgspec.structs import replace
+
+from springtide.apps.planner.device_models import DeviceModelSelector
+from springtide.engine.placement.family import DeviceFamily, Registration
+from springtide.engine.placement.handshake import down_since
+from springtide.engine.placement.reasons import NODE_UNREGISTERED
+from springtide.model.device import Inventory
+from springtide.model.ledger import Ledger
+from springtide.model.pod import Pod
+from springtide.model.problem import Problem
+
+
+def close_stale_registrations(
+    ledger: Ledger, families: Mapping[str, DeviceFamily]
+) -> list[Problem]:
+    """Remove the devices that the live extender would not use. The ledger must hold no pods yet."""
+    problems = []
+    for family in families.values():
+        kinds = family.registrations()
+        for row, node in enumerate(ledger.nodes):
+            stale = [
+                kind
+                for kind in kinds
+                if kind.annotations[0] in node.annotations and down_since(kind, node) is not None
+            ]
+            if stale:
+                problems.append(_remove_devices(ledger, row, family, stale))
+    return problems
+
+
+def _remove_devices(
+    ledger: Ledger, row: int, family: DeviceFamily, stale: list[Registration]
+) -> Problem:
+    node = ledger.nodes[row]
+    keys = {kind.annotations[0] for kind in stale}
+    annotations = {key: value for key, value in node.annotations.items() if key not in keys}
+    remaining = family.inventory(replace(node, annotations=annotations))
+    cause = (
+        f"the kubelet counts no {' or '.join(kind.count for kind in stale)} and the device plugin "
+        "has not answered HAMi's handshake"
+    )
+    ledger.device_columns(family.name).set_row(
+        row, remaining if isinstance(remaining, Inventory) else None
+    )
+    if remaining is None:
+        ledger.close(row, family.name, "", f"{NODE_UNREGISTERED}: {cause}")
+    return Problem(
+        source="",
+        object=f"Node/{node.name}",
+        field="status.allocatable",
+        message=f"The registered devices are unusable: {cause}. Check the device plugin on this node.",
+    )
+
+
+def unbooked_pods(
+    placed: Iterable[tuple[Pod, str]], ledger: Ledger, selector: DeviceModelSelector
+) -> list[Problem]:
+    """Report pods that use the devices of a HAMi node without an allocation annotation."""
+    problems = []
+    nodes = selector.nodes
+    for pod, _ in placed:
+        held = ledger.holdings.get(pod.uid)
+        if held is None or held.shares or not pod.node_name:
+            continue
+        for name, amount in held.amounts:
+            family = nodes.family_of.get(name)
+            if (
+                family
+                and amount
+                and family in ledger.inventories_at(held.row)
+                and nodes.families[family].decode(pod) is None
+            ):
+                problems.append(_unbooked(pod, name))
+    return problems
+
+
+def _unbooked(pod: Pod, resource: str) -> Problem:
+    return Problem(
+        source="",
+        object=f"Pod/{pod.key}",
+        field="metadata.annotations",
+        message=f"The pod uses {resource} on {pod.node_name} without a HAMi allocation, so HAMi and "
+        "this result count its devices as free. Recreate the pod so that HAMi schedules it.",
+    )
