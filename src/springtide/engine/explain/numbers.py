@@ -50,10 +50,12 @@ class _About(msgspec.Struct, frozen=True):
 
 def device_sentence(refusal: Refusal, cells: Cells | None, wishes: Iterable[Wish]) -> str:
     """Return what these devices, of nodes that all refuse in the same words, lack."""
-    if NODE_UNREGISTERED in refusal.reasons or cells is None:
+    if NODE_UNREGISTERED in refusal.reasons:
         return (
             f"no {refusal.rule} device is registered there; if it has some, start its device plugin"
         )
+    if cells is None:
+        return refusal.detail
     by_kind = {wish.kind: wish for wish in wishes}
     counts = parse(refusal.text)
     if not counts:

@@ -100,14 +100,14 @@ def devices_on(tables: Tables, pod_class: PodClass, row: int) -> Iterator[Device
 
 
 def cells_of(tables: Tables, pod_class: PodClass, family: str, rows: Sequence[int]) -> Cells | None:
-    """Return the devices of rows that refuse by this family, None where nobody knows any."""
+    """Return the devices of rows that this family rejects, or None if no device was evaluated."""
     columns = tables.ledger.devices.get(family)
     ask = next((each for each in pod_class.asks if each.family == family), None)
-    if columns is None or ask is None:
+    table = tables.told(pod_class)
+    if columns is None or ask is None or not _is_by_devices(table, rows[0]):
         return None
     at = np.array(rows, np.intp)
-    codes = tables.told(pod_class).device_codes[at]
-    codes = codes[:, : columns.width]
+    codes = table.device_codes[at, : columns.width]
     present = np.arange(codes.shape[1]) < columns.count[at][:, None]
     reasons = reasons_of(tables, ask, frozenset(distinct(codes[present]).tolist()), fits=False)
     return Cells(columns=columns, rows=at, codes=codes, mask=present, reasons=reasons)

@@ -16,7 +16,7 @@ from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal
 from springtide.vendors.nvidia.ask import request_of
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
-from springtide.wire.hami import Malformed, containers, keys, links, mig, register
+from springtide.wire.hami import Malformed, colon, containers, keys, links, mig, register
 from springtide.wire.hami.allocations import fell_back, realigned, without_ended_init
 
 REGISTER: Final = "hami.io/node-nvidia-register"
@@ -36,8 +36,10 @@ def inventory_of(node: Node) -> Inventory | Refusal | None:
     registration = node.annotations.get(REGISTER)
     if registration is None:
         return None
+    # Device plugins write the colon form up to HAMi 2.7, and JSON from 2.8.
+    decode_devices = colon.decode if colon.matches(registration) else register.decode
     try:
-        devices = register.decode(registration)
+        devices = decode_devices(registration)
     except Malformed as fault:
         return malformed(FAMILY_NAME, f"{REGISTER}: {fault}")
     if not devices:

@@ -3,6 +3,7 @@
 Seven fields or nine; writers of seven knew neither an index nor a mode. Writing always gives nine.
 """
 
+import re
 from collections.abc import Sequence
 
 from springtide.model.device import Device
@@ -11,6 +12,12 @@ from springtide.wire.hami.numbers import quoted, read_bool, read_int, read_int32
 
 _SHORT, _LONG = 7, 9
 _DEFAULT_MODE = "hami-core"
+_START = re.compile(r"[\w.-]+,")
+
+
+def matches(text: str) -> bool:
+    """Return whether a registration starts with a device id and a comma, which JSON never does."""
+    return _START.match(text) is not None
 
 
 def decode(text: str) -> tuple[Device, ...]:
