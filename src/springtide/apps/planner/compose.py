@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.planner.device_problems import NO_EXTENDER
 from springtide.apps.planner.gang_report import gang_report, held_back, limited_by
 from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.report import (
@@ -146,6 +147,8 @@ def _beyond_nodes(stuck: Iterable[StuckReport], pending: int) -> list[str]:
 
 def _awaited(item: StuckReport) -> str:
     namespaces = {each.namespace for each in item.quota}
+    if item.remedy.startswith(NO_EXTENDER):
+        return "HAMi's scheduler"
     if not namespaces:
         return "a change of the scheduler's configuration"
     return f"a larger quota of namespace {namespaces.pop()}"

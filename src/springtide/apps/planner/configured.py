@@ -25,7 +25,9 @@ def configured(
     scheduler = _started(given)
     by_name = {profile.name: objects.framework(profile.framework) for profile in scheduler.profiles}
     return Schedulers(
-        framework=default_rules(device_resources, objects),
+        framework=default_rules(
+            (*device_resources, *given.configuration.ignored_by_scheduler), objects
+        ),
         by_name=by_name,
         managed=frozenset(
             each.name

@@ -12,6 +12,8 @@ from springtide.model.problem import Problem
 from springtide.model.unsupported_vendors import HAMI_VENDOR_BY_RESOURCE, VOLCANO_VGPU
 from springtide.wire.documents import Input
 
+NO_EXTENDER: Final = "The pod uses default-scheduler, which does not call HAMi's extender"
+
 _VENDORS: Final = {**HAMI_VENDOR_BY_RESOURCE, **dict.fromkeys(VOLCANO_VGPU.shared, VOLCANO_VGPU)}
 
 
@@ -55,18 +57,19 @@ def webhook_remedy(pod: Pod, selector: DeviceModelSelector) -> str:
     nodes, names = selector.nodes, selector.device_resources(pod.spec)
     if names <= nodes.plain_resources | (nodes.family_of.keys() - nodes.hami_resources):
         return ""
-    cause = "The pod uses default-scheduler, which does not call HAMi's extender"
     scheduler = f"schedulerName: {selector.hami_scheduler}"
     if not any(nodes.hami_nodes.values()):
         extra = ", ".join(sorted(names.difference(nodes.family_of)))
-        return f"{cause}, and no node is registered with HAMi. Install HAMi, or remove {extra}."
+        return (
+            f"{NO_EXTENDER}, and no node is registered with HAMi. Install HAMi, or remove {extra}."
+        )
     if selector.opts_out(pod):
         return (
-            f"{cause}: the label {WEBHOOK_LABEL}={WEBHOOK_IGNORE} on the pod or its namespace turns "
+            f"{NO_EXTENDER}: the label {WEBHOOK_LABEL}={WEBHOOK_IGNORE} on the pod or its namespace turns "
             f"HAMi's webhook off. Remove the label or set {scheduler}, then recreate the pod."
         )
     return (
-        f"{cause}: HAMi's webhook missed it at creation. Check that the webhook is running, then "
+        f"{NO_EXTENDER}: HAMi's webhook missed it at creation. Check that the webhook is running, then "
         f"recreate the pod so that it gets {scheduler}."
     )
 
