@@ -109,7 +109,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     "devices_total",
     type=Limit("NAME:N", "NVIDIA:16"),
     multiple=True,
-    help="Never plan for more devices of this family (NVIDIA) or registered type. May be repeated.",
+    help="Never plan for more devices of this family (NVIDIA) or type. May be repeated.",
 )
 @click.option(
     "--max-resource-total",

@@ -22,7 +22,8 @@ WORKLOADS_MAX: Final = 100
 class Asked(msgspec.Struct, frozen=True, kw_only=True):
     """One ask: a pod that stands for all like it, what it is called, and who asks so.
 
-    One that `is_nobodys` was written without a namespace, so that no quota bounds it.
+    One that `is_nobodys` was written without a namespace, so that no quota bounds it. `rows`
+    restricts the result to some nodes.
     """
 
     name: str
@@ -36,6 +37,7 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True):
     device: str = ""
     portion: str = ""
     is_nobodys: bool = False
+    rows: frozenset[int] | None = None
 
 
 # Asks of pods

@@ -8,7 +8,9 @@ import msgspec
 
 from springtide.apps.headroom import asks, ladder, written
 from springtide.apps.headroom.asks import Asked
+from springtide.apps.headroom.plain_devices import PlainDevices
 from springtide.apps.headroom.written import Making
+from springtide.apps.planner.device_models import DeviceModelSelector
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.picture import Picture
 from springtide.engine.placement.classes import Classifier
@@ -42,6 +44,8 @@ class Subjects(msgspec.Struct, frozen=True, kw_only=True):
 
     picture: Picture
     pods: Sequence[Pod]
+    device_models: DeviceModelSelector
+    plain: PlainDevices
     given: frozenset[str] = frozenset()
     claiming: tuple[Pod, ...] = ()
 
@@ -67,8 +71,12 @@ def chosen(
     making = Making(
         families=families,
         types=ladder.device_types(ledger),
-        tolerations=written.tolerations(ledger),
-        scheduler=_scheduler(pods, families),
+        tolerations=written.tolerations(ledger, subjects.plain.rows),
+        device_models=subjects.device_models,
+        plain=subjects.plain,
+        scheduler=_scheduler(pods, families)
+        if subjects.device_models.profiles
+        else DEFAULT_SCHEDULER,
     )
     of_pods = asks.of_pods(pods, classifier) if "pods" in about else []
     found: Mapping[About, Sequence[Asked]] = {

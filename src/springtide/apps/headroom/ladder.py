@@ -1,5 +1,6 @@
 """The standard ladder: parts of a device, whole devices, and without any devices cpu and memory."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -22,14 +23,41 @@ PLAIN: Final = (("1", "4Gi"), ("2", "8Gi"), ("4", "16Gi"), ("8", "32Gi"), ("16",
 
 def ladder(ledger: Ledger, making: Making) -> list[Asked]:
     """Return the ladder of every device type; more devices than a node has are left out."""
-    if not making.types:
+    plain_rows = making.plain.rows
+    if not making.types and not plain_rows:
         return [_plain(cpu, memory, making) for cpu, memory in PLAIN]
-    return [
-        ask
+    hami = [
+        replace(ask, rows=_registered_rows(ledger, family)) if plain_rows else ask
         for family, types in making.types.items()
         for name in types
         for ask in _of_type(ledger.devices[family], name, making)
     ]
+    return [*hami, *_extended_resources(making.without_hami())]
+
+
+def _registered_rows(ledger: Ledger, family: str) -> frozenset[int]:
+    return frozenset(np.flatnonzero(ledger.is_registered(family, np.arange(ledger.count))).tolist())
+
+
+def _extended_resources(making: Making) -> Iterator[Asked]:
+    """Yield the ladders of plain accelerators and of extended resources that DRA provides."""
+    plain = making.plain
+    limits: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
+    for each, units in plain.units.items():
+        if each.replicas > 1:
+            # A second replica of a shared device gives a pod no more of it.
+            limits[f"{each.type} replica", each.resource].update(dict.fromkeys(units, 1))
+        else:
+            limits[each.type, each.resource].update(units)
+    for resource in plain.dra_resources:
+        limits[f"{resource} via DRA", resource] = dict.fromkeys(plain.dra_rows, max(WHOLE))
+    for (title, resource), by_row in limits.items():
+        for count in WHOLE:
+            if count <= max(by_row.values()):
+                asked = _asked(
+                    f"{count} {title}", Spelling(((resource, parse(str(count))),)), making
+                )
+                yield replace(asked, device=title, portion=str(count), rows=frozenset(by_row))
 
 
 def device_types(ledger: Ledger) -> Mapping[str, tuple[str, ...]]:

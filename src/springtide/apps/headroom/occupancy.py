@@ -6,9 +6,11 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
+from springtide.apps.headroom.plain_devices import UnitsByRow, allocatable_units
 from springtide.apps.headroom.pools import Pools
 from springtide.apps.headroom.report import DevicesReport, PoolReport
-from springtide.model.columns import Bool
+from springtide.model.accelerators import PlainAccelerator
+from springtide.model.columns import Bool, Int64
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
 
@@ -18,11 +20,15 @@ BINS: Final = QUARTERS + 2
 
 def occupancy(ledger: Ledger, pools: Pools) -> tuple[PoolReport, ...]:
     """Return every pool with its devices."""
+    plain = allocatable_units(ledger)
     return tuple(
         PoolReport(
             name=name,
             nodes=int((pools.of_row == index).sum()),
-            devices=tuple(_devices(ledger, pools, index)),
+            devices=(
+                *_devices(ledger, pools, index),
+                *_plain(ledger, plain, pools.of_row == index),
+            ),
         )
         for index, name in enumerate(pools.names)
     )
@@ -39,6 +45,46 @@ def _devices(ledger: Ledger, pools: Pools, pool: int) -> Iterator[DevicesReport]
                 yield _type(columns, name, rows, cells)
 
 
+def _plain(ledger: Ledger, plain: UnitsByRow, in_pool: Bool) -> Iterator[DevicesReport]:
+    for accelerator, by_row in plain.items():
+        rows = [row for row in by_row if in_pool[row]]
+        if rows:
+            yield _plain_type(ledger, accelerator, rows)
+
+
+def _plain_type(ledger: Ledger, accelerator: PlainAccelerator, rows: list[int]) -> DevicesReport:
+    """Assume that replicas in use are spread evenly over a node's devices; the API does not say."""
+    resources, replicas = ledger.resources, accelerator.replicas
+    index = resources.index(accelerator.resource)
+    slots = resources.allocatable[index, rows]
+    used = np.minimum(resources.used[index, rows], slots)
+    devices = -(-slots // replicas)
+    on_each, with_one_more = np.divmod(used, devices)
+    histogram = np.zeros(BINS, np.int64)
+    np.add.at(histogram, _bins(replicas, on_each), devices - with_one_more)
+    np.add.at(histogram, _bins(replicas, on_each + 1), with_one_more)
+    return DevicesReport(
+        family=accelerator.family,
+        type=accelerator.type,
+        devices=int(devices.sum()),
+        unused=int(histogram[-1]),
+        unhealthy=0,
+        memory_mib=accelerator.memory_mib * int(devices.sum()),
+        memory_used_mib=accelerator.memory_mib * int(used.sum()) // replicas,
+        cores=0,
+        cores_used=0,
+        slots=int(slots.sum()),
+        slots_used=int(used.sum()),
+        free_memory=tuple(histogram.tolist()),
+    )
+
+
+def _bins(total: Int64 | int, used: Int64) -> Int64:
+    """Return each device's bin in the histogram of free memory."""
+    quarters = np.clip(-((used - total) * QUARTERS // np.maximum(total, 1)), 0, QUARTERS)
+    return np.where((used <= 0) & (total > 0), QUARTERS + 1, quarters)
+
+
 def _type(
     columns: DeviceColumns, name: str, rows: npt.NDArray[np.intp], cells: Bool
 ) -> DevicesReport:
@@ -47,9 +93,7 @@ def _type(
     serves = columns.healthy[rows][cells] & ~columns.cordoned[rows][cells]
     serves &= columns.opaque[rows][cells] == 0
     is_unused = serves & (slots_used == 0) & (memory_used == 0) & (cores_used == 0)
-    free = memory.astype(np.int64) - memory_used
-    quarters = np.clip(-(-free * QUARTERS // np.maximum(memory, 1)), 0, QUARTERS)
-    bins = np.where((memory_used <= 0) & (memory > 0), QUARTERS + 1, quarters)
+    bins = _bins(memory.astype(np.int64), memory_used.astype(np.int64))
     return DevicesReport(
         family=columns.family,
         type=name,

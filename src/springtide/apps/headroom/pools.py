@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from springtide.apps.headroom.plain_devices import UnitsByRow, allocatable_units
 from springtide.base.errors import SpringtideError
 from springtide.base.nearest import nearest
 from springtide.engine.placement.family import Rows
@@ -49,7 +50,8 @@ def pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -> Pools
         return _named(GROUP, _groups(ledger, groups))
     labelled = any(INSTANCE_TYPE in node.labels for node in ledger.nodes)
     if by == DEVICES or (not by and not labelled):
-        return _named(DEVICES, [_types(ledger, row) for row in range(ledger.count)])
+        plain = allocatable_units(ledger)
+        return _named(DEVICES, [_types(ledger, row, plain) for row in range(ledger.count)])
     label = by or INSTANCE_TYPE
     known = {key for node in ledger.nodes for key in node.labels}
     if ledger.count and label not in known:
@@ -71,11 +73,12 @@ def _groups(ledger: Ledger, groups: Sequence[NodeGroup]) -> list[str]:
     return [owners.get(node.name, NO_GROUP) for node in ledger.nodes]
 
 
-def _types(ledger: Ledger, row: int) -> str:
+def _types(ledger: Ledger, row: int, plain: UnitsByRow) -> str:
     found = [
         device.type or columns.family
         for columns in ledger.devices.values()
         if (inventory := columns.inventory_at(row)) is not None
         for device in inventory.devices
     ]
+    found += [each.type for each, rows in plain.items() if row in rows]
     return " + ".join(sorted(set(found))) or NO_DEVICES

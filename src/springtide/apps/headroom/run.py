@@ -8,15 +8,15 @@ from msgspec.structs import replace
 from springtide.apps.headroom.asks import Asked, claiming
 from springtide.apps.headroom.choosing import Request, Subjects, chosen
 from springtide.apps.headroom.compose import Answered, compose
+from springtide.apps.headroom.plain_devices import plain_devices
 from springtide.apps.headroom.pools import pools
 from springtide.apps.headroom.report import HeadroomReport
 from springtide.apps.planner.device_problems import device_problems
 from springtide.apps.planner.gang_places import Standing
 from springtide.apps.planner.onlooker import NOBODY, Onlooker
-from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.schedulers import scheduler_notes
 from springtide.apps.planner.setting import input_report
-from springtide.apps.planner.stage import staged
+from springtide.apps.planner.stage import Stage, staged
 from springtide.base.clock import Clock
 from springtide.base.progress import Progress
 from springtide.base.telling import Level, Tell
@@ -50,7 +50,7 @@ def run(
     policies = request.policies
     with staged(whole, policies=policies, calls=None, clock=clock, onlooker=onlooker) as stage:
         picture = stage.picture
-        subjects = _subjects(found, picture, given)
+        subjects = _subjects(found, stage, given)
         asked = chosen(request, subjects, stage.families, stage.classifier)
         asks = _watched(asked.asks, onlooker.progress)
         answers = list(_answers(asks, stage.classifier, stage.tables))
@@ -58,7 +58,7 @@ def run(
         gangs = tuple(Standing(picture.gangs, ground).all())
         account = stage.heard.account()
     _tell(answers, onlooker.tell)
-    waiting = [each.pod for each in asked.asks]
+    waiting = [each.pod for each in asked.asks if each.source != "Ladder"]
     notes = (
         *claiming(subjects.pods),
         *scheduler_notes(stage.judges, waiting, found.selecting),
@@ -93,13 +93,16 @@ def _apart(pod: Pod, number: int) -> Pod:
     return replace(pod, uid=f"{_ASKED}{number}", node_name="")
 
 
-def _subjects(found: Input, picture: Picture, given: Sequence[Pod]) -> Subjects:
+def _subjects(found: Input, stage: Stage, given: Sequence[Pod]) -> Subjects:
+    picture = stage.picture
     names = frozenset(pod.uid for pod in given)
     stored = {pod.key for pod in found.pods}
     planned = (pod for pod in picture.waiting if pod.uid not in names and pod.key not in stored)
     return Subjects(
         picture=picture,
         pods=(*found.pods, *planned),
+        device_models=stage.device_models,
+        plain=plain_devices(picture.ledger, found.device_objects),
         given=names,
         claiming=tuple(pod for pod in given if pod.spec.device_claims),
     )
@@ -118,4 +121,7 @@ def _answers(asks: Iterable[Asked], classifier: Classifier, tables: Tables) -> I
         elif asked.denied:
             yield Answered(asked=asked, room=None)
         else:
-            yield Answered(asked=asked, room=room(pod_class, tables, overlay, walks))
+            found = room(pod_class, tables, overlay, walks)
+            yield Answered(
+                asked=asked, room=found if asked.rows is None else found.restrict(asked.rows)
+            )

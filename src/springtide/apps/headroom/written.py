@@ -4,20 +4,23 @@ from collections.abc import Mapping
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.headroom import words
 from springtide.apps.headroom.asks import Asked
+from springtide.apps.headroom.plain_devices import PlainDevices
 from springtide.apps.headroom.report import Source
+from springtide.apps.planner.device_models import WEBHOOK_IGNORE, WEBHOOK_LABEL, DeviceModelSelector
 from springtide.base.errors import SpringtideError
 from springtide.base.names import CPU, EPHEMERAL_STORAGE, MEMORY, NATIVE_NAMES
 from springtide.base.nearest import nearest
 from springtide.base.quantity import MalformedQuantity, Quantity, parse
 from springtide.base.taints import REPELLING_EFFECTS, Toleration
-from springtide.engine.placement.admission import admitted
 from springtide.engine.placement.family import DeviceFamily, Portion
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Container, Pod, PodSpec
 from springtide.model.refusal import Refusal
+from springtide.wire.k8s.specs import DEFAULT_SCHEDULER
 
 TYPE: Final = "type"
 _NAMESPACE: Final = "default"
@@ -34,23 +37,47 @@ class Making(msgspec.Struct, frozen=True, kw_only=True):
     types: Mapping[str, tuple[str, ...]]
     tolerations: tuple[Toleration, ...]
     scheduler: str
+    device_models: DeviceModelSelector
+    plain: PlainDevices
+    labels: Mapping[str, str] = {}
+
+    def without_hami(self) -> "Making":
+        """Return the settings for pods that stay with the default scheduler."""
+        if not self.device_models.managed and not self.types:
+            return self
+        return replace(self, scheduler=DEFAULT_SCHEDULER, labels={WEBHOOK_LABEL: WEBHOOK_IGNORE})
 
 
 def of_text(text: str, making: Making) -> Asked:
     """Return the ask that a person writes as `gpu=1,gpumem=16384,cpu=4,memory=16Gi,type=A100`."""
     amounts: dict[str, Quantity] = {}
-    annotations: dict[str, str] = {}
+    device_type = ""
     for part in filter(None, (part.strip() for part in text.split(","))):
         word, sign, value = (piece.strip() for piece in part.partition("="))
         if not sign or not value:
             raise InvalidAsk(f"--ask {text}: {part!r} is no NAME=AMOUNT, such as cpu=4.")
         if word == TYPE:
-            annotations.update(_type(value, text, making))
+            device_type = value
         else:
             amounts[_resource(word, text, making)] = _amount(value, part, text)
     if not amounts:
         raise InvalidAsk(f"--ask {text!r} asks for nothing; write for example cpu=4,memory=16Gi.")
-    return made(text, "Given", text.replace(",", " "), amounts, making, annotations=annotations)
+    title = text.replace(",", " ")
+    rows = _plain_rows(device_type, making)
+    if rows:
+        asked = made(text, "Given", title, amounts, making.without_hami(), annotations={})
+        return replace(asked, rows=rows)
+    annotations = _type(device_type, text, making) if device_type else {}
+    return made(text, "Given", title, amounts, making, annotations=annotations)
+
+
+def _plain_rows(device_type: str, making: Making) -> frozenset[int]:
+    """Return the rows with plain accelerators of this type, unless a HAMi type matches too."""
+    word = device_type.lower()
+    if not word or any(word in name.lower() for types in making.types.values() for name in types):
+        return frozenset()
+    matching = (rows for each, rows in making.plain.units.items() if word in each.type.lower())
+    return frozenset().union(*matching)
 
 
 def made(
@@ -74,15 +101,16 @@ def made(
             tolerations=making.tolerations,
             scheduler_name=making.scheduler,
         ),
+        labels=making.labels,
         annotations=annotations,
     )
-    answer = admitted(pod, making.families)
+    answer = making.device_models.admit(pod)
     if isinstance(answer, Refusal):
         return Asked(name=name, source=source, text=text, pod=pod, denied=answer.text)
     return Asked(name=name, source=source, text=text, pod=answer, is_nobodys=True)
 
 
-def tolerations(ledger: Ledger) -> tuple[Toleration, ...]:
+def tolerations(ledger: Ledger, plain_rows: frozenset[int] = frozenset()) -> tuple[Toleration, ...]:
     """Return what an ask tolerates that states nothing: what keeps others off nodes with devices.
 
     Marks of Kubernetes itself, such as those of nodes that are not ready, are not tolerated.
@@ -93,7 +121,7 @@ def tolerations(ledger: Ledger) -> tuple[Toleration, ...]:
         for row in range(ledger.count)
         if columns.inventory[row] >= 0
     }
-    sets = {int(ledger.taintset[row]) for row in rows}
+    sets = {int(ledger.taintset[row]) for row in rows | plain_rows}
     taints = {taint for code in sets for taint in ledger.taintsets.values[code]}
     return tuple(
         Toleration(key=taint.key, operator="Equal", value=taint.value, effect=taint.effect)
@@ -105,8 +133,12 @@ def tolerations(ledger: Ledger) -> tuple[Toleration, ...]:
 def _resource(word: str, text: str, making: Making) -> str:
     if word in NATIVE_NAMES or "/" in word or word.startswith("hugepages-"):
         return word
-    known = sorted(name for each in making.families.values() for name in each.resource_names())
+    managed = {name for each in making.families.values() for name in each.resource_names()}
+    present = {each.resource for each in making.plain.units}
+    known = sorted(managed | present)
     found = [name for name in known if words.short(name) == word]
+    if not making.types:
+        found = [name for name in found if name in present] or found
     if len(found) == 1:
         return found[0]
     if found:
@@ -139,5 +171,6 @@ def _type(value: str, text: str, making: Making) -> dict[str, str]:
                 raise InvalidAsk(f"--ask {text}: {spelling.text}.")
             return dict(spelling.annotations)
     known = sorted(name for types in making.types.values() for name in types)
+    known += dict.fromkeys(each.type for each in making.plain.units)
     there = f"there are {', '.join(known)}" if known else "the input has no devices"
     raise InvalidAsk(f"--ask {text}: no device has a type with {value!r}; {there}.")

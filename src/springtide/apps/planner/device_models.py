@@ -27,8 +27,8 @@ WEBHOOK_IGNORE: Final = "ignore"
 class DeviceModelSelector:
     """Decides for each pod whether HAMi's rules apply on all nodes, on HAMi nodes, or not at all.
 
-    `managed` are the resources of HAMi's extender in the scheduler configuration, and
-    `hami_scheduler` is the name that HAMi's webhook writes into pods.
+    `profiles` are the configured scheduler names, `managed` the resources of their HAMi extender,
+    and `hami_scheduler` is the name that HAMi's webhook writes into pods.
     """
 
     def __init__(
@@ -45,12 +45,12 @@ class DeviceModelSelector:
             name for each in families.values() for name in each.relevant_annotations()
         )
         extenders = sorted_out(found.scheduler, families)
-        self._profiles = extenders.schedulers
+        self.profiles = extenders.schedulers
         self.managed = frozenset(
             resource.name for _, each in extenders.own for resource in each.managed_resources
         )
-        is_renamed = bool(self.managed) and HAMI_SCHEDULER not in self._profiles
-        self.hami_scheduler = min(self._profiles) if is_renamed else HAMI_SCHEDULER
+        is_renamed = bool(self.managed) and HAMI_SCHEDULER not in self.profiles
+        self.hami_scheduler = min(self.profiles) if is_renamed else HAMI_SCHEDULER
         self._by_spec: dict[PodSpec, DeviceModel] = {}
 
     def select(self, pod: Pod) -> DeviceModel:
@@ -87,7 +87,7 @@ class DeviceModelSelector:
 
     def calls_hami(self, spec: PodSpec) -> bool:
         """Return whether the pod's scheduler is known to call HAMi's extender for it."""
-        if spec.scheduler_name in self._profiles:
+        if spec.scheduler_name in self.profiles:
             return not self.managed.isdisjoint(resource_names(spec))
         return spec.scheduler_name == HAMI_SCHEDULER
 
@@ -112,7 +112,7 @@ class DeviceModelSelector:
         )
 
     def _has_stock_scheduler(self, spec: PodSpec) -> bool:
-        return spec.scheduler_name == DEFAULT_SCHEDULER and DEFAULT_SCHEDULER not in self._profiles
+        return spec.scheduler_name == DEFAULT_SCHEDULER and DEFAULT_SCHEDULER not in self.profiles
 
     def _select_for_spec(self, spec: PodSpec) -> DeviceModel:
         names = self.device_resources(spec)
@@ -127,7 +127,7 @@ class DeviceModelSelector:
             return DeviceModel(counted=unsupported)
         if names.isdisjoint(self.nodes.hami_resources):
             # A configured profile specifies for itself which resources it ignores.
-            counted = unsupported if spec.scheduler_name in self._profiles else names | unsupported
+            counted = unsupported if spec.scheduler_name in self.profiles else names | unsupported
             return DeviceModel(is_plain=True, counted=counted)
         per_node = tuple((name, self.nodes.family_of[name]) for name in sorted(names))
         return DeviceModel(counted=names | unsupported, per_node=per_node)

@@ -2,7 +2,7 @@
 
 Cluster Autoscaler's resource quotas. What counts is the capacity of nodes, cores rounded up to
 whole ones; virtual nodes do not count. Ours counts every node by itself, where the original takes
-all nodes of a group for equal to the first it saw, and counts registered devices, by family and by
+all nodes of a group for equal to the first it saw, and counts HAMi and plain devices, by family and by
 type, where the original looks at a label and at one extended resource.
 """
 
@@ -18,6 +18,7 @@ from springtide.base.quantity import NANO, Format, Quantity
 from springtide.base.selectors import Selector
 from springtide.engine.capacity.explain import LIMIT
 from springtide.engine.simulation.templates import Template
+from springtide.model.accelerators import plain_accelerators
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
@@ -160,7 +161,13 @@ def content(node: Node, inventories: Iterable[tuple[str, Inventory]] = ()) -> Co
         return {}
     counted = {name: quantity.value() for name, quantity in node.capacity}
     counted[NODES] = 1
-    for family, inventory in inventories:
+    by_family = dict(inventories)
+    plain: Counter[str] = Counter()
+    for each, units in plain_accelerators(node.capacity, node.labels, hami_families=by_family):
+        plain.update(dict.fromkeys((each.family, each.type), each.devices(units)))
+    # Without a product label the type is the resource's name, which keeps counting units.
+    counted = {**plain, **counted}
+    for family, inventory in by_family.items():
         counted[family] = len(inventory.devices)
         counted |= Counter(device.type for device in inventory.devices)
     return {name: count for name, count in counted.items() if count > 0}

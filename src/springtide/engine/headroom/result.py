@@ -1,8 +1,9 @@
 """What is known of the room for one class."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
+import numpy as np
 
 from springtide.engine.placement.family import Rows
 from springtide.model.columns import Int64
@@ -19,3 +20,10 @@ class Room(msgspec.Struct, frozen=True, kw_only=True):
     counts: Int64
     refusals: Sequence[tuple[Refusal, Rows]]
     is_cut: bool = False
+
+    def restrict(self, rows: Collection[int]) -> "Room":
+        """Return the result for these rows only."""
+        keep = np.zeros(len(self.counts), np.bool_)
+        keep[list(rows)] = True
+        refusals = [(refusal, own[keep[own]]) for refusal, own in self.refusals]
+        return Room(counts=self.counts * keep, refusals=refusals, is_cut=self.is_cut)

@@ -15,6 +15,7 @@ import msgspec
 from springtide.base.names import CPU, MEMORY
 from springtide.engine.capacity.options import Judgement, Option
 from springtide.engine.framework.requests import pod_requests
+from springtide.model.accelerators import has_accelerators
 from springtide.model.resources import Amounts, amounts
 
 _GIB = 1 << 30
@@ -80,7 +81,7 @@ class Price:
         return self._factor(option, count) * (price * count + calm) / (worth + calm)
 
     def _factor(self, option: Option, count: int) -> float:
-        if option.template.inventories:
+        if option.template.inventories or has_accelerators(option.template.node):
             return _DEVICE_FACTOR
         have = amounts(option.template.node.capacity).get(CPU, 0)
         if have <= 0:

@@ -1,0 +1,55 @@
+"""Indexes the accelerators that HAMi does not manage by the nodes that have them."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from springtide.engine.dynamic_resources.copies import slices_by_node
+from springtide.model.accelerators import (
+    PlainAccelerator,
+    accelerator_family,
+    is_accelerator_driver,
+    plain_accelerators,
+)
+from springtide.model.ledger import Ledger
+from springtide.model.resource_claims import DeviceObjects
+
+UnitsByRow = Mapping[PlainAccelerator, Mapping[int, int]]
+
+
+class PlainDevices(msgspec.Struct, frozen=True, kw_only=True):
+    """`units` are what device plugins advertise; DRA provides `dra_resources` on `dra_rows`."""
+
+    units: UnitsByRow = {}
+    dra_resources: Sequence[str] = ()
+    dra_rows: frozenset[int] = frozenset()
+
+    @property
+    def rows(self) -> frozenset[int]:
+        """Return the rows that have any of these devices."""
+        return self.dra_rows.union(*self.units.values())
+
+
+def plain_devices(ledger: Ledger, objects: DeviceObjects) -> PlainDevices:
+    """Return the accelerators that pods can request as ordinary extended resources."""
+    names = {each.extended_resource for each in objects.classes.values()}
+    resources = sorted(filter(accelerator_family, names))
+    rows = frozenset(
+        ledger.rows[node]
+        for node, slices in slices_by_node(objects.slices.values() if resources else ()).items()
+        if node in ledger.rows and any(is_accelerator_driver(each.driver) for each in slices)
+    )
+    return PlainDevices(
+        units=allocatable_units(ledger), dra_resources=resources if rows else (), dra_rows=rows
+    )
+
+
+def allocatable_units(ledger: Ledger) -> UnitsByRow:
+    """Return each plain accelerator with its allocatable units by row, sorted by type."""
+    units: dict[PlainAccelerator, dict[int, int]] = defaultdict(dict)
+    for row, node in enumerate(ledger.nodes):
+        hami = [family for family, names in ledger.hami_nodes.items() if node.name in names]
+        for each, count in plain_accelerators(node.allocatable, node.labels, hami_families=hami):
+            units[each][row] = count
+    return {each: units[each] for each in sorted(units, key=msgspec.structs.astuple)}
