@@ -110,7 +110,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     "devices_total",
     type=Limit("NAME:N", "NVIDIA:16"),
     multiple=True,
-    help="Never plan for more devices of this family (NVIDIA) or registered type. May be repeated.",
+    help="Never plan for more devices of this family (NVIDIA) or type. May be repeated.",
 )
 @click.option(
     "--max-resource-total",
@@ -188,6 +188,7 @@ def plan(
     node_policy: str,
     device_policy: str,
     strict_hami: bool,
+    device_model: Literal["auto", "hami", "plain"],
     call_extenders: bool,
     extender_budget: float,
     extender_max_calls: int,
@@ -224,6 +225,7 @@ def plan(
             node_policy=node_policy,
             device_policy=device_policy,
             is_strict=strict_hami,
+            device_model=device_model,
             calls_extenders=call_extenders,
             extender_budget_s=extender_budget,
             extender_calls_max=extender_max_calls,
