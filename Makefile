@@ -12,7 +12,8 @@ BIN := $(VENV)/bin
 LOCKED := $(VENV)/.locked
 INSTALLED := $(VENV)/.installed
 DEV_INSTALLED := $(VENV)/.dev-installed
-# Most installed modules are never imported, and compiling them takes longer than installing them.
+# Compiling every dependency takes longer than installing it, so the demo caches bytecode on first import.
+unexport PYTHONDONTWRITEBYTECODE
 PIP_INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --no-deps
 PYTEST := $(BIN)/python -m pytest
 COMPILE := $(BIN)/uv pip compile --universal --generate-hashes --no-annotate \
@@ -47,6 +48,7 @@ $(LOCKED): requirements/run.txt requirements/build.txt
 
 $(DEV_INSTALLED): $(LOCKED) requirements/dev.txt
 	$(PIP_INSTALL) --require-hashes -r requirements/dev.txt
+	@$(BIN)/python -m compileall -qq -j 0 -x /tests/ $(VENV)/lib || true
 	@touch $@
 
 $(INSTALLED): $(LOCKED) pyproject.toml

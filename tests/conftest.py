@@ -1,5 +1,6 @@
 """Test tiers, and settings that apply to every test."""
 
+import gc
 from pathlib import Path
 
 import pytest
@@ -35,6 +36,18 @@ def pytest_itemcollected(item):
     folder = item.path.relative_to(HERE).parts[0]
     if folder in {"e2e", "soak"} and item.get_closest_marker("soak") is None:
         item.add_marker(folder)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Keep the garbage collector from scanning the collected tests over and over."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.set_threshold(20_000)
+        gc.enable()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -176,6 +176,7 @@ def series(name: str, member: str, values: str) -> dict[str, str]:
     return {"series": f"{name}{{{labels}}}", "values": values}
 
 
+@pytest.mark.e2e
 def test_fc_074_series_of_deleted_pods_do_not_count(tmp_path: Path) -> None:
     """A pod that ended 40 s ago is within the time that the query looks back, for ten evaluations."""
     promtool = shutil.which("promtool")

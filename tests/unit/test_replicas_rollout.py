@@ -23,6 +23,7 @@ def documents(path: Path) -> list[Any]:
     return [each.value for each in yaml.documents(path.read_bytes(), path.name)]
 
 
+@pytest.mark.e2e
 def test_the_commands_that_need_no_cluster_go_through_in_their_order(tmp_path: Path) -> None:
     """Covers R-45 in part: what is printed shrinks nothing before the last step."""
     shell = Shell(tmp_path)

@@ -84,6 +84,7 @@ def test_processes_give_the_answer_of_one(capsys: Captured) -> None:
     assert together["checks"] == alone["checks"]
 
 
+@pytest.mark.e2e
 def test_a_dask_cluster_gives_the_answer_of_one_process(tmp_path: Path, capsys: Captured) -> None:
     asked = ["--policy", "fgd,random", "--seeds", "1-2", "-o", "json"]
     bench(*asked)

@@ -164,6 +164,7 @@ def test_bash_offers_it(words: list[str], offered: list[str], tmp_path: Path) ->
         ("springtide plan -o j", "json"),
     ],
 )
+@pytest.mark.e2e
 def test_fish_offers_it(line: str, offered: str, tmp_path: Path) -> None:
     fish = shell("fish")
     asking = f"springtide completion fish | source; complete --do-complete {shlex.quote(line)}"
@@ -187,6 +188,7 @@ def test_fish_offers_it(line: str, offered: str, tmp_path: Path) -> None:
         ("springtide plan -o js", "-o json "),
     ],
 )
+@pytest.mark.e2e
 def test_zsh_completes_it(line: str, completed: str, tmp_path: Path) -> None:
     zsh = shell("zsh")
     env = {**installed(tmp_path), "HOME": str(tmp_path), "TERM": "dumb", "PS1": "> "}
