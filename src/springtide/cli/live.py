@@ -8,7 +8,8 @@ from springtide.cli.endings import DENIED, UNREACHABLE, USAGE, Ended
 from springtide.cli.options import Cluster
 from springtide.edge import kube
 from springtide.edge.machine import SeededRng, noise
-from springtide.wire.k8s.resources import Resource
+from springtide.model.problem import Problem
+from springtide.wire.k8s.resources import QUEUED_WORKLOADS, Resource
 
 
 def read(cluster: Cluster, resources: Sequence[Resource], *, onlooker: Onlooker) -> kube.Harvest:
@@ -44,6 +45,19 @@ def notes(harvest: kube.Harvest) -> tuple[str, ...]:
         names = ", ".join(each.name for each in harvest.unserved)
         found.append(f"Not read, because this cluster does not serve them: {names}.")
     return tuple(found)
+
+
+def problems(harvest: kube.Harvest) -> tuple[Problem, ...]:
+    """Return a blocking problem if workloads that may be waiting could not be listed."""
+    names = ", ".join(each.name for each in harvest.denied if each in QUEUED_WORKLOADS)
+    message = (
+        "listing is forbidden, so workloads that have no pods yet are missing. "
+        "Grant the list permission for all namespaces."
+    )
+    problem = Problem(
+        source=f"cluster {harvest.name}", object=names, message=message, is_blocking=True
+    )
+    return (problem,) if names else ()
 
 
 class _Counted:

@@ -1,6 +1,7 @@
 """Quotas of the input as limits on devices: which names count, what their amounts mean, what is wrong.
 
-Where several objects limit the same resource of a namespace the last one counts, as it does for HAMi.
+Where several objects limit the same resource of a namespace the last one by name counts, as it does
+for HAMi after it has listed them.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -33,7 +34,7 @@ def quotas_of(
         for name, factor in family.quota_factors().items()
     }
     reading = _Reading(factors, problems)
-    for quota in found:
+    for quota in sorted(found, key=lambda each: each.key):
         for resource, quantity in quota.limits:
             if resource in factors:
                 reading.take(quota, resource, quantity=quantity)

@@ -14,6 +14,7 @@ from springtide.base.telling import Level, Tell, Untold
 from springtide.edge.cluster.errors import ClusterFault, Denied, NotServed, Unknown
 from springtide.edge.kube.asking import Patience
 from springtide.edge.kube.connection import Access, connect
+from springtide.edge.kube.discovery import Discovery
 from springtide.edge.kube.listing import pages
 from springtide.edge.kube.transport import Answer, Get, Query
 from springtide.wire.k8s.resources import Resource
@@ -59,10 +60,13 @@ async def _harvest(
     async with await connect(access) as connection:
         turns = asyncio.Semaphore(CONCURRENCY_MAX)
         get = _told(connection.get, tell)
+        discovery = Discovery(get, patience)
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
-                    group.create_task(_outcome(get, each, patience, progress, turns))
+                    group.create_task(
+                        _outcome(get, each, patience, progress, turns, discovery=discovery)
+                    )
                     for each in resources
                 ]
         except* ClusterFault as faults:
@@ -76,10 +80,16 @@ async def _outcome(
     patience: Patience,
     progress: Progress,
     turns: asyncio.Semaphore,
+    *,
+    discovery: Discovery,
 ) -> list[bytes] | ClusterFault:
     async with turns:
+        versions = await discovery.versions(resource)
+        if not versions:
+            return NotServed(f"The cluster does not serve {resource.name}.")
+        served = msgspec.structs.replace(resource, versions=versions)
         try:
-            found = await pages(get, resource, patience=patience)
+            found = await pages(get, served, patience=patience)
         except NotServed as fault:
             return fault
         except Unknown:

@@ -56,6 +56,7 @@ class Classes:
     def __init__(self) -> None:
         self._priorities: dict[str, Priority] = {}
         self._default_priority = Priority(0)
+        self.default_priority_class = ""
         self._runtimes: dict[str, Runtime] = {}
         self._admitted: dict[tuple[PodSpec, Named], PodSpec] = {}
 
@@ -66,6 +67,7 @@ class Classes:
         self._priorities.setdefault(read.metadata.name, priority)
         if read.global_default and is_new:
             self._default_priority = priority
+            self.default_priority_class = read.metadata.name
         return is_new
 
     def add_runtime(self, read: schema.RuntimeClass, parts: Parts) -> bool:

@@ -6,6 +6,7 @@ import msgspec
 
 from springtide.model.gang import GangApi
 from springtide.wire.k8s import device_schema, schema, storage_schema
+from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, WORKLOAD_KINDS
 from springtide.wire.k8s.device_schema import DeviceObject
 from springtide.wire.k8s.disruption import PodDisruptionBudget
 from springtide.wire.k8s.namespace_quotas import ResourceQuota
@@ -24,6 +25,10 @@ Object: TypeAlias = (
     | Workload
 )
 
+AnyObject: TypeAlias = Object | schema.CustomResource
+
+CUSTOM_DECODER: Final = msgspec.json.Decoder(schema.CustomResource)
+CUSTOM_KINDS: Final = frozenset({*WORKLOAD_KINDS, *RUNTIME_KINDS})
 DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Object]]] = {
     ("", "Node"): msgspec.json.Decoder(schema.Node),
     ("", "Pod"): msgspec.json.Decoder(schema.Pod),
@@ -75,6 +80,8 @@ _CLUSTER_WIDE: Final = frozenset(
         "DeviceClass",
         "ResourceSlice",
         "DeviceTaintRule",
+        "ClusterTrainingRuntime",
+        "ClusterServingRuntime",
     }
 )
 
@@ -91,12 +98,12 @@ LIST_DECODER: Final = msgspec.json.Decoder(ObjectList)
 
 def reads(group: str, kind: str) -> bool:
     """Return whether objects of this group and kind are read here."""
-    return (group, kind) in DECODERS
+    return (group, kind) in DECODERS or (group, kind) in CUSTOM_KINDS
 
 
 def kinds_read() -> frozenset[tuple[str, str]]:
     """Return the groups and kinds of all objects that are read here."""
-    return frozenset(DECODERS)
+    return CUSTOM_KINDS.union(DECODERS)
 
 
 def group_of(api_version: str) -> str:
@@ -108,7 +115,7 @@ def label(kind: str, value: object, at: str) -> str:
     """Return what to call an object that could not be decoded."""
     metadata = value.get("metadata") if isinstance(value, dict) else None
     names = metadata if isinstance(metadata, dict) else {}
-    name, namespace = names.get("name"), names.get("namespace")
+    name, namespace = names.get("name") or names.get("generateName"), names.get("namespace")
     if not isinstance(name, str) or not name:
         return f"{kind} at {at}" if at else kind
     if kind in _CLUSTER_WIDE:
@@ -117,7 +124,7 @@ def label(kind: str, value: object, at: str) -> str:
     return f"{kind}/{namespace if is_given else DEFAULT_NAMESPACE}/{name}"
 
 
-def name_of(read: Object, at: str) -> str:
+def name_of(read: AnyObject, at: str) -> str:
     """Return what to call an object; `at` says where it stands if it has no name."""
     metadata = read.metadata
     if not metadata.name:

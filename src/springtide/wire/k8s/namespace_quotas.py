@@ -1,4 +1,4 @@
-"""ResourceQuota objects (v1), as far as the schedulers of devices keep to them: their limits.
+"""ResourceQuota objects (v1).
 
 The API server takes any name under `limits.` and enforces those of cpu and memory itself. Which of
 the others are devices, and whether an amount makes sense for them, only their families know.
@@ -6,17 +6,31 @@ the others are devices, and whether an amount makes sense for them, only their f
 
 import msgspec
 
-from springtide.model.quotas import LIMITS, NamespaceQuota
+from springtide.model.quotas import LIMITS, NamespaceQuota, QuotaScope
 from springtide.wire.errors import MalformedObject
 from springtide.wire.k8s.parts import Parts
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.k8s.schema import ABSENT, Metadata, Read
 
 
+class ScopeSelector(Read, frozen=True):
+    """Selects the pods that a quota applies to."""
+
+    match_expressions: tuple[QuotaScope, ...] = ()
+
+
+class QuotaStatus(Read, frozen=True):
+    """The usage that the API server has recorded."""
+
+    used: msgspec.Raw = ABSENT
+
+
 class QuotaSpec(Read, frozen=True):
     """What may be had at most, by names of the quota's own."""
 
     hard: msgspec.Raw = ABSENT
+    scopes: tuple[str, ...] = ()
+    scope_selector: ScopeSelector = ScopeSelector()
 
 
 class ResourceQuota(Read, frozen=True, tag="ResourceQuota", tag_field="kind"):
@@ -25,6 +39,7 @@ class ResourceQuota(Read, frozen=True, tag="ResourceQuota", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: QuotaSpec = QuotaSpec()
+    status: QuotaStatus = QuotaStatus()
 
 
 def to_quota(read: ResourceQuota, parts: Parts) -> NamespaceQuota:
@@ -42,4 +57,7 @@ def to_quota(read: ResourceQuota, parts: Parts) -> NamespaceQuota:
             # Names without a domain are Kubernetes' own.
             if name.startswith(LIMITS) and "/" in name
         ),
+        hard=tuple(each for each in hard if not (each[0].startswith(LIMITS) and "/" in each[0])),
+        used=parts.quantities(read.status.used, "status.used"),
+        scopes=(*map(QuotaScope, read.spec.scopes), *read.spec.scope_selector.match_expressions),
     )

@@ -22,15 +22,16 @@ from springtide.model.resource_claims import DeviceObjects
 from springtide.model.selecting import Selecting
 from springtide.model.storage import Storage
 from springtide.model.workload import DaemonSet
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import InvalidDocument, MalformedObject
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.classes import Classes, Named, named
 from springtide.wire.k8s.device_schema import DeviceObject
 from springtide.wire.k8s.devices import DeviceReading
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
 from springtide.wire.k8s.kinds import (
+    CUSTOM_DECODER,
     DECODERS,
-    Object,
+    AnyObject,
     ObjectList,
     group_of,
     label,
@@ -45,27 +46,24 @@ from springtide.wire.k8s.pods import is_manifest, to_pod
 from springtide.wire.k8s.selecting import SelectorReading
 from springtide.wire.k8s.storage import StorageReading
 from springtide.wire.k8s.storage_schema import StorageObject
+from springtide.wire.k8s.workload_reading import CONFLICT, WorkloadReading, unsupported_kind
 from springtide.wire.k8s.workloads import (
-    Owners,
     Replicated,
     kind_of,
     namespace_of,
-    standing_alone,
     to_daemon_set,
-    to_pods,
 )
 
+PODS_MAX: Final = 300_000
+"""The limit on the pods of one input, including those that workloads would create."""
+NODES_MAX: Final = 30_000
+_LIMITS: Final = {"Pod": PODS_MAX, "Node": NODES_MAX}
 _LEFT_OUT: Final = "The object is left out."
+_NAMES_SHOWN: Final = 3
 
 
-class _Template(msgspec.Struct, frozen=True):
-    """The pod template of a workload, as it is written."""
-
-    template: msgspec.Raw = schema.ABSENT
-
-
-class _Workload(msgspec.Struct, frozen=True):
-    spec: _Template = _Template()
+class _RawList(msgspec.Struct, frozen=True):
+    items: tuple[msgspec.Raw, ...]
 
 
 class Objects:
@@ -88,52 +86,90 @@ class Objects:
         self.quotas: dict[str, NamespaceQuota] = {}
         self.sources: dict[str, str] = {}
         self.problems: list[Problem] = []
+        self.notes: list[str] = []
         self.read: Counter[str] = Counter()
         self.ignored: Counter[str] = Counter()
         self._storage = StorageReading()
         self._devices = DeviceReading()
         self._selectors = SelectorReading()
         self._gangs = GangReading()
-        self._workloads: dict[tuple[str, str, str], tuple[str, Replicated]] = {}
+        self._workloads = WorkloadReading()
+        self._workload_groups: list[gang.PodGroup] = []
+        self._unnamed: list[tuple[AnyObject, str, msgspec.Raw | None]] = []
         self._classes = Classes()
         self._named: dict[str, Named] = {}
         self._named_by_daemon_sets: dict[str, Named] = {}
 
-    def add_list(self, listed: ObjectList, source: str) -> None:
-        """Take the items of a list that was decoded in one pass."""
+    def add_list(self, listed: ObjectList, source: str, data: bytes = b"") -> None:
+        """Take the items of a list that was decoded in one pass from `data`."""
+        raws: tuple[msgspec.Raw, ...] = ()
         for index, read in enumerate(listed.items):
-            kind = kind_of(read)
-            if read.api_version and not reads(group_of(read.api_version), kind):
-                self.ignore(kind)
+            kind, group, at = type(read).__name__, group_of(read.api_version), f"items[{index}]"
+            if (group, kind) in DECODERS or not read.api_version:
+                self._add(read, kind, source, at)
+            elif data:
+                # Another API has a kind of this name, such as Volcano's Job: decode it again.
+                raws = raws or msgspec.json.decode(data, type=_RawList).items
+                add = self.add_raw if reads(group, kind) else self.add_unknown
+                add(raws[index], group=group, kind=kind, source=source, at=at)
             else:
-                self._add(read, source, f"items[{index}]")
+                self.ignore(kind)
 
     def add_raw(
         self, raw: bytes | msgspec.Raw, *, group: str, kind: str, source: str, at: str
     ) -> None:
         """Take one object that is still text; `at` names it where it has no name."""
+        read: AnyObject
         try:
-            read = decoded(raw, DECODERS[group, kind])
+            if (decoder := DECODERS.get((group, kind))) is not None:
+                read = decoded(raw, decoder)
+            else:
+                read = replace(decoded(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind)
         except MalformedObject as fault:
-            self.read[kind] += 1
-            self.problem(source, label(kind, plain(raw), at), fault)
+            self._count(kind, source)
+            self.problem(source, label(kind, plain(raw), at), fault, is_blocking=True)
         else:
             if isinstance(read, PodGroup) and not read.api_version:
                 # Items of a list may leave it to the list to say which of three APIs they are of.
                 read = replace(read, api_version=f"{group}/")
-            self._add(read, source, at)
-            if self._keeps_raws:
-                self._keep_raw(read, raw if isinstance(raw, msgspec.Raw) else msgspec.Raw(raw))
+            self._add(read, kind, source, at, msgspec.Raw(raw) if self._keeps_raws else None)
+
+    def add_unknown(
+        self, raw: bytes | msgspec.Raw, *, group: str, kind: str, source: str, at: str
+    ) -> None:
+        """Count an object of a kind that is not read; report it if it is misspelt or runs pods."""
+        # Imported late to keep start-up fast.
+        from springtide.wire.k8s.controllers import unknown  # noqa: PLC0415
+
+        self.ignore(kind)
+        error = unknown.misspelling(group, kind)
+        is_suspect = error is None and unknown.may_run_pods(kind, bytes(raw))
+        if is_suspect and unknown.runs_pods(kind, plain(raw).get("spec")):
+            try:
+                read = replace(decoded(raw, CUSTOM_DECODER), kind=kind)
+                self._workloads.unsupported.append((source, read))
+            except MalformedObject:
+                error = unsupported_kind(kind)
+        if error is not None:
+            self.problem(source, label(kind, plain(raw), at), error, is_blocking=True)
 
     def ignore(self, kind: str) -> None:
         """Count an object that is of no use here."""
         self.ignored[kind] += 1
 
-    def problem(self, source: str, name: str, fault: MalformedObject) -> None:
+    def problem(
+        self, source: str, name: str, fault: MalformedObject, *, is_blocking: bool = False
+    ) -> None:
         """Record that one object is left out."""
         message = f"{fault.reason} {_LEFT_OUT}"
         self.problems.append(
-            Problem(source=source, object=name, field=fault.field, message=message)
+            Problem(
+                source=source,
+                object=name,
+                field=fault.field,
+                message=message,
+                is_blocking=is_blocking,
+            )
         )
 
     @property
@@ -154,68 +190,107 @@ class Objects:
     @property
     def pod_groups(self) -> tuple[gang.PodGroup, ...]:
         """Return the groups of pods that may have to start together."""
-        return self._gangs.groups
+        return (*self._gangs.groups, *self._workload_groups)
 
     def finish(self) -> None:
         """Let the workloads stand for their pods, now that all pods and classes are known."""
-        self._expand_workloads()
+        self._generate_names()
+        if self._workloads.unsupported:
+            for source, read in self._workloads.dropped(self.pods.values()):
+                self.problem(
+                    source, name_of(read, ""), unsupported_kind(read.kind), is_blocking=True
+                )
+        if self._workloads.entries:
+            self._expand_workloads()
         for key, names in self._named.items():
             pod = self.manifests[key]
             spec = self._classes.admitted(pod.spec, names)
-            if spec is not pod.spec:
-                self.manifests[key] = replace(pod, spec=spec)
+            priority_class = names.priority or self._classes.default_priority_class
+            if spec is not pod.spec or priority_class != pod.priority_class:
+                self.manifests[key] = replace(pod, spec=spec, priority_class=priority_class)
         for key, names in self._named_by_daemon_sets.items():
             daemon_set = self.daemon_sets[key]
             spec = self._classes.admitted(daemon_set.spec, names)
             self.daemon_sets[key] = replace(daemon_set, spec=spec)
 
+    def _generate_names(self) -> None:
+        """Name the objects that have only `generateName`, independently of their input order."""
+        used: Counter[str] = Counter()
+        for read, source, raw in sorted(
+            self._unnamed, key=lambda each: msgspec.json.encode(each[0])
+        ):
+            prefix, renamed = read.metadata.generate_name, None
+            while renamed is None or name_of(renamed, "") in self.sources:
+                used[prefix] += 1
+                name = f"{prefix}new{used[prefix] if used[prefix] > 1 else ''}"
+                renamed = replace(read, metadata=replace(read.metadata, name=name))
+            self._store(renamed, source, "", raw)
+
     def _expand_workloads(self) -> None:
-        workloads = [each for _, each in self._workloads.values()]
-        if not workloads:
-            return
-        owners = Owners((*self.pods.values(), *self.manifests.values()), workloads)
-        alone = {id(each) for each in standing_alone(workloads)}
-        taken = {*self.pods, *self.manifests}
-        for source, workload in self._workloads.values():
-            if id(workload) in alone and not owners.own(workload):
-                self._expand(workload, source, taken)
+        # Imported late to keep start-up fast for inputs without workloads.
+        from springtide.wire.k8s.controllers.expansion import Expander  # noqa: PLC0415
+        from springtide.wire.k8s.controllers.missing import find_missing  # noqa: PLC0415
 
-    def _expand(self, workload: Replicated, source: str, taken: set[str]) -> None:
-        try:
-            pods = to_pods(workload, self.parts, taken=taken)
-        except MalformedObject as fault:
-            self.problem(source, name_of(workload, "metadata"), fault)
+        pods = self.pods | self.manifests
+        runtimes = list(self._workloads.runtimes.values())
+        found = list(
+            find_missing(
+                self._workloads.entries, runtimes, pods.values(), self.parts, self.problems
+            )
+        )
+        if not found:
             return
-        raw = self.raws.get(name_of(workload, ""))
-        template = None if raw is None else msgspec.json.decode(raw, type=_Workload).spec.template
-        for pod in pods:
-            self.manifests[pod.key] = pod
-            self._named[pod.key] = named(workload.spec.template.spec)
-            self.sources[f"Pod/{pod.key}"] = source
-            if template is not None:
-                self.raws[f"Pod/{pod.key}"] = template
-            taken.add(pod.key)
+        if len(pods) + sum(each.count for each in found) > PODS_MAX:
+            raise _too_many("Pod", max(found, key=lambda each: each.count).entry.source)
+        expander = Expander(self.parts, pods, self._gangs.groups)
+        for missing in found:
+            for role, created in expander.expand(missing):
+                names = named(role.template.spec)
+                for pod in created:
+                    key = pod.key
+                    self.manifests[key], self._named[key] = pod, names
+                    self.sources[f"Pod/{key}"] = missing.entry.source
+                    if self._keeps_raws:
+                        self.raws[f"Pod/{key}"] = role.raw
+        self._workload_groups = expander.groups
+        if suspended := [each.entry.key.label for each in found if each.state.is_suspended]:
+            more = len(suspended) - _NAMES_SHOWN
+            listed = ", ".join(suspended[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
+            self.notes.append(f"Suspended workloads are planned as if resumed: {listed}.")
 
-    def _add(self, read: Object, source: str, at: str) -> None:
-        self.read[kind_of(read)] += 1
-        try:
-            is_new = self._keep(read, source)
-        except MalformedObject as fault:
-            self.problem(source, name_of(read, at), fault)
-            return
-        if is_new:
-            self.sources[name_of(read, at)] = source
+    def _count(self, kind: str, source: str) -> None:
+        count = self.read[kind] = self.read[kind] + 1
+        if count > _LIMITS.get(kind, count):
+            raise _too_many(kind, source)
+
+    def _add(
+        self, read: AnyObject, kind: str, source: str, at: str, raw: msgspec.Raw | None = None
+    ) -> None:
+        self._count(kind, source)
+        if read.metadata.name or not read.metadata.generate_name:
+            self._store(read, source, at, raw)
         else:
+            self._unnamed.append((read, source, raw))
+
+    def _store(self, read: AnyObject, source: str, at: str, raw: msgspec.Raw | None) -> None:
+        name = name_of(read, at)
+        try:
+            is_new = self._keep(read, source, raw)
+        except MalformedObject as fault:
+            self.problem(source, name, fault, is_blocking=True)
+            return
+        if not is_new:
             reason = "it is given twice, and the first one counts. Remove one of them."
-            self.problem(source, name_of(read, at), MalformedObject("", reason))
+            self.problem(source, name, MalformedObject("", reason))
+            return
+        self.sources[name] = source
+        if raw is not None and (
+            isinstance(read, schema.Node | Replicated)
+            or (isinstance(read, schema.Pod) and not read.spec.node_name)
+        ):
+            self.raws[name] = raw
 
-    def _keep_raw(self, read: Object, raw: msgspec.Raw) -> None:
-        """Keep what may be shown to others; the first object of a name counts here too."""
-        is_bound = isinstance(read, schema.Pod) and bool(read.spec.node_name)
-        if isinstance(read, schema.Pod | schema.Node | Replicated) and not is_bound:
-            self.raws.setdefault(name_of(read, ""), raw)
-
-    def _keep(self, read: Object, source: str) -> bool:
+    def _keep(self, read: AnyObject, source: str, raw: msgspec.Raw | None) -> bool:
         """Keep an object, and return whether it is the first of its name."""
         match read:
             case schema.Pod():
@@ -226,8 +301,15 @@ class Objects:
                 return self._keep_daemon_set(read)
             case schema.PriorityClass() | schema.RuntimeClass():
                 return self._keep_class(read)
-            case schema.Deployment() | schema.ReplicaSet() | schema.StatefulSet() | schema.Job():
-                return self._keep_workload(read, source)
+            case (
+                schema.Deployment()
+                | schema.ReplicaSet()
+                | schema.StatefulSet()
+                | schema.Job()
+                | schema.ReplicationController()
+                | schema.CustomResource()
+            ):
+                return self._keep_workload(read, source, raw)
             case _:
                 return self._keep_other(read)
 
@@ -253,18 +335,13 @@ class Objects:
 
     def _keep_other(
         self,
-        read: schema.Service
-        | schema.ReplicationController
-        | StorageObject
-        | DeviceObject
-        | PodGroup
-        | Workload,
+        read: schema.Service | StorageObject | DeviceObject | PodGroup | Workload,
     ) -> bool:
         if isinstance(read, PodGroup | Workload):
             return self._gangs.keep(read)
         if isinstance(read, DeviceObject):
             return self._devices.keep(read)
-        if isinstance(read, schema.Service | schema.ReplicationController):
+        if isinstance(read, schema.Service):
             return self._selectors.keep(read)
         return self._storage.keep(read)
 
@@ -272,8 +349,15 @@ class Objects:
         from_manifest = is_manifest(read)
         pod = to_pod(read, self.parts, is_manifest=from_manifest)
         key = pod.key
-        if key in self.pods or key in self.manifests:
+        if key in self.pods:
             return False
+        if key in self.manifests:
+            if from_manifest and pod.spec != self.manifests[key].spec:
+                raise MalformedObject("", CONFLICT)
+            if from_manifest:
+                return False
+            # The manifest has been applied; the stored pod holds the capacity.
+            del self.manifests[key], self._named[key]
         (self.manifests if from_manifest else self.pods)[key] = pod
         if from_manifest:
             self._named[key] = named(read.spec)
@@ -284,11 +368,24 @@ class Objects:
         self._named_by_daemon_sets.setdefault(daemon_set.key, named(read.spec.template.spec))
         return self.daemon_sets.setdefault(daemon_set.key, daemon_set) is daemon_set
 
-    def _keep_workload(self, read: Replicated, source: str) -> bool:
-        key = (kind_of(read), namespace_of(read.metadata), read.metadata.name)
-        is_new = key not in self._workloads
-        if is_new:
-            self._workloads[key] = (source, read)
-            if not isinstance(read, schema.Job):
-                self._selectors.add(key, read.spec.selector)
+    def _keep_workload(
+        self, read: Replicated | schema.CustomResource, source: str, raw: msgspec.Raw | None
+    ) -> bool:
+        if isinstance(read, schema.ReplicationController):
+            is_new = self._selectors.keep(read)
+            has_template = bool(read.spec.template.spec.containers)
+            return self._workloads.keep(read, source, raw) if has_template else is_new
+        is_new = self._workloads.keep(read, source, raw)
+        if is_new and not isinstance(read, schema.Job | schema.CustomResource):
+            key = (kind_of(read), namespace_of(read.metadata), read.metadata.name)
+            self._selectors.add(key, read.spec.selector)
         return is_new
+
+
+def _too_many(kind: str, source: str) -> InvalidDocument:
+    remedy = {
+        "Pod": "pods, including those that workloads would create. Lower the replicas or leave out finished pods.",
+        "Node": "nodes. Select fewer, for example with `kubectl get nodes -l LABEL`.",
+    }
+    reason = f"the input exceeds the limit of {_LIMITS[kind]:,} {remedy[kind]}"
+    return InvalidDocument(source, line=0, field="", reason=reason)

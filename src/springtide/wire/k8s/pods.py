@@ -63,6 +63,8 @@ def to_pod(read: schema.Pod, parts: Parts, *, is_manifest: bool = False) -> Pod:
         made_claims=tuple(
             (each.name, each.resource_claim_name or "") for each in status.resource_claim_statuses
         ),
+        priority_class=read.spec.priority_class_name,
+        has_deadline=read.spec.active_deadline_seconds is not None,
         gang_links=gang_links(metadata, read.spec, owner),
         preferences=to_preferences(
             read.spec, parts, labels=metadata.labels if is_manifest else None

@@ -8,11 +8,12 @@ from typing import Final
 
 import msgspec
 
+from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
 from springtide.wire.k8s.kinds import reads
 
 
 class Resource(msgspec.Struct, frozen=True, kw_only=True):
-    """One kind of object. `versions` are tried in order until the server knows one.
+    """One kind of object. `versions` are the known ones, preferred first; discovery adds newer ones.
 
     Without the `is_essential` ones there is no answer at all. An `is_optional` one is there
     only if somebody installed or enabled it, so its absence is nothing to speak of.
@@ -46,6 +47,19 @@ OURS: Final = "springtide.io"
 HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 """What HAMi's chart writes on the ConfigMaps of its scheduler, whatever the release is called."""
 
+
+def _custom(group: str, kind: str, versions: tuple[str, ...]) -> Resource:
+    return Resource(
+        kind=kind, plural=f"{kind.lower()}s", group=group, versions=versions, is_optional=True
+    )
+
+
+QUEUED_WORKLOADS: Final = (
+    *(_custom(row.group, row.kind, row.versions) for row in TABLE),
+    Resource(kind="Job", plural="jobs", group="batch"),
+)
+"""Workloads that can wait for capacity without having any pod."""
+
 RESOURCES: Final = (
     Resource(kind="Node", plural="nodes", is_essential=True),
     Resource(kind="Pod", plural="pods", is_essential=True),
@@ -56,6 +70,8 @@ RESOURCES: Final = (
     Resource(kind="ReplicaSet", plural="replicasets", group="apps"),
     Resource(kind="StatefulSet", plural="statefulsets", group="apps"),
     Resource(kind="DaemonSet", plural="daemonsets", group="apps"),
+    *QUEUED_WORKLOADS,
+    *(_custom(group, kind, ("v1alpha1",)) for group, kind in RUNTIME_KINDS),
     Resource(kind="PriorityClass", plural="priorityclasses", group="scheduling.k8s.io"),
     Resource(kind="RuntimeClass", plural="runtimeclasses", group="node.k8s.io"),
     Resource(kind="PodDisruptionBudget", plural="poddisruptionbudgets", group="policy"),
@@ -86,7 +102,7 @@ RESOURCES: Final = (
         kind="PodGroup",
         plural="podgroups",
         group="scheduling.k8s.io",
-        versions=("v1alpha2", "v1alpha1"),
+        versions=("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"),
         is_optional=True,
     ),
     Resource(
@@ -127,8 +143,8 @@ RESOURCES: Final = (
     ),
 )
 
-OF_FILES: Final = frozenset({("apps", "Deployment"), ("batch", "Job")})
-"""Kinds that only stand for pods that nobody has made yet: in a live cluster these are there."""
+OF_FILES: Final = frozenset({("apps", "Deployment")})
+"""Kinds that are not listed in a live cluster, where their ReplicaSets represent them."""
 
 
 def judged() -> tuple[Resource, ...]:

@@ -71,6 +71,7 @@ from springtide.wire.k8s.schema.volumes import (
     Volume,
 )
 from springtide.wire.k8s.schema.workloads import (
+    CustomResource,
     DaemonSet,
     DaemonSetSpec,
     Deployment,
@@ -100,6 +101,7 @@ __all__ = [
     "ContainerPort",
     "ContainerState",
     "ContainerStatus",
+    "CustomResource",
     "DaemonSet",
     "DaemonSetSpec",
     "Deployment",

@@ -92,6 +92,7 @@ class PodSpec(Read, frozen=True):
     runtime_class_name: str = ""
     workload_ref: WorkloadRef | None = None
     scheduling_group: SchedulingGroup | None = None
+    active_deadline_seconds: int | None = None
 
 
 class Terminated(Read, frozen=True):

@@ -35,6 +35,7 @@ class Metadata(Read, frozen=True):
     # Manifests made from types carry an explicit null here.
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
+    generate_name: str = ""
 
 
 class Condition(Read, frozen=True):

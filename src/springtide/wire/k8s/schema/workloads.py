@@ -2,11 +2,11 @@
 
 from typing import TypeAlias
 
-from msgspec import field
+from msgspec import Raw, field
 
 from springtide.wire.k8s.schema.affinity import LabelSelector
 from springtide.wire.k8s.schema.pods import PodSpec
-from springtide.wire.k8s.schema.shared import Condition, Metadata, Present, Read
+from springtide.wire.k8s.schema.shared import ABSENT, Condition, Metadata, Present, Read
 
 
 class PodTemplate(Read, frozen=True):
@@ -60,12 +60,19 @@ class SelectorSpec(Read, frozen=True):
     selector: dict[str, str] = field(default_factory=dict)
 
 
+class ReplicationControllerSpec(SelectorSpec, frozen=True):
+    """The desired state of a replication controller."""
+
+    replicas: int = 1
+    template: PodTemplate = PodTemplate()
+
+
 class ReplicationController(Read, frozen=True, tag="ReplicationController", tag_field="kind"):
-    """A replication controller, of which only the selector counts."""
+    """A replication controller."""
 
     api_version: str = ""
     metadata: Metadata = Metadata()
-    spec: SelectorSpec = SelectorSpec()
+    spec: ReplicationControllerSpec = ReplicationControllerSpec()
 
 
 class Service(Read, frozen=True, tag="Service", tag_field="kind"):
@@ -114,6 +121,16 @@ class DaemonSet(Read, frozen=True, tag="DaemonSet", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: DaemonSetSpec = DaemonSetSpec()
+
+
+class CustomResource(Read, frozen=True):
+    """An object whose spec and status are interpreted by `controllers.table`."""
+
+    api_version: str = ""
+    kind: str = ""
+    metadata: Metadata = Metadata()
+    spec: Raw = ABSENT
+    status: Raw = ABSENT
 
 
 Workload: TypeAlias = Deployment | ReplicaSet | StatefulSet | Job | DaemonSet

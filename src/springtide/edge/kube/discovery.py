@@ -1,0 +1,84 @@
+"""API discovery: the versions in which a server serves each resource.
+
+A server authorizes a request before it routes it, so without discovery a restricted user cannot
+distinguish a resource that is forbidden from one that is not installed.
+"""
+
+import asyncio
+import re
+from typing import Final
+
+import msgspec
+
+from springtide.edge.cluster.errors import Denied, Failing, NotServed, Unknown
+from springtide.edge.kube.asking import Patience, ask
+from springtide.edge.kube.transport import Get
+from springtide.wire.k8s.resources import Resource
+
+_VERSION: Final = re.compile(r"v([0-9]{1,4})(?:(alpha|beta)([0-9]{1,4}))?")
+
+
+class _Version(msgspec.Struct, frozen=True):
+    version: str
+
+
+class _Entry(msgspec.Struct, frozen=True):
+    name: str
+    versions: tuple[_Version, ...] = ()
+
+
+class _Listing(msgspec.Struct, frozen=True):
+    """An APIGroupList or an APIResourceList; a field is None if the server did not provide it."""
+
+    groups: tuple[_Entry, ...] | None = None
+    resources: tuple[_Entry, ...] | None = None
+
+
+class Discovery:
+    """Fetches each discovery document at most once."""
+
+    def __init__(self, get: Get, patience: Patience) -> None:
+        self._get = get
+        self._patience = patience
+        self._listings: dict[str, _Listing] = {}
+        self._locks: dict[str, asyncio.Lock] = {}
+
+    async def versions(self, resource: Resource) -> tuple[str, ...]:
+        """Return the versions to try: none if it is not served, the known ones without discovery.
+
+        Known versions are preferred. Versions older than all known ones have other schemas and are
+        not read.
+        """
+        groups = (await self._listing("/apis")).groups if resource.group else None
+        if groups is None:
+            return resource.versions
+        served = [
+            v.version for each in groups if each.name == resource.group for v in each.versions
+        ]
+        oldest = min(map(_rank, resource.versions))
+        versions = [each for each in resource.versions if each in served]
+        versions += [each for each in served if each not in versions and _rank(each) > oldest]
+        while resource.is_optional and versions:
+            found = (await self._listing(f"/apis/{resource.group}/{versions[0]}")).resources
+            if found is None or any(each.name == resource.plural for each in found):
+                break
+            del versions[0]
+        return tuple(versions)
+
+    async def _listing(self, path: str) -> _Listing:
+        async with self._locks.setdefault(path, asyncio.Lock()):
+            if path not in self._listings:
+                try:
+                    body = await ask(self._get, path, (), patience=self._patience)
+                    self._listings[path] = msgspec.json.decode(body, type=_Listing)
+                except Unknown:
+                    raise
+                except (Denied, Failing, NotServed, msgspec.DecodeError):
+                    self._listings[path] = _Listing()
+            return self._listings[path]
+
+
+def _rank(version: str) -> tuple[int, str, int]:
+    """Order versions from old to new; one that is not well formed sorts first."""
+    parts = _VERSION.fullmatch(version)
+    return (int(parts[1]), parts[2] or "stable", int(parts[3] or 0)) if parts else (0, "", 0)

@@ -1,0 +1,129 @@
+"""The desired state of a custom workload, evaluated from its row of the table."""
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.wire.errors import MalformedObject
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers import kserve, ray, trainer
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Role
+from springtide.wire.k8s.controllers.fields import Field, merge, to_field
+from springtide.wire.k8s.controllers.table import Count, RoleRule, WorkloadKind
+from springtide.wire.k8s.parts import decoded
+from springtide.wire.k8s.workloads import namespace_of
+
+_GANG_SCHEDULERS: Final = frozenset({"volcano", "scheduler-plugins-scheduler"})
+_TEMPLATE: Final = msgspec.json.Decoder(schema.PodTemplate)
+_RESOLVERS: Final = {"TrainJob": trainer.resolve, "InferenceService": kserve.resolve}
+_UNSUPPORTED: Final = (
+    "this placement setting is not modelled, so the pods are planned without it. "
+    "Check the placement yourself, or remove the setting from the input."
+)
+
+
+def custom_state(
+    read: schema.CustomResource, row: WorkloadKind, runtimes: Sequence[schema.CustomResource]
+) -> DesiredState:
+    """Return the roles and the gang of a workload, or raise MalformedObject."""
+    root = to_field(read)
+    if _is_idle(root, row):
+        return DesiredState()
+    caveats = [Caveat(each.path, _UNSUPPORTED) for each in row.unsupported if root.passes(each)]
+    if row.runtimes:
+        root = _RESOLVERS[row.kind](root, _visible(runtimes, read, row), caveats)
+    if row.group == ray.GROUP:
+        root = ray.resolve(root, row)
+    roles = tuple(_roles(root, row, read.metadata.name))
+    if not roles and not root["spec.clusterSelector"].mapping():
+        path = row.roles[0].path.removesuffix(".*")
+        raise MalformedObject(path, "this field is missing or empty; add the pod templates.")
+    gangs, minimum = _gangs(root, row, roles)
+    return DesiredState(
+        roles=roles,
+        gangs=gangs,
+        gang_minimum=minimum,
+        is_suspended=root[row.suspend].typed(bool, default=False),
+        caveats=tuple(caveats),
+    )
+
+
+def _is_idle(root: Field, row: WorkloadKind) -> bool:
+    return any(map(root.passes, row.idle)) or any(
+        each["type"].value in row.idle_conditions and each["status"].value == "True"
+        for each in root.select("status.conditions.*")
+    )
+
+
+def _visible(
+    runtimes: Sequence[schema.CustomResource], read: schema.CustomResource, row: WorkloadKind
+) -> dict[tuple[str, str], Field]:
+    """Return the specs of the runtimes that the workload may use, by kind and name."""
+    namespaced, cluster_scoped = row.runtimes
+    return {
+        (each.kind, each.metadata.name): Field(
+            to_field(each)["spec"].value, f"{each.kind}/{each.metadata.name} spec"
+        )
+        for each in runtimes
+        if each.kind == cluster_scoped
+        or (each.kind, namespace_of(each.metadata)) == (namespaced, namespace_of(read.metadata))
+    }
+
+
+def _roles(root: Field, row: WorkloadKind, workload: str) -> Iterator[Role]:
+    inherited = {"schedulerName": row.scheduler} if row.scheduler else {}
+    inherited |= {key: value for key in row.inherited if (value := root["spec"][key].text())}
+    for rule in row.roles:
+        for index, entry in enumerate(root.select(rule.path)):
+            if (rule.only_if is not None and not entry.passes(rule.only_if)) or (
+                rule.unless is not None and entry.passes(rule.unless)
+            ):
+                continue
+            name = _role_name(entry, rule, index)
+            value = name if rule.label_value is None else rule.label_value
+            labels = dict.fromkeys(row.name_labels, workload)
+            if value:
+                labels[row.role_labels[0]] = value
+            template = _template(entry, rule)
+            defaults = {"metadata": {"labels": labels}, "spec": inherited}
+            raw = msgspec.json.encode(merge(defaults, template.mapping()))
+            count = math.prod(_count(entry, each) for each in rule.counts)
+            yield Role(
+                name=name,
+                label_value=value,
+                count=count,
+                template=decoded(raw, _TEMPLATE, path=template.path),
+                path=template.path,
+                raw=msgspec.Raw(raw),
+                gang_minimum=entry[rule.gang_minimum].count(count) if rule.joins_gang else 0,
+                joins_gang=rule.joins_gang,
+            )
+
+
+def _role_name(entry: Field, rule: RoleRule, index: int) -> str:
+    if rule.name_path:
+        return entry[rule.name_path].text().lower() or f"default{index}"
+    return rule.name or entry.path.rpartition(".")[2].lower()
+
+
+def _template(entry: Field, rule: RoleRule) -> Field:
+    found = (each for path in rule.templates for each in entry.select(path))
+    return next(found, Field(rule.default_template, entry[rule.templates[-1]].path))
+
+
+def _count(entry: Field, rule: Count) -> int:
+    number = max(entry[rule.path].count(rule.default), entry[rule.at_least].count(0))
+    return max(0, min(number, entry[rule.at_most].count(number)) - rule.minus)
+
+
+def _gangs(root: Field, row: WorkloadKind, roles: Sequence[Role]) -> tuple[int, int]:
+    """Return the number of gangs and the minimum size of each."""
+    rule = row.gang
+    has_scheduler = any(each.template.spec.scheduler_name in _GANG_SCHEDULERS for each in roles)
+    if rule is None or not (has_scheduler or any(map(root.passes, rule.when))):
+        return 0, 0
+    gangs = root[rule.replicas].count(1)
+    default = sum(each.gang_minimum for each in roles) // max(1, gangs)
+    return gangs, root[rule.minimum].count(0) or default

@@ -1,0 +1,55 @@
+"""The desired state of a workload, in one form for all kinds."""
+
+import msgspec
+
+from springtide.wire.k8s import schema
+
+
+class Role(msgspec.Struct, frozen=True, kw_only=True):
+    """Pods that share a template, which is at `path` and is written as `raw`.
+
+    `label_value` identifies its existing pods; a role without one takes those of no other role.
+    `reported` is the number of pods that exist according to the workload's status.
+    """
+
+    count: int
+    template: schema.PodTemplate
+    path: str
+    raw: msgspec.Raw = schema.ABSENT
+    name: str = ""
+    label_value: str = ""
+    reported: int = 0
+    gang_minimum: int = 0
+    joins_gang: bool = True
+
+
+class Caveat(msgspec.Struct, frozen=True):
+    """A reason why the planned pods may differ from the real ones."""
+
+    field: str
+    message: str
+    is_blocking: bool = True
+
+
+class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
+    """The roles of a workload, split evenly into `gangs` gangs of at least `gang_minimum` pods."""
+
+    roles: tuple[Role, ...] = ()
+    gangs: int = 0
+    gang_minimum: int = 0
+    is_suspended: bool = False
+    caveats: tuple[Caveat, ...] = ()
+
+
+def missing_runtime(field: str, plurals: str, *, has_resources: bool) -> Caveat:
+    """Report an absent runtime; this blocks unless the workload states its own resources."""
+    effect = (
+        "only the workload's own resources and constraints are used"
+        if has_resources
+        else "the resources of its pods are unknown"
+    )
+    message = (
+        f"its runtime is not in the input, so {effect}. "
+        f"Add the output of `kubectl get {plurals} -A -o json`."
+    )
+    return Caveat(field, message, is_blocking=not has_resources)

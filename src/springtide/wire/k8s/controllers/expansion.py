@@ -1,0 +1,98 @@
+"""Creates the missing pods of workloads, and the pod groups of their gangs."""
+
+import itertools
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
+
+from springtide.model.gang import GangApi, PodGroup
+from springtide.model.pod import GangLink, Owner, Pod
+from springtide.wire.k8s.controllers.desired import Role
+from springtide.wire.k8s.controllers.missing import MissingPods, MissingRole
+from springtide.wire.k8s.gang_links import gang_links
+from springtide.wire.k8s.parts import Parts
+from springtide.wire.k8s.preferences import to_preferences
+
+
+class Expander:
+    """Creates pods and `groups` under names that the input does not use."""
+
+    def __init__(self, parts: Parts, pod_keys: Iterable[str], groups: Iterable[PodGroup]) -> None:
+        self._parts = parts
+        self._pod_keys = set(pod_keys)
+        self._group_keys = {(each.namespace, each.name) for each in groups}
+        self.groups: list[PodGroup] = []
+
+    def expand(self, missing: MissingPods) -> Iterator[tuple[Role, Iterator[Pod]]]:
+        """Yield each role with its new pods, which are named `<workload>[-<role>]-<number>`."""
+        link = self._gang(missing)
+        for each in missing.roles:
+            yield each.role, self._pods(missing, each, link if each.role.joins_gang else None)
+
+    def _pods(self, missing: MissingPods, new: MissingRole, link: GangLink | None) -> Iterator[Pod]:
+        entry, role, gangs = missing.entry, new.role, missing.state.gangs
+        key, metadata, spec = entry.key, role.template.metadata, role.template.spec
+        uid = entry.uid or key.label
+        owner = Owner(kind=key.kind, name=key.name, uid=uid)
+        own_links = gang_links(metadata, spec, owner)
+        preferences = to_preferences(spec, self._parts, labels=metadata.labels)
+        names = self._names(key.namespace, f"{key.name}-{role.name}" if role.name else key.name)
+        # A gang with pods that exist has started, so only wholly new replicas form one.
+        started = gangs and -(
+            -len(missing.existing) * gangs // sum(r.count for r in missing.state.roles)
+        )
+        for index in range(role.count - new.count, role.count):
+            links, replica = own_links, index * gangs // role.count
+            if link is not None and not own_links and (gangs == 1 or replica >= started):
+                links = (replace(link, task=role.name, replica=str(replica) if gangs > 1 else ""),)
+            name = next(names)
+            yield Pod(
+                namespace=key.namespace,
+                name=name,
+                uid=f"{key.namespace}/{name}",
+                spec=new.spec,
+                labels=metadata.labels,
+                annotations=metadata.annotations,
+                owner=owner,
+                created=entry.read.metadata.creation_timestamp or "",
+                gang_links=links,
+                preferences=preferences,
+                priority_class=spec.priority_class_name,
+                has_deadline=spec.active_deadline_seconds is not None,
+            )
+
+    def _names(self, namespace: str, prefix: str) -> Iterator[str]:
+        for number in itertools.count():
+            key = f"{namespace}/{prefix}-{number}"
+            if key not in self._pod_keys:
+                self._pod_keys.add(key)
+                yield f"{prefix}-{number}"
+
+    def _gang(self, missing: MissingPods) -> GangLink | None:
+        """Return the link to the gang of the existing pods, or else to a new pod group."""
+        state, key = missing.state, missing.entry.key
+        if not state.gangs or not state.gang_minimum:
+            return None
+        if missing.existing and state.gangs == 1:
+            links = (pod.gang_links[0] for pod in missing.existing if pod.gang_links)
+            return min(links, key=lambda link: link.name, default=None)
+        name = key.name
+        while (key.namespace, name) in self._group_keys:
+            name = f"{name}-{key.kind.lower()}"
+        self._group_keys.add((key.namespace, name))
+        is_volcano = any(role.template.spec.scheduler_name == "volcano" for role in state.roles)
+        api = GangApi.VOLCANO if is_volcano else GangApi.ANNOTATION
+        # As in Volcano, the minimums of tasks apply only if the gang's minimum covers their sum.
+        tasks = sorted((role.name, role.gang_minimum) for role in state.roles if role.gang_minimum)
+        has_tasks = len(state.roles) > 1 and sum(count for _, count in tasks) <= state.gang_minimum
+        self.groups.append(
+            PodGroup(
+                api=api,
+                namespace=key.namespace,
+                name=name,
+                minimum=state.gang_minimum,
+                task_minimums=tuple(tasks) if has_tasks else (),
+                kind=key.kind,
+            )
+        )
+        return GangLink(api=api, name=name)

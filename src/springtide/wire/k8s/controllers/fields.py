@@ -1,0 +1,129 @@
+"""Typed access to untyped objects, with the path of every value for error messages."""
+
+import re
+from collections.abc import Iterable
+from functools import cache
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from springtide.wire.errors import MalformedObject
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.table import When
+from springtide.wire.k8s.parts import plain, resources, without_nulls
+from springtide.wire.validation import malformed
+
+T = TypeVar("T")
+_STEP: Final = re.compile(r'\["([^"]+)"\]|([^.\[]+)')
+
+
+class Field(msgspec.Struct, frozen=True):
+    """A value, None if it is absent. Accessors raise MalformedObject for a wrong type."""
+
+    value: Any
+    path: str = ""
+
+    def __getitem__(self, path: str) -> "Field":
+        """Return the field at a relative path; the empty path is always absent."""
+        found = self if path else Field(None)
+        for key in steps(path):
+            found = Field(found.mapping().get(key), _join(found.path, key))
+        return found
+
+    def select(self, path: str) -> list["Field"]:
+        """Return the fields that exist at a path, which may contain `*`."""
+        before, star, after = path.partition(".*")
+        found = self[before] if before else self
+        if found.value is None:
+            return []
+        if not star:
+            return [found]
+        return [each for entry in found.entries() for each in entry.select(after)]
+
+    def entries(self) -> list["Field"]:
+        """Return the entries of a list, or the values of a map in the order of their keys."""
+        if isinstance(self.value, dict):
+            return [Field(self.value[key], _join(self.path, key)) for key in sorted(self.value)]
+        items: list[Any] = self.typed(list, [])
+        return [Field(each, f"{self.path}[{index}]") for index, each in enumerate(items)]
+
+    def passes(self, test: When) -> bool:
+        """Return whether the test passes for any field that it selects."""
+        if None in test.values:
+            parent, _, key = test.path.rpartition(".")
+            return any(each[key].value in test.values for each in self.select(parent))
+        return any(
+            each.value in test.values if test.values else each.value not in (False, "false")
+            for each in self.select(test.path)
+        )
+
+    def typed(self, expected: type[T], default: T) -> T:
+        """Return the value as this type."""
+        try:
+            return default if self.value is None else msgspec.convert(self.value, expected)
+        except msgspec.ValidationError as error:
+            raise malformed(error, self.value).within(self.path) from error
+
+    def mapping(self) -> dict[str, Any]:
+        """Return the value as a map."""
+        return self.value if isinstance(self.value, dict) else self.typed(dict, {})
+
+    def text(self) -> str:
+        """Return the value as a string."""
+        return self.typed(str, "")
+
+    def count(self, default: int) -> int:
+        """Return the value as a non-negative integer."""
+        number = self.typed(int, default)
+        if number < 0:
+            raise MalformedObject(self.path, f"{number} is negative; use 0 or more.")
+        return number
+
+    def requirements(self) -> dict[str, Any]:
+        """Return the value as a container's `resources`, after validating its quantities."""
+        read = self.typed(schema.ResourceRequirements, schema.ResourceRequirements())
+        resources(read.requests or {}, f"{self.path}.requests")
+        resources(read.limits or {}, f"{self.path}.limits")
+        return self.mapping()
+
+
+def to_field(read: schema.CustomResource) -> Field:
+    """Return the root of a custom resource."""
+    metadata = {"labels": read.metadata.labels, "annotations": read.metadata.annotations}
+    parts = (("spec", read.spec), ("status", read.status))
+    try:
+        body = {key: without_nulls(plain(raw)) for key, raw in parts if raw}
+    except (RecursionError, msgspec.ValidationError) as error:
+        raise MalformedObject("spec", f"cannot be decoded ({error}); correct it.") from error
+    return Field({"metadata": metadata, **body})
+
+
+def merge(base: Any, patch: Any) -> Any:
+    """Apply a strategic merge patch: maps merge by key, and lists of named entries by name."""
+    if isinstance(base, dict) and isinstance(patch, dict):
+        return base | {key: merge(base.get(key), value) for key, value in patch.items()}
+    if isinstance(base, list) and isinstance(patch, list) and _are_named((*base, *patch)):
+        old, new = ({each["name"]: each for each in entries} for entries in (base, patch))
+        return list(merge(old, new).values())
+    return base if patch is None else patch
+
+
+def nest(path: str, value: object) -> Any:
+    """Return a patch that sets one field."""
+    for key in reversed(steps(path)):
+        value = {key: value}
+    return value
+
+
+@cache
+def steps(path: str) -> tuple[str, ...]:
+    """Return the keys of a path."""
+    return tuple(quoted or bare for quoted, bare in _STEP.findall(path))
+
+
+def _are_named(entries: Iterable[object]) -> bool:
+    return all(isinstance(each, dict) and isinstance(each.get("name"), str) for each in entries)
+
+
+def _join(path: str, key: str) -> str:
+    return f"{path}.{key}".lstrip(".") if key.isidentifier() else f'{path}["{key}"]'

@@ -1,0 +1,129 @@
+"""Merges the components of a KServe InferenceService with their runtime into pod templates."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from springtide.base import quantity
+from springtide.wire.k8s.controllers.desired import Caveat, missing_runtime
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
+
+FRAMEWORKS: Final = (
+    "sklearn", "xgboost", "tensorflow", "pytorch", "triton", "onnx", "huggingface", "pmml",
+    "lightgbm", "paddle",
+)  # fmt: skip
+EXPLAINERS: Final = ("art", "alibi", "aix")
+_CONTAINER: Final = "kserve-container"
+_GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu", "intel.com/gpu", "habana.ai/gaudi")
+_BACKEND: Final = 'annotations["multinode/executor-backend"]'
+_DEFAULT_RESOURCES: Final = {key: {"cpu": "1", "memory": "2Gi"} for key in ("requests", "limits")}
+
+
+def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]) -> Field:
+    """Return the service with `replicas` and a `template` for each component."""
+    specs = {
+        name: _with_defaults(component)
+        for name in ("transformer", "explainer")
+        for component in root["spec"].select(name)
+    }
+    predictor = root["spec.predictor"]
+    specs["predictor"] = _predictor(predictor, runtimes, caveats)
+    # A component that can scale to zero still starts with one pod.
+    counts = {name: max(1, root["spec"][name]["minReplicas"].count(1)) for name in specs}
+    if predictor["workerSpec"].value is not None:
+        specs["predictor"], specs["worker"], workers = _multi_node(specs["predictor"])
+        counts["worker"] = workers * counts["predictor"]
+    components = {}
+    for name, spec in specs.items():
+        own = {key: spec[key].mapping() for key in ("labels", "annotations")}
+        template = {"metadata": merge(root["metadata"].value, own), "spec": spec.mapping()}
+        components[name] = {"replicas": counts[name], "template": template}
+    return Field({"spec": components})
+
+
+def _with_defaults(component: Field) -> Field:
+    """Return the pod spec of a component that has no runtime."""
+    paths = (*EXPLAINERS, "containers.*")
+    containers = [each for path in paths for each in component.select(path)]
+    filled = [
+        each.mapping() | {"resources": each["resources"].requirements()} for each in containers
+    ]
+    if filled:
+        filled[0] = merge({"name": _CONTAINER, "resources": _DEFAULT_RESOURCES}, filled[0])
+    return Field(component.mapping() | {"containers": filled}, component.path)
+
+
+def _predictor(
+    predictor: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]
+) -> Field:
+    key = next((each for each in ("model", *FRAMEWORKS) if predictor.select(each)), None)
+    if key is None:
+        return _with_defaults(predictor)
+    model = predictor[key]
+    resources = model["resources"].requirements()
+    runtime = _select_runtime(predictor, key, runtimes)
+    if runtime is None:
+        runtime = Field({})
+        plurals = "clusterservingruntimes,servingruntimes"
+        caveats.append(missing_runtime(model.path, plurals, has_resources=bool(resources)))
+    spec = merge(runtime.mapping(), {"containers": [{"name": _CONTAINER, "resources": resources}]})
+    return Field(merge(spec, predictor.mapping()), predictor.path)
+
+
+def _select_runtime(
+    predictor: Field, key: str, runtimes: Mapping[tuple[str, str], Field]
+) -> Field | None:
+    """Return the named runtime, else the best for the model format; namespaced ones come first."""
+    model = predictor[key]
+    if name := model["runtime"].text():
+        return runtimes.get(("ServingRuntime", name), runtimes.get(("ClusterServingRuntime", name)))
+    protocol = model["protocolVersion"].text()
+    ranked = [
+        (kind != "ServingRuntime", -each["priority"].count(0), kind, name)
+        for (kind, name), spec in runtimes.items()
+        if not spec["disabled"].value and not spec["multiModel"].value
+        if bool(spec.select("workerSpec")) == bool(predictor.select("workerSpec"))
+        if not protocol or protocol in spec["protocolVersions"].typed(list[str], [protocol])
+        for each in spec.select("supportedModelFormats.*")
+        if each["autoSelect"].value
+        if each["name"].text() == (model["modelFormat.name"].text() or key)
+    ]
+    return runtimes[min(ranked)[2:]] if ranked else None
+
+
+def _multi_node(head: Field) -> tuple[Field, Field, int]:
+    """Return the head, the worker and the number of workers that the parallel sizes need."""
+    worker = head["workerSpec"]
+    pipeline, tensor = (
+        worker["pipelineParallelSize"].count(1),
+        worker["tensorParallelSize"].count(1),
+    )
+    total = pipeline * tensor
+    (head_name, on_head), (worker_name, on_worker) = _gpus(head), _gpus(worker)
+    if head[_BACKEND].text() == "mp":
+        workers, on_head, on_worker = pipeline - 1, tensor, tensor
+    elif on_worker:
+        workers = 0 if on_head >= total else (total - 1) // on_worker
+        on_head = (on_head or total - workers * on_worker) if workers else total
+    else:
+        on_head, on_worker = on_head or 1, 1
+        workers = total - on_head
+    return (
+        _with_gpus(head, {head_name: on_head}),
+        _with_gpus(worker, {worker_name: on_worker}),
+        max(0, workers),
+    )
+
+
+def _gpus(spec: Field) -> tuple[str, int]:
+    """Return the GPU resource that the first container requests, and its amount."""
+    for container in spec.select("containers.*")[:1]:
+        for name, amount in container["resources"].requirements().get("requests", {}).items():
+            if name in _GPUS:
+                return name, quantity.from_json(amount).value()
+    return _GPUS[0], 0
+
+
+def _with_gpus(spec: Field, gpus: dict[str, int]) -> Field:
+    containers: list[Any] = [each.value for each in spec.select("containers.*")] or [{}]
+    containers[0] = merge(containers[0], nest("resources", {"requests": gpus, "limits": gpus}))
+    return Field(spec.mapping() | {"containers": containers}, spec.path)

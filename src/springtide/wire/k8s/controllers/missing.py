@@ -1,0 +1,169 @@
+"""Compares the desired state of workloads with the pods that exist."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.problem import Problem
+from springtide.wire.errors import MalformedObject
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.between import merged
+from springtide.wire.k8s.controllers.builtin import builtin_state
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Role
+from springtide.wire.k8s.controllers.ownership import Ownership
+from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.parts import Parts
+from springtide.wire.k8s.specs import to_spec
+from springtide.wire.k8s.workloads import REPLICAS_MAX, WorkloadEntry, WorkloadKey
+
+# Other controllers wait until a terminating pod is gone, and its capacity is free again.
+_REPLACES_TERMINATING: Final = frozenset({"Deployment", "ReplicaSet", "ReplicationController"})
+
+
+class MissingRole(msgspec.Struct, frozen=True):
+    """A role that lacks `count` pods."""
+
+    role: Role
+    spec: PodSpec
+    count: int
+
+
+class MissingPods(msgspec.Struct, frozen=True):
+    """A workload that lacks pods, and the pods that it has."""
+
+    entry: WorkloadEntry
+    state: DesiredState
+    roles: tuple[MissingRole, ...]
+    existing: Sequence[Pod]
+
+    @property
+    def count(self) -> int:
+        """Return how many pods are missing."""
+        return sum(each.count for each in self.roles)
+
+
+def find_missing(
+    workloads: Mapping[WorkloadKey, WorkloadEntry],
+    runtimes: Sequence[schema.CustomResource],
+    pods: Iterable[Pod],
+    parts: Parts,
+    problems: list[Problem],
+) -> Iterator[MissingPods]:
+    """Yield the workloads that lack pods, sorted by key; problems are added to the list."""
+    ownership = Ownership(workloads, pods)
+    for key in sorted(_deciding(workloads, ownership)):
+        entry = workloads[key]
+        caveats: list[Caveat] = []
+        try:
+            state = _desired_state(entry, runtimes)
+            existing = _active(entry, ownership.pods[key])
+            roles = tuple(_missing_roles(entry, state, existing, parts, caveats))
+        except MalformedObject as error:
+            caveats = [Caveat(error.field, f"{error.reason} The object is left out.")]
+        else:
+            if roles:
+                caveats.extend(state.caveats)
+                yield MissingPods(entry, state, roles, existing)
+        problems.extend(
+            Problem(source=entry.source, object=key.label, **msgspec.structs.asdict(each))
+            for each in caveats
+        )
+
+
+def _deciding(
+    workloads: Mapping[WorkloadKey, WorkloadEntry], ownership: Ownership
+) -> Iterator[WorkloadKey]:
+    """Yield the one workload of each ownership tree that decides its number of pods."""
+    parents = {each for found in ownership.ancestors.values() for each in found}
+    delegating = {
+        key
+        for key, entry in workloads.items()
+        if (row := WORKLOAD_KINDS.get(key[:2])) is not None and row.delegates
+        if not entry.is_manifest and (key in parents or ownership.pods[key])
+    }
+    for key, entry in workloads.items():
+        is_root = key not in delegating and ownership.ancestors[key] <= delegating
+        if is_root and not entry.read.metadata.deletion_timestamp:
+            yield key
+
+
+def _desired_state(entry: WorkloadEntry, runtimes: Sequence[schema.CustomResource]) -> DesiredState:
+    if isinstance(entry.read, schema.CustomResource):
+        # Imported late to keep start-up fast for inputs without custom workloads.
+        from springtide.wire.k8s.controllers.custom import custom_state  # noqa: PLC0415
+
+        state = custom_state(entry.read, WORKLOAD_KINDS[entry.key[:2]], runtimes)
+    else:
+        state = builtin_state(entry.read, entry.raw)
+    count = sum(role.count for role in state.roles)
+    if count > REPLICAS_MAX:
+        raise MalformedObject(
+            "spec",
+            f"{count} pods are more than the {REPLICAS_MAX} that can be planned for one workload; "
+            "lower the number of replicas.",
+        )
+    return state
+
+
+def _active(entry: WorkloadEntry, pods: list[Pod]) -> list[Pod]:
+    """Return the pods that the controller would not replace."""
+    row = WORKLOAD_KINDS.get(entry.key[:2])
+    if row is not None and row.is_batch and not entry.is_manifest:
+        return pods
+    replaces = entry.key.kind in _REPLACES_TERMINATING
+    return [pod for pod in pods if not pod.is_finished and not (replaces and pod.is_terminating)]
+
+
+def _missing_roles(
+    entry: WorkloadEntry, state: DesiredState, pods: list[Pod], parts: Parts, caveats: list[Caveat]
+) -> Iterator[MissingRole]:
+    for role, own in zip(state.roles, _by_role(entry, state.roles, pods), strict=True):
+        count = role.count - max(len(own), role.reported)
+        if count <= 0 and not (entry.is_manifest and own):
+            continue
+        path = f"{role.path}.spec"
+        if not role.template.spec.containers:
+            if own and count <= 0:
+                continue
+            raise MalformedObject(f"{path}.containers", "there is no container; add one.")
+        spec = to_spec(role.template.spec, parts, path=path, is_manifest=True)
+        if entry.is_manifest and own and all(_requests_more(spec, pod.spec) for pod in own):
+            message = (
+                "the template requests more than the existing pods do, and replacing them is not "
+                "planned. To plan for the replacements, give the manifest another name."
+            )
+            caveats.append(Caveat(path, message))
+        if count > 0:
+            yield MissingRole(role, merged(spec, role.template.metadata.labels), count)
+
+
+def _by_role(entry: WorkloadEntry, roles: Sequence[Role], pods: list[Pod]) -> list[list[Pod]]:
+    """Return the existing pods of each role; pods without a known role fill the remaining gaps."""
+    row = WORKLOAD_KINDS.get(entry.key[:2])
+    if row is None:
+        return [pods]
+    found: list[list[Pod]] = [[] for _ in roles]
+    by_value = {role.label_value: own for role, own in zip(roles, found, strict=True)}
+    spare: list[Pod] = []
+    for pod in sorted(pods, key=lambda pod: pod.name):
+        value = next((pod.labels[key] for key in row.role_labels if key in pod.labels), "")
+        if row.kind == "InferenceService" and pod.labels.get("app", "").endswith("-worker"):
+            value = "worker"  # Multi-node workers carry the predictor's component label.
+        (by_value.get(value.lower(), spare) if value else spare).append(pod)
+    for role, own in sorted(zip(roles, found, strict=True), key=lambda r: bool(r[0].label_value)):
+        gap = max(0, role.count - len(own))
+        own.extend(spare[:gap])
+        del spare[:gap]
+    return found
+
+
+def _requests_more(new: PodSpec, old: PodSpec) -> bool:
+    before = {each.name: dict(each.limits) | dict(each.requests) for each in old.containers}
+    return any(
+        amount.nano > (held[name].nano if name in held else 0)
+        for container in new.containers
+        if (held := before.get(container.name)) is not None
+        for name, amount in container.requests
+    )

@@ -1,0 +1,94 @@
+"""Finds the pods and child objects of each workload, so that no pod is counted twice.
+
+Dumps often lack the objects between a workload and its pods. The labels and names that controllers
+generate therefore count as well as owner references.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from springtide.model.pod import Owner, Pod
+from springtide.model.workload import HASH_LABEL
+from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.pods import to_owner
+from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
+
+_DEPTH_MAX: Final = 8
+_RAY_SUFFIX: Final = re.compile(r"(-raycluster)?-[a-z0-9]{5}$")
+# The kinds whose pods are owned by child objects.
+_INDIRECT: Final = frozenset({"JobSet", "TrainJob", "LeaderWorkerSet", "InferenceService"})
+
+
+class Ownership:
+    """The `ancestors` of each workload, and the `pods` that it controls at any depth."""
+
+    def __init__(self, workloads: Mapping[WorkloadKey, WorkloadEntry], pods: Iterable[Pod]) -> None:
+        self._by_uid = {each.uid: key for key, each in workloads.items() if each.uid}
+        self._by_name: dict[tuple[str, str, str], list[WorkloadKey]] = defaultdict(list)
+        for key in workloads:
+            self._by_name[key[1:]].append(key)
+        kinds = {key.kind for key in workloads} & _INDIRECT
+        self._rows = [row for row in WORKLOAD_KINDS.values() if row.kind in kinds]
+        self._parents = {
+            key: set(self._find(key.namespace, to_owner(metadata), metadata.labels))
+            for key, each in workloads.items()
+            for metadata in (each.read.metadata,)
+        }
+        reached = {key: self._closure(parents) for key, parents in self._parents.items()}
+        # Objects that own each other in a cycle are treated as independent.
+        self.ancestors = {
+            key: {each for each in found if key not in reached[each]}
+            for key, found in reached.items()
+        }
+        siblings: dict[tuple[str, Owner | str], list[Pod]] = defaultdict(list)
+        for pod in pods:
+            siblings[pod.namespace, pod.owner or pod.name].append(pod)
+        self.pods: dict[WorkloadKey, list[Pod]] = defaultdict(list)
+        for group in siblings.values():
+            pod = group[0]
+            for key in self._closure(set(self._find(pod.namespace, pod.owner, pod.labels))):
+                self.pods[key].extend(group)
+
+    def _closure(self, keys: set[WorkloadKey]) -> set[WorkloadKey]:
+        for _ in range(_DEPTH_MAX):
+            wider = keys.union(*[self._parents[key] for key in keys])
+            if len(wider) == len(keys):
+                break
+            keys = wider
+        return keys
+
+    def _find(
+        self, namespace: str, owner: Owner | None, labels: Mapping[str, str]
+    ) -> Iterator[WorkloadKey]:
+        if owner is None:
+            return
+        for row in self._rows:
+            yield from self._by_name.get(
+                (row.kind, namespace, labels.get(row.name_labels[0], "")), ()
+            )
+        if owner.uid in self._by_uid:
+            yield self._by_uid[owner.uid]
+        elif named := self._by_name.get((owner.kind, namespace, owner.name)):
+            yield from (key for key in named if not _is_other_job(key, labels))
+        else:
+            for kind, name in _implied_owners(owner, labels):
+                yield from self._by_name.get((kind, namespace, name), ())
+
+
+def _is_other_job(key: WorkloadKey, labels: Mapping[str, str]) -> bool:
+    """Return whether the labels rule out this Job: Kubernetes and Volcano share the kind's name."""
+    other = "volcano.sh/job-name" if key.group == "batch" else "batch.kubernetes.io/job-name"
+    return key.kind == "Job" and other in labels
+
+
+def _implied_owners(owner: Owner, labels: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield the kinds and names of the workloads that would give a child this name."""
+    if owner.kind == "ReplicaSet" and HASH_LABEL in labels:
+        yield "Deployment", owner.name.removesuffix(f"-{labels[HASH_LABEL]}")
+    elif owner.kind == "RayCluster" and (suffix := _RAY_SUFFIX.search(owner.name)):
+        yield "RayJob", owner.name[: suffix.start()]
+        yield "RayService", owner.name[: suffix.start()]
+    elif owner.kind == "Job":
+        yield "RayJob", owner.name

@@ -1,0 +1,33 @@
+"""What KubeRay adds to a cluster spec when the Ray autoscaler is enabled."""
+
+from typing import Final
+
+from springtide.wire.errors import MalformedObject
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
+from springtide.wire.k8s.controllers.table import WorkloadKind
+
+GROUP: Final = "ray.io"
+_AUTOSCALER_RESOURCES: Final = {"limits": {"cpu": "500m", "memory": "512Mi"}}
+
+
+def resolve(root: Field, row: WorkloadKind) -> Field:
+    """Add the autoscaler sidecar, and lower each group's gang minimum to its `minReplicas`."""
+    head = root[row.roles[0].path]
+    cluster = root[head.path.rpartition(".")[0]]
+    if root["spec.clusterSelector"].mapping():
+        # The job runs on a cluster that exists.
+        spec = root["spec"].mapping() | {"rayClusterSpec": None}
+        return Field(root.mapping() | {"spec": spec})
+    if not head.mapping():
+        raise MalformedObject(head.path, "this field is required and missing; add it.")
+    if not cluster["enableInTreeAutoscaling"].typed(bool, default=False):
+        return root
+    resources = cluster["autoscalerOptions.resources"].requirements() or _AUTOSCALER_RESOURCES
+    containers = [each.value for each in head.select("template.spec.containers.*")]
+    containers.append({"name": "autoscaler", "resources": resources})
+    patch = nest("headGroupSpec.template.spec.containers", containers)
+    patch["workerGroupSpecs"] = [
+        each.mapping() | {"gangMinimum": each["minReplicas"].count(0) * each["numOfHosts"].count(1)}
+        for each in cluster.select("workerGroupSpecs.*")
+    ]
+    return Field(merge(root.value, nest(cluster.path, patch)))

@@ -1,0 +1,287 @@
+"""Custom workload kinds: where their pod templates are, how many pods they run, and their gang rule.
+
+Adding a row makes a kind readable from files and from a live cluster. Paths are written as in error
+messages; `*` selects every entry of a list or map.
+"""
+
+from typing import Final
+
+from msgspec import Struct
+
+
+class When(Struct, frozen=True):
+    """A test that a field is set, or has one of `values`; None matches an omitted last field."""
+
+    path: str
+    values: tuple[str | None, ...] = ()
+
+
+class Count(Struct, frozen=True):
+    """A number in a role's entry, clamped by the fields `at_least` and `at_most`."""
+
+    path: str
+    default: int = 1
+    at_least: str = ""
+    at_most: str = ""
+    minus: int = 0
+
+
+class RoleRule(Struct, frozen=True):
+    """Pods that share a template. The other paths are relative to each entry at `path`.
+
+    A role is named by its field `name_path`, else by `name`, else by its key in a map. Its size is
+    the product of `counts`. The first of `templates` that exists is used, else `default_template`.
+    """
+
+    path: str
+    name: str = ""
+    name_path: str = ""
+    templates: tuple[str, ...] = ("template",)
+    default_template: object = None
+    counts: tuple[Count, ...] = ()
+    only_if: When | None = None
+    unless: When | None = None
+    gang_minimum: str = ""
+    joins_gang: bool = True
+    label_value: str | None = None
+
+
+class GangRule(Struct, frozen=True):
+    """Pods start together if they use a gang scheduler or a test in `when` passes.
+
+    `minimum` defaults to all pods. With `replicas`, each replica is a gang of its own.
+    """
+
+    when: tuple[When, ...] = ()
+    minimum: str = ""
+    replicas: str = ""
+
+
+class WorkloadKind(Struct, frozen=True, kw_only=True):
+    """One row of the table."""
+
+    group: str
+    kind: str
+    versions: tuple[str, ...] = ("v1",)
+    roles: tuple[RoleRule, ...] = ()
+    gang: GangRule | None = None
+    # The labels in which the controller writes the workload's name and a pod's role.
+    name_labels: tuple[str, ...] = ()
+    role_labels: tuple[str, ...] = ()
+    # The kinds of the objects that hold its templates: namespaced, then cluster-scoped.
+    runtimes: tuple[str, ...] = ()
+    # Pod spec fields that default to the workload's spec field of the same name.
+    inherited: tuple[str, ...] = ()
+    scheduler: str = ""
+    suspend: str = "spec.suspend"
+    # States and true conditions in which the controller creates no further pods.
+    idle: tuple[When, ...] = ()
+    idle_conditions: tuple[str, ...] = ()
+    # Finished pods are not replaced.
+    is_batch: bool = False
+    # Once it runs, its child objects (which may be autoscaled) decide the number of pods.
+    delegates: bool = False
+    # Placement constraints that are not modelled.
+    unsupported: tuple[When, ...] = ()
+
+
+_REPLICAS: Final = Count("replicas")
+
+
+def _training_job(
+    kind: str,
+    field: str,
+    *,
+    group: str = "kubeflow.org",
+    versions: tuple[str, ...] = ("v1",),
+    more_name_labels: tuple[str, ...] = (),
+) -> WorkloadKind:
+    """Return the row of a kind that is built on Kubeflow's common job API."""
+    policy = "spec.runPolicy.schedulingPolicy"
+    return WorkloadKind(
+        group=group,
+        kind=kind,
+        versions=versions,
+        roles=(RoleRule(f"spec.{field}.*", counts=(_REPLICAS,)),),
+        gang=GangRule(when=(When(policy),), minimum=f"{policy}.minAvailable"),
+        name_labels=("training.kubeflow.org/job-name", *more_name_labels),
+        role_labels=("training.kubeflow.org/replica-type", "training.kubeflow.org/job-role"),
+        inherited=("schedulerName",),
+        suspend="spec.runPolicy.suspend",
+        idle_conditions=("Succeeded", "Failed"),
+        is_batch=True,
+    )
+
+
+def _ray(kind: str, cluster: str, *more: RoleRule, idle: tuple[When, ...] = ()) -> WorkloadKind:
+    """Return the row of a kind that has the spec of a Ray cluster at `cluster`."""
+    replicas = Count("replicas", default=0, at_least="minReplicas", at_most="maxReplicas")
+    workers = RoleRule(
+        f"{cluster}.workerGroupSpecs.*",
+        name_path="groupName",
+        counts=(replicas, Count("numOfHosts")),
+        unless=When("suspend"),
+        gang_minimum="gangMinimum",  # Set by `ray.resolve`.
+    )
+    head = RoleRule(f"{cluster}.headGroupSpec", name="head", label_value="headgroup")
+    labels = ("ray.io/gang-scheduling-enabled", "ray.io/scheduler-name", "volcano.sh/queue-name")
+    return WorkloadKind(
+        group="ray.io",
+        kind=kind,
+        versions=("v1", "v1alpha1"),
+        roles=(head, workers, *more),
+        gang=GangRule(when=tuple(When(f'metadata.labels["{each}"]') for each in labels)),
+        name_labels=("ray.io/cluster",) if kind == "RayCluster" else (),
+        role_labels=("ray.io/group",),
+        idle=idle,
+        delegates=kind != "RayCluster",
+    )
+
+
+_SUBMITTER_RESOURCES: Final = {
+    "requests": {"cpu": "500m", "memory": "200Mi"},
+    "limits": {"cpu": "1", "memory": "1Gi"},
+}
+_RAY_SUBMITTER: Final = RoleRule(
+    "spec",
+    name="submitter",
+    templates=("submitterPodTemplate",),
+    default_template={
+        "spec": {"containers": [{"name": "ray-job-submitter", "resources": _SUBMITTER_RESOURCES}]}
+    },
+    only_if=When("submissionMode", (None, "K8sJobMode")),
+    joins_gang=False,
+    label_value="",
+)
+_REPLICATED_JOBS: Final = RoleRule(
+    "spec.replicatedJobs.*",
+    name_path="name",
+    templates=("template.spec.template",),
+    counts=(_REPLICAS, Count("template.spec.parallelism", at_most="template.spec.completions")),
+)
+_EXCLUSIVE_JOBS: Final = 'metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]'
+_LWS: Final = "leaderworkerset.sigs.k8s.io"
+
+TABLE: Final = (
+    WorkloadKind(
+        group="batch.volcano.sh",
+        kind="Job",
+        versions=("v1alpha1",),
+        roles=(
+            RoleRule(
+                "spec.tasks.*",
+                name_path="name",
+                counts=(Count("replicas", default=0),),
+                gang_minimum="minAvailable",
+            ),
+        ),
+        gang=GangRule(when=(When("spec"),), minimum="spec.minAvailable"),
+        name_labels=("volcano.sh/job-name",),
+        role_labels=("volcano.sh/task-spec",),
+        inherited=("schedulerName", "priorityClassName"),
+        scheduler="volcano",
+        idle=(
+            When("status.state.phase", ("Completing", "Completed", "Failed")),
+            When("status.state.phase", ("Aborting", "Aborted", "Terminating", "Terminated")),
+        ),
+        is_batch=True,
+        unsupported=(
+            When("spec.networkTopology.mode", (None, "hard")),
+            When("spec.tasks.*.partitionPolicy.networkTopology.mode", (None, "hard")),
+        ),
+    ),
+    _training_job(
+        "AscendJob", "replicaSpecs", group="mindxdl.gitee.com", more_name_labels=("job-name",)
+    ),
+    _training_job("PyTorchJob", "pytorchReplicaSpecs"),
+    _training_job("TFJob", "tfReplicaSpecs"),
+    _training_job("MPIJob", "mpiReplicaSpecs", versions=("v2beta1", "v1")),
+    _training_job("XGBoostJob", "xgbReplicaSpecs"),
+    _training_job("PaddleJob", "paddleReplicaSpecs"),
+    _training_job("JAXJob", "jaxReplicaSpecs"),
+    WorkloadKind(
+        group="trainer.kubeflow.org",
+        kind="TrainJob",
+        versions=("v1alpha1",),
+        runtimes=("TrainingRuntime", "ClusterTrainingRuntime"),
+        roles=(_REPLICATED_JOBS,),
+        gang=GangRule(when=(When("spec.podGroupPolicy"),)),
+        name_labels=("jobset.sigs.k8s.io/jobset-name",),
+        role_labels=("jobset.sigs.k8s.io/replicatedjob-name",),
+        idle_conditions=("Complete", "Failed"),
+        delegates=True,
+    ),
+    WorkloadKind(
+        group="jobset.x-k8s.io",
+        kind="JobSet",
+        versions=("v1alpha2",),
+        roles=(_REPLICATED_JOBS,),
+        name_labels=("jobset.sigs.k8s.io/jobset-name",),
+        role_labels=("jobset.sigs.k8s.io/replicatedjob-name",),
+        idle_conditions=("Completed", "Failed"),
+        is_batch=True,
+        unsupported=(
+            When(_EXCLUSIVE_JOBS),
+            When(f"spec.replicatedJobs.*.template.{_EXCLUSIVE_JOBS}"),
+        ),
+    ),
+    WorkloadKind(
+        group="leaderworkerset.x-k8s.io",
+        kind="LeaderWorkerSet",
+        roles=(
+            RoleRule(
+                "spec",
+                name="leader",
+                templates=(
+                    "leaderWorkerTemplate.leaderTemplate",
+                    "leaderWorkerTemplate.workerTemplate",
+                ),
+                counts=(_REPLICAS,),
+                label_value="0",
+            ),
+            RoleRule(
+                "spec",
+                name="worker",
+                templates=("leaderWorkerTemplate.workerTemplate",),
+                counts=(_REPLICAS, Count("leaderWorkerTemplate.size", minus=1)),
+                label_value="",
+            ),
+        ),
+        gang=GangRule(replicas="spec.replicas"),
+        name_labels=(f"{_LWS}/name",),
+        role_labels=(f"{_LWS}/worker-index",),
+        unsupported=(
+            When(f'metadata.annotations["{_LWS}/exclusive-topology"]'),
+            When(f'metadata.annotations["{_LWS}/subgroup-exclusive-topology"]'),
+        ),
+    ),
+    _ray("RayCluster", "spec"),
+    _ray(
+        "RayJob",
+        "spec.rayClusterSpec",
+        _RAY_SUBMITTER,
+        idle=(When("status.jobDeploymentStatus", ("Complete", "Failed", "ValidationFailed")),),
+    ),
+    _ray("RayService", "spec.rayClusterConfig"),
+    WorkloadKind(
+        group="serving.kserve.io",
+        kind="InferenceService",
+        versions=("v1beta1",),
+        runtimes=("ServingRuntime", "ClusterServingRuntime"),
+        roles=tuple(
+            RoleRule(f"spec.{each}", name=each, counts=(_REPLICAS,))
+            for each in ("predictor", "worker", "transformer", "explainer")
+        ),
+        name_labels=("serving.kserve.io/inferenceservice",),
+        role_labels=("component",),
+        idle=(When('metadata.annotations["serving.kserve.io/stop"]', ("true",)),),
+        idle_conditions=("Ready",),
+        delegates=True,
+        unsupported=(
+            When('metadata.annotations["serving.kserve.io/deploymentMode"]', ("ModelMesh",)),
+        ),
+    ),
+)
+
+WORKLOAD_KINDS: Final = {(row.group, row.kind): row for row in TABLE}
+RUNTIME_KINDS: Final = tuple((row.group, kind) for row in TABLE for kind in row.runtimes)

@@ -1,0 +1,58 @@
+"""Merges a Kubeflow TrainJob with its runtime into the JobSet that its controller would create."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from springtide.wire.k8s.controllers.desired import Caveat, missing_runtime
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
+
+_NODE: Final = "node"
+_STEP: Final = 'template.metadata.labels["trainer.kubeflow.org/trainjob-ancestor-step"]'
+_POD: Final = "template.spec.template"
+_ASSUMED_RUNTIME: Final = Field(nest("template.spec.replicatedJobs", [{"name": _NODE}]))
+
+
+def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]) -> Field:
+    """Return the TrainJob with `spec.replicatedJobs` and `spec.podGroupPolicy` filled in."""
+    spec = root["spec"]
+    kind = spec["runtimeRef.kind"].text() or "ClusterTrainingRuntime"
+    runtime = runtimes.get((kind, spec["runtimeRef.name"].text()))
+    if runtime is None:
+        runtime = _ASSUMED_RUNTIME
+        has_resources = bool(spec["trainer.resourcesPerNode"].value)
+        plurals = "clustertrainingruntimes,trainingruntimes"
+        caveats.append(missing_runtime("spec.runtimeRef", plurals, has_resources=has_resources))
+    for patch in spec.select("runtimePatches.*.trainingRuntimeSpec"):
+        runtime = Field(merge(runtime.value, patch.mapping()), runtime.path)
+    jobs = [
+        _apply_overrides(_apply_trainer(job, spec["trainer"], runtime["mlPolicy"]), spec)
+        for job in runtime.select("template.spec.replicatedJobs.*")
+    ]
+    resolved = {"replicatedJobs": jobs, "podGroupPolicy": runtime["podGroupPolicy"].value}
+    return Field(merge(root.value, {"spec": resolved}))
+
+
+def _apply_trainer(job: Field, trainer: Field, policy: Field) -> Any:
+    """Set the number of nodes and their resources."""
+    is_node, is_trainer = job["name"].text() == _NODE, job[_STEP].text() == "trainer"
+    if not is_node and not is_trainer:
+        return job.value
+    is_mpi = policy["mpi"].value is not None
+    launcher_is_node = policy["mpi.runLauncherAsNode"].typed(bool, default=False)
+    nodes = trainer["numNodes"].count(policy["numNodes"].count(1))
+    if is_mpi:
+        nodes = max(1, nodes - launcher_is_node) if is_node else 1
+    patch = {"parallelism": nodes, "completions": nodes}
+    if is_trainer or launcher_is_node or not is_mpi:
+        container = {"name": _NODE, "resources": trainer["resourcesPerNode"].requirements()}
+        patch |= nest("template.spec.containers", [container])
+    return merge(job.value, {"replicas": 1, "template": {"spec": patch}})
+
+
+def _apply_overrides(job: Any, spec: Field) -> Any:
+    """Apply the two older forms of `runtimePatches`."""
+    for field, path in (("podSpecOverrides", f"{_POD}.spec"), ("podTemplateOverrides", _POD)):
+        for override in spec[field].entries():
+            if job.get("name") in [each.text() for each in override.select("targetJobs.*.name")]:
+                job = merge(job, nest(path, override.mapping()))
+    return job
