@@ -11,7 +11,6 @@ from springtide.cli.options import Cluster
 from springtide.cli.progress import READING, reading
 from springtide.edge.files import read
 from springtide.wire.documents import Input, decode
-from springtide.wire.k8s.resources import judged
 
 
 def read_input(
@@ -50,9 +49,14 @@ def _read(
         return decode(sources, keeps_raws=keeps_raws)
     # Only what talks to a cluster loads what it takes to do so.
     from springtide.cli import live  # noqa: PLC0415
+    from springtide.wire.k8s.resources import judged  # noqa: PLC0415
 
     harvest = live.read(cluster, judged(), onlooker=onlooker)
     sources = [*sources, *harvest.sources]
     progress.begin(reading(sources))
     found = decode(sources, keeps_raws=keeps_raws)
-    return replace(found, notes=(*found.notes, *live.notes(harvest)))
+    return replace(
+        found,
+        notes=(*found.notes, *live.notes(harvest)),
+        problems=(*found.problems, *live.problems(harvest)),
+    )

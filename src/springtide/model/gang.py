@@ -56,7 +56,7 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
     """Pods of which at least `minimum` must run, those of every task among them.
 
     `standing` counts the pods that have their places or have done their work; `waiting` are those
-    that a plan is made for, in input order; `apart` counts those that wait for something else.
+    that a plan is made for, in queue order; `apart` counts those that wait for something else.
     """
 
     api: str

@@ -145,6 +145,9 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     made_claims: tuple[tuple[str, str], ...] = ()
     gang_links: tuple[GangLink, ...] = ()
     preferences: Preferences = INDIFFERENT
+    # Read by the scopes of a ResourceQuota.
+    priority_class: str = ""
+    has_deadline: bool = False
 
     @property
     def key(self) -> str:

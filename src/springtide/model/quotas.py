@@ -23,12 +23,27 @@ Limits = Mapping[str, Mapping[str, int]]
 UNLIMITED: Final[Limits] = MappingProxyType({})
 
 
+class QuotaScope(msgspec.Struct, frozen=True, rename="camel"):
+    """One requirement that selects the pods of a ResourceQuota."""
+
+    scope_name: str
+    operator: str = "Exists"
+    values: tuple[str, ...] = ()
+
+
 class NamespaceQuota(msgspec.Struct, frozen=True, kw_only=True):
-    """One ResourceQuota: what it says of `limits.<resource>`, as it is written."""
+    """One ResourceQuota.
+
+    The device scheduler enforces `limits`, the extended resources under `limits.<resource>`. The API
+    server enforces `hard` on the pods that match all `scopes`, and reports their usage as `used`.
+    """
 
     namespace: str
     name: str
     limits: Resources = ()
+    hard: Resources = ()
+    used: Resources = ()
+    scopes: tuple[QuotaScope, ...] = ()
 
     @property
     def key(self) -> str:

@@ -157,7 +157,7 @@ class _Reading:
             raws=objects.raws,
             sources={**objects.sources, **ours.sources},
             problems=(*objects.problems, *ours.problems, *problems),
-            notes=_notes(objects.ignored),
+            notes=(*objects.notes, *_notes(objects.ignored)),
             counts=dict(sorted((objects.read + objects.ignored).items())),
             ignored=dict(sorted(objects.ignored.items())),
         )
@@ -194,7 +194,7 @@ class _Reading:
             self._route(data, origin)
             return
         if listed.kind.endswith("List"):
-            self._objects.add_list(listed, origin.label)
+            self._objects.add_list(listed, origin.label, data)
         else:
             self._route(data, origin)
 
@@ -243,13 +243,17 @@ class _Reading:
             case _, "":
                 self._take_kindless(plain(data), origin)
             case _:
-                self._objects.ignore(kind)
+                self._objects.add_unknown(
+                    data, group=group, kind=kind, source=origin.label, at=origin.place
+                )
 
     def _take_kindless(self, value: Mapping[str, object], origin: Origin) -> None:
         if configurations.is_device_config(value):
             self._add_device_config(value, origin)
         elif origin.path:
-            self._objects.problem(origin.label, origin.place, MalformedObject("kind", _NO_KIND))
+            self._objects.problem(
+                origin.label, origin.place, MalformedObject("kind", _NO_KIND), is_blocking=True
+            )
         else:
             raise origin.fault((), _NO_KIND)
 

@@ -48,7 +48,10 @@ def run(
     plain = [pod for pod in given if not pod.spec.device_claims]
     whole = replace(found, manifests=(*found.manifests, *plain))
     policies = request.policies
-    with staged(whole, policies=policies, calls=None, clock=clock, onlooker=onlooker) as stage:
+    probes = frozenset(pod.uid for pod in plain)
+    with staged(
+        whole, policies=policies, calls=None, clock=clock, onlooker=onlooker, probes=probes
+    ) as stage:
         picture = stage.picture
         subjects = _subjects(found, picture, given)
         asked = chosen(request, subjects, stage.families, stage.classifier)

@@ -12,7 +12,9 @@ from springtide.apps.planner.gangs import gathered
 from springtide.apps.planner.namespace_quotas import beyond_quota, charges_of, quotas_of
 from springtide.apps.planner.node_groups import add_node, registered_on, sized_groups, usable
 from springtide.apps.planner.picture import Picture
+from springtide.apps.planner.pod_order import queue_order
 from springtide.apps.planner.pods_read import everyone, shares_of, sorted_out
+from springtide.apps.planner.quota_admission import denied_by_quota
 from springtide.engine.dynamic_resources.copies import slices_by_node
 from springtide.engine.framework.ask import keys_read
 from springtide.engine.framework.default_selector import DefaultSelectors
@@ -33,10 +35,12 @@ def assemble(
     families: Mapping[str, DeviceFamily],
     *,
     spreading: frozenset[str] = frozenset(),
+    probes: frozenset[str] = frozenset(),
 ) -> Picture:
     """Return the picture of everything that was read.
 
-    `spreading` are the schedulers that spread pods hard which state no constraint.
+    `spreading` are the schedulers that spread pods hard which state no constraint. `probes` are the
+    uids of hypothetical pods, which use no quota.
     """
     problems: list[Problem] = []
     ledger = Ledger()
@@ -47,6 +51,9 @@ def assemble(
         if group.template is not None:
             registered[group.template.name] = registered_on(group.template, families)
     pods, denied = everyone(found, families, problems)
+    new = queue_order(pods[len(found.pods) :])
+    unbound = queue_order((pod for pod in pods if not pod.node_name), {pod.uid for pod in new})
+    pods = [*unbound, *(pod for pod in pods if pod.node_name)]
     placed, waiting, apart = sorted_out(pods, ledger.rows, found.device_objects)
     defaults = DefaultSelectors(found.selecting, spreading) if spreading else None
     read_keys = _read_keys(found, pods, waiting, defaults)
@@ -66,9 +73,10 @@ def assemble(
     for pod, place in placed:
         if place not in ledger.rows:
             ledger.quotas.stand(pod.namespace, charges_of(pod, families, quotas=ledger.quotas))
-    beyond = beyond_quota(pods[len(found.pods) :], families, quotas=ledger.quotas)
+    beyond = beyond_quota(new, families, quotas=ledger.quotas)
+    new = [pod for pod in new if pod.uid not in beyond]
+    beyond |= denied_by_quota(found.quotas, found.pods, new, problems, probes=probes)
     denied.extend(beyond.values())
-    pods = [pod for pod in pods if pod.uid not in beyond]
     waiting = [pod for pod in waiting if pod.uid not in beyond]
     apart = [each for each in apart if each[0].uid not in beyond]
     together = gathered(pods, found.pod_groups, placed=placed, waiting=waiting)

@@ -51,6 +51,7 @@ def staged(
     clock: Clock,
     namespace: str = "",
     onlooker: Onlooker = NOBODY,
+    probes: frozenset[str] = frozenset(),
 ) -> Iterator[Stage]:
     """Give the stage; extenders, if there are calls for them, are there as long as it is used.
 
@@ -64,7 +65,7 @@ def staged(
     selectors = Selectors()
     claimable = Claimable(storage=found.storage, devices=found.device_objects, selectors=selectors)
     judges = schedulers(found.scheduler, kinds, claimable)
-    picture = assemble(found, kinds, spreading=judges.spreading)
+    picture = assemble(found, kinds, spreading=judges.spreading, probes=probes)
     notes: tuple[str, ...] = ()
     if namespace:
         picture, notes = within(picture, namespace)
