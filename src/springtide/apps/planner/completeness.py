@@ -31,9 +31,12 @@ def missing_objects(found: Input, pods: Iterable[Pod]) -> Iterator[Problem]:
         what = "node" if found.pods or found.manifests else "node and no pod"
         yield _missing("", f"No {what} was read.", "nodes,pods")
     affected: dict[str, list[Pod]] = defaultdict(list)
+    # Claims from a manifest's templates do not exist yet, so no input could contain them.
+    templated = {pod.key for pod in found.manifests if CLAIM_VOLUMES in pod.spec.fields}
     for pod in pods:
         for field in pod.spec.fields:
-            affected[field].append(pod)
+            if field != CLAIM_VOLUMES or pod.key not in templated:
+                affected[field].append(pod)
     for field, (claims, resources) in _NEEDED.items():
         if users := affected.get(field):
             others = f" (and those of {counted(len(users) - 1, 'more pod')})" if users[1:] else ""

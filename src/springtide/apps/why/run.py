@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from springtide.apps.planner.completeness import is_complete, missing_objects
 from springtide.apps.planner.compose import not_evaluated, problem_reports
+from springtide.apps.planner.device_problems import device_problems, webhook_remedy
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.gang_places import Standing
 from springtide.apps.planner.onlooker import NOBODY, Onlooker
@@ -59,7 +60,11 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
         *scheduler_notes(stage.judges, looked_at, found.selecting),
         *_first_come(answers, others=len(stage.picture.waiting) - 1),
     )
-    problems = (*stage.problems, *missing_objects(found, looked_at))
+    problems = (
+        *stage.problems,
+        *missing_objects(found, looked_at),
+        *device_problems(looked_at, found, stage.device_models),
+    )
     return WhyReport(
         fits=is_complete(problems) and all(each.fits for each in answers),
         pods=answers,
@@ -136,6 +141,7 @@ class _Asker:
             tables=stage.tables,
             message="" if found.fits else self._message(who.pod, found),
             remedy=_correction(found.pod_class)
+            or webhook_remedy(who.pod, stage.device_models)
             or remedy(found.pod_class, stage.judges, stage.families, stage.picture),
             tells_all_nodes=self._request.tells_all_nodes,
         )

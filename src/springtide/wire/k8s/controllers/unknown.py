@@ -8,6 +8,7 @@ from springtide.wire.errors import MalformedObject
 from springtide.wire.k8s.kinds import kinds_read
 
 _SIMILAR: Final = 0.85
+_TYPOS_MAX: Final = 2
 # Kinds with these endings describe or check pods without running them.
 _PASSIVE: Final = ("Template", "Policy", "Runtime", "Config", "Definition", "Revision")
 # Kinds that run pods although they need no list of containers, or have a passive ending.
@@ -17,9 +18,9 @@ _RUN_PODS: Final = frozenset({"SparkApplication", "LLMInferenceService", "Deploy
 @lru_cache(maxsize=1024)
 def misspelling(group: str, kind: str) -> MalformedObject | None:
     """Return the error if this is nearly a supported kind, or one in the wrong built-in group."""
-    lower = kind[:100].lower()
+    lower = kind.lower()
     for known_group, known in sorted(kinds_read(), key=lambda each: (each[0] != group, each)):
-        if "." in group and group != known_group:
+        if ("." in group and group != known_group) or abs(len(kind) - len(known)) > _TYPOS_MAX:
             continue
         if kind == known:
             prefix = f"{known_group}/VERSION" if known_group else "v1"
