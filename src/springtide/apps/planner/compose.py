@@ -66,9 +66,10 @@ def compose(
         summary=" ".join(
             [
                 summary(plan, len(picture.waiting))
-                if picture.waiting or plan.steps or is_complete(problems)
+                if picture.waiting or plan.steps or (is_complete(problems) and not picture.denied)
                 else "No pending pod was evaluated.",
                 *held_back(plan.gangs),
+                *_denials(len(picture.denied)),
                 *_beyond_nodes(stuck, len(picture.waiting)),
             ]
         ),
@@ -104,6 +105,11 @@ def problem_reports(problems: Iterable[Problem]) -> tuple[ProblemReport, ...]:
         )
         for item in problems
     )
+
+
+def _denials(count: int) -> list[str]:
+    pods = "1 pod" if count == 1 else f"{count} pods"
+    return [f"{pods} would be denied at admission."] if count else []
 
 
 def summary(plan: Plan, pending: int) -> str:
