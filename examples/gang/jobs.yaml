@@ -3,6 +3,7 @@ kind: Job
 metadata:
   name: tune
   namespace: team-b
+  creationTimestamp: "2026-01-05T08:00:00Z"
 spec:
   parallelism: 3
   completions: 3
@@ -30,6 +31,7 @@ kind: Job
 metadata:
   name: score
   namespace: team-b
+  creationTimestamp: "2026-01-05T09:00:00Z"
 spec:
   parallelism: 1
   completions: 1

@@ -315,7 +315,10 @@ def test_keeping_objects_as_they_were_written_changes_nothing_else() -> None:
     node = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n"}, "other": [1]}
     unbound = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "p", "uid": "u"}}
     bound = {**unbound, "metadata": {"name": "q"}, "spec": {"nodeName": "n"}}
-    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"restartPolicy": "Never"}}
+    template = {
+        "metadata": {"labels": {"a": "b"}},
+        "spec": {"containers": [{"name": "main"}], "restartPolicy": "Never"},
+    }
     job = {
         "kind": "Job",
         "apiVersion": "batch/v1",

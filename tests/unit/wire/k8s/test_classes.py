@@ -85,7 +85,13 @@ def test_a_runtime_costs_and_chooses_its_nodes() -> None:
 
 
 def test_pods_of_workloads_get_them_too_and_share_one_spec() -> None:
-    template = {"spec": {"runtimeClassName": "gvisor", "priorityClassName": "urgent"}}
+    template = {
+        "spec": {
+            "containers": [{"name": "main"}],
+            "runtimeClassName": "gvisor",
+            "priorityClassName": "urgent",
+        }
+    }
     deployment = {
         "apiVersion": "apps/v1",
         "kind": "Deployment",

@@ -36,7 +36,10 @@ def test_limits_of_extended_resources_are_read_as_they_are_written() -> None:
     found = read({**quota("gpus"), "spec": {"hard": hard}, "status": status})
 
     limits = resources({"nvidia.com/gpucores": 400, "nvidia.com/gpumem": "16Gi"})
-    assert found.quotas == (NamespaceQuota(namespace="team", name="gpus", limits=limits),)
+    rest = resources({"requests.nvidia.com/gpu": "4", "limits.cpu": "10", "pods": "5"})
+    assert found.quotas == (
+        NamespaceQuota(namespace="team", name="gpus", limits=limits, hard=rest),
+    )
     assert (found.counts, found.problems) == ({"ResourceQuota": 1}, ())
 
 

@@ -277,7 +277,10 @@ def test_most_pods_name_none(given: Json) -> None:
 
 
 def test_pods_of_a_manifest_carry_what_its_template_names() -> None:
-    template = {"metadata": {"labels": {"scheduling.x-k8s.io/pod-group": "train"}}, "spec": {}}
+    template = {
+        "metadata": {"labels": {"scheduling.x-k8s.io/pod-group": "train"}},
+        "spec": {"containers": [{"name": "main"}]},
+    }
     spec = {"parallelism": 2, "template": template}
 
     found = read(thing("Job", "batch/v1", spec))

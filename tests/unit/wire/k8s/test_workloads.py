@@ -1,4 +1,4 @@
-"""Workloads stand for their pods while the input has none of them."""
+"""Workloads stand for the pods that the input does not have."""
 
 import json
 from typing import Any
@@ -85,30 +85,33 @@ def test_a_limit_becomes_the_request_as_at_admission() -> None:
     assert container.requests == container.limits == ONE_GPU
 
 
-def test_a_workload_with_a_pod_in_the_input_stands_for_nothing() -> None:
+def test_a_workload_with_a_pod_in_the_input_stands_for_the_missing_ones() -> None:
     existing = owned(stored_pod(), "StatefulSet", "w")
 
-    assert names(read(workload("StatefulSet", replicas=3), existing)) == []
+    assert names(read(workload("StatefulSet", replicas=3), existing)) == ["w-0", "w-1"]
 
 
 def test_a_pod_belongs_to_a_workload_by_uid_as_well() -> None:
     existing = owned(stored_pod(), "StatefulSet", "renamed", uid="u")
 
-    assert names(read(with_uid(workload("StatefulSet", replicas=3), "u"), existing)) == []
+    assert names(read(with_uid(workload("StatefulSet", replicas=3), "u"), existing)) == [
+        "w-0",
+        "w-1",
+    ]
 
 
 def test_a_pod_belongs_to_a_deployment_through_its_replica_set() -> None:
     replica_set = owned(workload("ReplicaSet", "w-abc"), "Deployment", "w")
     existing = owned(stored_pod(), "ReplicaSet", "w-abc")
 
-    assert names(read(workload("Deployment", replicas=3), replica_set, existing)) == []
+    assert names(read(workload("Deployment", replicas=3), replica_set, existing)) == ["w-0", "w-1"]
 
 
 def test_a_pod_belongs_to_a_deployment_whose_replica_set_is_not_in_the_input() -> None:
     labelled = stored_pod(labels={"pod-template-hash": "abc"})
     existing = owned(labelled, "ReplicaSet", "w-abc")
 
-    assert names(read(workload("Deployment", replicas=3), existing)) == []
+    assert names(read(workload("Deployment", replicas=3), existing)) == ["w-0", "w-1"]
 
 
 def test_a_deployment_with_its_replica_set_counts_once() -> None:
@@ -132,7 +135,7 @@ def test_a_replica_set_whose_deployment_is_not_in_the_input_counts() -> None:
         ({"parallelism": 4, "completions": 6}, {"succeeded": 5}, 1),
         ({"parallelism": 4, "completions": 6}, {"active": 3}, 1),
         ({"parallelism": 4}, {"succeeded": 1}, 0),
-        ({"parallelism": 4, "suspend": True}, {}, 0),
+        ({"parallelism": 4, "suspend": True}, {}, 4),
         ({}, {"conditions": [{"type": "Failed", "status": "True"}]}, 0),
     ],
 )
@@ -194,13 +197,14 @@ def test_a_broken_template_is_a_problem_of_its_workload() -> None:
     assert found.problems[0].field == 'spec.template.spec.containers[0].resources.limits["cpu"]'
 
 
-def test_a_workload_of_a_foreign_group_is_ignored() -> None:
-    volcano = {**workload("Job"), "apiVersion": "batch.volcano.sh/v1alpha1"}
+def test_a_workload_of_a_foreign_group_is_reported() -> None:
+    foreign = {**workload("Job"), "apiVersion": "example.com/v1"}
 
-    found = read(volcano)
+    found = read(foreign)
 
     assert names(found) == []
     assert found.ignored == {"Job": 1}
+    assert [each.is_blocking for each in found.problems] == [True]
 
 
 def test_a_cron_job_is_ignored_with_a_note() -> None:
