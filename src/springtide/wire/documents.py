@@ -6,6 +6,7 @@ counted and left alone. One broken API object is a `Problem`; a document that ca
 of ours that says what cannot be, is a fault that names file, line and field.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -25,7 +26,6 @@ from springtide.model.storage import Storage
 from springtide.model.workload import DaemonSet
 from springtide.wire import configurations, priorities, yaml
 from springtide.wire.errors import MalformedDocument, MalformedObject
-from springtide.wire.json_faults import end_of_first, malformed_json
 from springtide.wire.k8s.kinds import LIST_DECODER, group_of, label, reads
 from springtide.wire.k8s.objects import Objects
 from springtide.wire.k8s.parts import is_given, plain, without_nulls
@@ -33,7 +33,7 @@ from springtide.wire.k8s.schema import ABSENT
 from springtide.wire.origin import Origin
 from springtide.wire.ours import GROUP, KINDS, Ours
 from springtide.wire.source import Source
-from springtide.wire.text import is_json, next_document, utf8
+from springtide.wire.stream import DocumentReader, may_hold_workload
 
 DEVICE_CONFIG: Final = "device configuration"
 """What HAMi's device configuration is called; it has no name of its own."""
@@ -81,8 +81,7 @@ def decode(sources: Sequence[Source], *, keeps_raws: bool = False) -> Input:
     Keeping objects as they were written takes longer, since no list is read in one pass then.
     """
     reading = _Reading(keeps_raws=keeps_raws)
-    for source in sources:
-        reading.take(source)
+    reading.reader.read(sources)
     return reading.finish()
 
 
@@ -97,7 +96,7 @@ class _Header(msgspec.Struct, frozen=True, rename="camel"):
 _NOTHING: Final = _Header()
 _HEADER: Final = msgspec.json.Decoder(_Header)
 _ITEMS: Final = msgspec.json.Decoder(tuple[msgspec.Raw, ...])
-_YAML_NAMES: Final = (".yaml", ".yml", ".yaml.gz", ".yml.gz")
+_ARRAY: Final = re.compile(rb"\s*\[")
 _NO_KIND: Final = "there is no kind; add apiVersion and kind."
 
 
@@ -105,31 +104,13 @@ class _Reading:
     """Takes sources one after the other, and says at the end what they amount to."""
 
     def __init__(self, *, keeps_raws: bool) -> None:
+        self.reader = DocumentReader(self._document)
         self._keeps_raws = keeps_raws
         self._objects = Objects(keeps_raws=keeps_raws)
         self._ours = Ours()
         self._device_config: Mapping[str, object] | None = None
         self._scheduler: configurations.Given | None = None
         self._priorities: PriorityRules | None = None
-
-    def take(self, source: Source) -> None:
-        """Read one source, JSON or YAML or one after the other."""
-        data, first_line = utf8(source.data), 1
-        while data:
-            if not is_json(data):
-                return self._take_yaml(data, source.name)
-            try:
-                end = self._take_json(data, source.name, first_line)
-            except MalformedDocument:
-                # A flow mapping starts like JSON.
-                if not source.name.endswith(_YAML_NAMES):
-                    raise
-                return self._take_yaml(data, source.name)
-            if end == len(data):
-                return None
-            first_line += data.count(b"\n", 0, end)
-            data = data[end:]
-        return None
 
     def finish(self) -> Input:
         """Return all that was said."""
@@ -156,35 +137,18 @@ class _Reading:
             scheduler=self._scheduler,
             raws=objects.raws,
             sources={**objects.sources, **ours.sources},
-            problems=(*objects.problems, *ours.problems, *problems),
-            notes=_notes(objects.ignored),
+            problems=(*self.reader.problems, *objects.problems, *ours.problems, *problems),
+            notes=(*self.reader.notes, *_notes(objects.ignored)),
             counts=dict(sorted((objects.read + objects.ignored).items())),
             ignored=dict(sorted(objects.ignored.items())),
         )
 
-    def _take_yaml(self, data: bytes, source: str) -> None:
-        for document in yaml.documents(data, source):
-            origin = Origin(source=source, document=document)
-            if not isinstance(document.value, dict):
-                raise origin.fault((), "the document is not a map; a Kubernetes object is one.")
-            self._document(msgspec.json.encode(document.value), origin)
-
-    def _take_json(self, data: bytes, source: str, first_line: int) -> int:
-        """Read the first JSON text, and return where the next one starts."""
-        origin = Origin(source=source)
-        try:
-            self._document(data, origin)
-        except (msgspec.DecodeError, RecursionError) as fault:
-            end = end_of_first(fault)
-            start = None if end is None else next_document(data, end)
-            if start is None:
-                raise malformed_json(fault, data, source=source, first_line=first_line) from fault
-            self._document(data[:end], origin)
-            return start
-        return len(data)
-
     def _document(self, data: bytes, origin: Origin) -> None:
         """Read one document: a list in one pass if that works, everything else by its kind."""
+        if _ARRAY.match(data):
+            for index, item in enumerate(_ITEMS.decode(data)):
+                self._route(item, msgspec.structs.replace(origin, path=(index,)))
+            return
         if self._keeps_raws:
             self._route(data, origin)
             return
@@ -220,6 +184,8 @@ class _Reading:
         try:
             return _HEADER.decode(data)
         except msgspec.ValidationError as fault:
+            if _may_be_unrelated(origin):
+                return _NOTHING
             reason = "this is not an object with a kind; write one, or a List of them."
             raise origin.fault((), reason) from fault
 
@@ -245,11 +211,14 @@ class _Reading:
             case _:
                 self._objects.ignore(kind)
 
-    def _take_kindless(self, value: Mapping[str, object], origin: Origin) -> None:
-        if configurations.is_device_config(value):
+    def _take_kindless(self, value: object, origin: Origin) -> None:
+        if isinstance(value, dict) and configurations.is_device_config(value):
             self._add_device_config(value, origin)
-        elif origin.path:
-            self._objects.problem(origin.label, origin.place, MalformedObject("kind", _NO_KIND))
+        elif _may_be_unrelated(origin) and not may_hold_workload(msgspec.json.encode(value)):
+            self.reader.skip(origin.source)
+        elif origin.path or origin.is_discovered:
+            message = f"{_NO_KIND} The object is left out."
+            self.reader.block(origin.label, origin.place or "document", message, field="kind")
         else:
             raise origin.fault((), _NO_KIND)
 
@@ -319,6 +288,11 @@ class _Reading:
         elif self._device_config != value:
             reason = "a second device configuration differs; the first one counts. Give only one."
             self._objects.problem(origin.label, DEVICE_CONFIG, MalformedObject("", reason))
+
+
+def _may_be_unrelated(origin: Origin) -> bool:
+    """Return whether a value is neither in a file that the user named nor in a Kubernetes list."""
+    return origin.is_discovered and "items" not in origin.path
 
 
 def _whole(value: object, kind: str, version: str) -> object:

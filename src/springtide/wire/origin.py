@@ -4,18 +4,20 @@ import msgspec
 
 from springtide.wire.errors import InvalidDocument
 from springtide.wire.validation import Path, shown
-from springtide.wire.yaml import Document
+from springtide.wire.yaml import Lines
 
 
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
     """One object inside a source; `path` leads to it from the document's root.
 
-    Only YAML documents know their lines: JSON is written by programs.
+    Only YAML documents know their lines: JSON is written by programs. `is_discovered` is as
+    in `Source`.
     """
 
     source: str
-    document: Document | None = None
+    document: Lines | None = None
     path: Path = ()
+    is_discovered: bool = False
 
     @property
     def label(self) -> str:

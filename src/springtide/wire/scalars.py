@@ -73,7 +73,8 @@ def as_json(value: Scalar) -> Scalar:
 
 def _number(digits: str) -> int | float | None:
     matched = _INTEGER.fullmatch(digits)
-    if matched is not None:
+    # int() rejects very long decimal numbers, which are out of range anyway.
+    if matched is not None and len(matched["decimal"] or "") <= len(str(_UINT64_MAX)):
         base = matched.lastgroup or ""
         number = int(matched["sign"] + matched[base], _BASES[base])
         if _INT64_MIN <= number <= _UINT64_MAX:

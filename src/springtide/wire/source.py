@@ -4,7 +4,13 @@ import msgspec
 
 
 class Source(msgspec.Struct, frozen=True, gc=False):
-    """One file, or standard input, in memory."""
+    """One file, or standard input, in memory.
+
+    `is_discovered` marks a file that was found in a directory, so it may be unrelated to Kubernetes.
+    `unread_reason` is set for a directory entry that was not read although it may hold objects.
+    """
 
     name: str
     data: bytes
+    is_discovered: bool = False
+    unread_reason: str = ""

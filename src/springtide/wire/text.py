@@ -16,14 +16,14 @@ def utf8(data: bytes) -> bytes:
     return data.removeprefix(codecs.BOM_UTF8)
 
 
-def is_json(data: bytes) -> bool:
+def is_json(data: bytes, at: int = 0) -> bool:
     """Return whether the first character that is not blank starts JSON."""
-    return _JSON.match(data) is not None
+    return _JSON.match(data, at) is not None
 
 
 def next_document(data: bytes, at: int) -> int | None:
     """Return where the document starts that follows at this place, None if none can."""
-    if _JSON.match(data, at) is not None:
+    if is_json(data, at):
         return at
     separator = _SEPARATOR.match(data, at)
     return separator.end() if separator is not None else None

@@ -9,7 +9,7 @@ import base64
 import binascii
 import math
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, Protocol
 
 import yaml
 from msgspec import Struct
@@ -18,14 +18,36 @@ from springtide.wire.errors import MalformedDocument
 from springtide.wire.scalars import Scalar, as_json, as_key, resolved
 
 DEPTH_MAX: Final = 200
-# Aliases let a short text stand for an endless document.
-NODES_MAX: Final = 10_000_000
+ALIAS_BYTES_MAX: Final = 32 << 20
+"""How much aliases may add to the input: each value counts `_VALUE_BYTES`, plus its text."""
+_VALUE_BYTES: Final = 16
 
 Plain = Scalar | dict[str, "Plain"] | list["Plain"]
 
 _LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _TAG: Final = "tag:yaml.org,2002:"
 _MERGE: Final = "<<"
+_RENDER: Final = "If this is a template, render it first, for example with `helm template`."
+
+
+class Limits(Struct, kw_only=True):
+    """Limits on parsing. `alias_bytes` is used up, so several streams can share one budget."""
+
+    depth: int = DEPTH_MAX
+    alias_bytes: int = ALIAS_BYTES_MAX
+
+
+class Lines(Protocol):
+    """The line numbers of a document."""
+
+    @property
+    def line(self) -> int:
+        """Return the line where the document starts."""
+        ...
+
+    def line_of(self, path: tuple[str | int, ...]) -> int:
+        """Return the line of the field at this path, or of the nearest enclosing field."""
+        ...
 
 
 class Document(Struct, frozen=True, kw_only=True):
@@ -53,13 +75,16 @@ Repeated = list[tuple[str, int]]
 """Keys that stand twice in one map, with the line of the second."""
 
 
-def documents(data: bytes, source: str, *, repeated: Repeated | None = None) -> list[Document]:
+def documents(
+    data: bytes, source: str, *, repeated: Repeated | None = None, limits: Limits | None = None
+) -> list[Document]:
     """Return the documents of a stream, empty ones left out, or raise MalformedDocument.
 
     A list for repeated keys takes them in, and their last value counts.
     """
     try:
-        return [each for each in _documents(data, source, repeated) if each.value is not None]
+        found = _documents(data, source, repeated, limits or Limits())
+        return [each for each in found if each.value is not None]
     except yaml.reader.ReaderError as fault:
         line = data[: fault.position].count(b"\n") + 1
         reason = f"this is not YAML: {fault.reason}."
@@ -68,12 +93,14 @@ def documents(data: bytes, source: str, *, repeated: Repeated | None = None) -> 
         raise _not_yaml(fault, data, source) from fault
 
 
-def _documents(data: bytes, source: str, repeated: Repeated | None) -> Iterator[Document]:
+def _documents(
+    data: bytes, source: str, repeated: Repeated | None, limits: Limits
+) -> Iterator[Document]:
     builder: _Builder | None = None
     for event in yaml.parse(data, Loader=_LOADER):
         match event:
             case yaml.DocumentStartEvent():
-                builder = _Builder(source, repeated)
+                builder = _Builder(source, repeated, limits)
             case yaml.DocumentEndEvent():
                 assert builder is not None
                 yield builder.document()
@@ -89,7 +116,8 @@ class _Frame(Struct, kw_only=True):
 
     value: dict[str, Plain] | list[Plain]
     line: int
-    nodes_before: int
+    size_before: int
+    height: int = 1
     anchor: str | None = None
     key: str | None = None
     is_merging: bool = False
@@ -99,13 +127,15 @@ class _Frame(Struct, kw_only=True):
 class _Builder:
     """Builds one document from its events, without recursion."""
 
-    def __init__(self, source: str, repeated: Repeated | None) -> None:
+    def __init__(self, source: str, repeated: Repeated | None, limits: Limits) -> None:
         self._source = source
         self._repeated = repeated
         self._open: list[_Frame] = []
-        self._anchors: dict[str, tuple[Plain, int] | None] = {}
+        self._limits = limits
+        # The value, its expanded size and its height; None while it is still open.
+        self._anchors: dict[str, tuple[Plain, int, int] | None] = {}
         self._lines: dict[tuple[int, str | int], int] = {}
-        self._node_count = 0
+        self._size = 0
         self._root: Plain = None
         self._line = 0
 
@@ -131,22 +161,27 @@ class _Builder:
                 self._leave()
 
     def _enter(self, value: dict[str, Plain] | list[Plain], anchor: str | None, line: int) -> None:
-        if len(self._open) == DEPTH_MAX:
-            reason = f"maps and lists are nested more than {DEPTH_MAX} deep."
-            raise _malformed(self._source, line, reason, "Flatten the document.")
-        self._count(1, line)
+        self._nest(1, line)
         if anchor is not None:
             self._anchors[anchor] = None
-        self._open.append(
-            _Frame(value=value, line=line, nodes_before=self._node_count, anchor=anchor)
-        )
+        self._open.append(_Frame(value=value, line=line, size_before=self._size, anchor=anchor))
+        self._size += _VALUE_BYTES
 
     def _leave(self) -> None:
         frame = self._open.pop()
         if frame.anchor is not None:
-            size = self._node_count - frame.nodes_before + 1
-            self._anchors[frame.anchor] = (frame.value, size)
+            size = self._size - frame.size_before
+            self._anchors[frame.anchor] = (frame.value, size, frame.height)
+        self._nest(frame.height, frame.line)
         self._put(frame.value, frame.line)
+
+    def _nest(self, height: int, line: int) -> None:
+        """Account for a value of this many levels inside the open collections."""
+        if len(self._open) + height > self._limits.depth:
+            reason = f"maps and lists are nested more than {self._limits.depth} deep."
+            raise _malformed(self._source, line, reason, "Flatten the document.")
+        if self._open:
+            self._open[-1].height = max(self._open[-1].height, height + 1)
 
     def _take_alias(self, anchor: str, line: int) -> None:
         if anchor not in self._anchors:
@@ -156,19 +191,28 @@ class _Builder:
         if anchored is None:
             reason = f'the value of the anchor "{anchor}" contains itself.'
             raise _malformed(self._source, line, reason, "Write the value out.")
-        value, size = anchored
-        self._count(size, line)
+        value, size, height = anchored
+        if size > self._limits.alias_bytes:
+            limit = f"{ALIAS_BYTES_MAX >> 20} MiB"
+            reason = f"with its aliases written out the input grows by more than {limit}."
+            raise _malformed(
+                self._source, line, reason, "Use fewer aliases, or convert it to JSON."
+            )
+        self._limits.alias_bytes -= size
+        self._size += size
+        self._nest(height, line)
         self._put(value, line)
 
     def _take_scalar(self, event: yaml.ScalarEvent, line: int) -> None:
-        self._count(1, line)
+        size = _VALUE_BYTES + len(event.value.encode())
+        self._size += size
         is_key = self._expects_key()
         if is_key and event.value == _MERGE and event.implicit[0]:
             self._open[-1].is_merging = True
             return
         value = self._scalar(event, line)
         if event.anchor is not None:
-            self._anchors[event.anchor] = (value, 1)
+            self._anchors[event.anchor] = (value, size, 0)
         self._put(value, line)
 
     def _expects_key(self) -> bool:
@@ -198,13 +242,16 @@ class _Builder:
         key = None if isinstance(value, dict | list) else as_key(value)
         if key is None:
             reason = "this key is neither a text nor a number."
-            raise _malformed(self._source, line, reason, "Put the key in quotes.")
+            remedy = _RENDER if isinstance(value, dict) else "Put the key in quotes."
+            raise _malformed(self._source, line, reason, remedy)
         if key in frame.keys and self._repeated is not None:
             self._repeated.append((key, line))
         elif key in frame.keys:
             first = self._lines[id(frame.value), key]
             reason = f'the key "{key}" is given twice, first in line {first}.'
-            raise _malformed(self._source, line, reason, "Remove one of them.")
+            is_appended = key == "apiVersion" and len(self._open) == 1
+            remedy = 'Put a line "---" between documents.' if is_appended else "Remove one of them."
+            raise _malformed(self._source, line, reason, remedy)
         frame.keys.add(key)
         frame.key = key
         self._lines[id(frame.value), key] = line
@@ -226,12 +273,6 @@ class _Builder:
             reason = f'"{event.value}" is not {value.what}.'
             raise _malformed(self._source, line, reason, "Correct the value, or put it in quotes.")
         return value
-
-    def _count(self, nodes: int, line: int) -> None:
-        self._node_count += nodes
-        if self._node_count > NODES_MAX:
-            reason = f"with its aliases written out the document has more than {NODES_MAX} values."
-            raise _malformed(self._source, line, reason, "Split it into several documents.")
 
 
 class _Misfit(Struct, frozen=True):
@@ -287,6 +328,8 @@ def _not_yaml(fault: yaml.MarkedYAMLError, data: bytes, source: str) -> Malforme
         if b"\t" in indent
         else "Correct the indentation, quotes and brackets there."
     )
+    if b"{{" in text:
+        remedy = _RENDER
     return _malformed(source, line, f"this is not YAML: {fault.problem}.", remedy)
 
 

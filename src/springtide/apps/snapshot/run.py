@@ -30,6 +30,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     data: bytes
     objects: int
     left_out: Mapping[str, int]
+    notes: tuple[str, ...] = ()
 
 
 def run(sources: Sequence[Source], choices: Choices) -> Snapshot:
@@ -38,7 +39,9 @@ def run(sources: Sequence[Source], choices: Choices) -> Snapshot:
     objects = [trimmed(each, keeps_arguments=choices.keeps_arguments) for each in read.objects]
     if choices.key is not None:
         objects = anonymised(objects, Names(choices.key))
-    return Snapshot(data=_document(objects), objects=len(objects), left_out=read.left_out)
+    return Snapshot(
+        data=_document(objects), objects=len(objects), left_out=read.left_out, notes=read.notes
+    )
 
 
 def _document(objects: Iterable[Mapping[str, object]]) -> bytes:

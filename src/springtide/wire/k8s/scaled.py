@@ -9,12 +9,12 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from springtide.wire import strict, yaml
+from springtide.wire import strict
 from springtide.wire.k8s.parts import without_nulls
 from springtide.wire.k8s.scaled_schema import Autoscaler, Workload
 from springtide.wire.origin import Origin
 from springtide.wire.source import Source
-from springtide.wire.text import utf8
+from springtide.wire.stream import DocumentReader, load
 
 T = TypeVar("T")
 
@@ -50,15 +50,22 @@ def read_scaled(sources: Sequence[Source]) -> Scaled:
     return Scaled(workloads=tuple(workloads), autoscalers=tuple(autoscalers))
 
 
-def _all_objects(sources: Sequence[Source]) -> Iterator[tuple[Mapping[str, Any], Origin]]:
-    for source in sources:
-        for document in yaml.documents(utf8(source.data), source.name):
-            yield from _objects(document.value, Origin(source=source.name, document=document))
+def _all_objects(sources: Sequence[Source]) -> list[tuple[Mapping[str, Any], Origin]]:
+    found: list[tuple[Mapping[str, Any], Origin]] = []
+    reader = DocumentReader(lambda data, origin: found.extend(_objects(load(data, origin), origin)))
+    reader.read_completely(sources)
+    return found
 
 
 def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any], Origin]]:
     """Return an object, or those of a list."""
+    if isinstance(value, list) and not origin.path:
+        for index, item in enumerate(value):
+            yield from _objects(item, msgspec.structs.replace(origin, path=(index,)))
+        return
     if not isinstance(value, dict):
+        if origin.is_discovered:
+            return
         raise origin.fault((), "the document is not a map; a Kubernetes object is one.")
     items = value.get("items")
     if not str(value.get("kind", "")).endswith("List") or not isinstance(items, list):

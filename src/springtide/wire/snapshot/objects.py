@@ -10,21 +10,19 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from springtide.wire import kubescheduler, yaml
+from springtide.wire import kubescheduler, priorities
 from springtide.wire.configurations import embedded, is_device_config
-from springtide.wire.errors import MalformedDocument
-from springtide.wire.json_faults import end_of_first, malformed_json
 from springtide.wire.k8s.kinds import group_of, reads
 from springtide.wire.k8s.resources import RESOURCES
+from springtide.wire.origin import Origin
 from springtide.wire.ours import GROUP, KINDS
 from springtide.wire.source import Source
-from springtide.wire.text import is_json, next_document, utf8
+from springtide.wire.stream import DocumentReader, load, may_hold_workload
 
 Object: TypeAlias = dict[str, Any]
 
 NO_KIND: Final = "objects without a kind"
 _KEPT: Final = {(each.group, each.kind) for each in RESOURCES} - {("", "ConfigMap")}
-_YAML_NAMES: Final = (".yaml", ".yml", ".yaml.gz", ".yml.gz")
 
 
 class Found(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,57 +30,27 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 
     objects: tuple[Object, ...]
     left_out: dict[str, int]
+    notes: tuple[str, ...] = ()
 
 
 def found(sources: Sequence[Source]) -> Found:
     """Return the objects of all sources, or raise MalformedDocument."""
     left_out: Counter[str] = Counter()
     kept = []
-    for source in sources:
-        for value in _documents(source):
-            for each in _items(value):
+
+    def consume(data: bytes, origin: Origin) -> None:
+        value = load(data, origin)
+        for document in value if isinstance(value, list) else [value]:
+            for each in _items(document):
                 chosen = _chosen(each)
                 if chosen is None:
                     left_out[_kind(each) or NO_KIND] += 1
                 else:
                     kept.append(chosen)
-    return Found(objects=tuple(kept), left_out=dict(sorted(left_out.items())))
 
-
-def _documents(source: Source) -> Iterator[object]:
-    data = utf8(source.data)
-    first_line = 1
-    while data:
-        if not is_json(data):
-            yield from _yaml(data, source.name)
-            return
-        try:
-            value, end = _json(data, source.name, first_line)
-        except MalformedDocument:
-            # A flow mapping starts like JSON.
-            if not source.name.endswith(_YAML_NAMES):
-                raise
-            yield from _yaml(data, source.name)
-            return
-        yield value
-        first_line += data.count(b"\n", 0, end)
-        data = data[end:]
-
-
-def _yaml(data: bytes, source: str) -> list[object]:
-    return [each.value for each in yaml.documents(data, source)]
-
-
-def _json(data: bytes, source: str, first_line: int) -> tuple[object, int]:
-    """Return the first JSON text, and where the next one starts."""
-    try:
-        return msgspec.json.decode(data), len(data)
-    except (msgspec.DecodeError, RecursionError) as fault:
-        end = end_of_first(fault)
-        start = None if end is None else next_document(data, end)
-        if start is None:
-            raise malformed_json(fault, data, source=source, first_line=first_line) from fault
-        return msgspec.json.decode(data[:end]), start
+    reader = DocumentReader(consume)
+    reader.read_completely(sources)
+    return Found(objects=tuple(kept), left_out=dict(sorted(left_out.items())), notes=reader.notes)
 
 
 def _items(value: object) -> Iterator[object]:
@@ -106,6 +74,9 @@ def _chosen(value: object) -> Object | None:
     group = group_of(version) if isinstance(version, str) else ""
     if (group, kind) == ("", "ConfigMap"):
         return _configuration(value)
+    if not kind and may_hold_workload(msgspec.json.encode(value)):
+        # Kept so that a plan of the snapshot reports it too.
+        return value
     is_ours = group == GROUP or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
     is_known = (group, kind) in _KEPT or reads(group, kind)
@@ -114,6 +85,8 @@ def _chosen(value: object) -> Object | None:
 
 def _configuration(config_map: Object) -> Object | None:
     data = dict(embedded(config_map))
+    if (text := priorities.text_of(config_map)) is not None:
+        data[priorities.KEY] = text
     kept = {key: value for key, value in config_map.items() if key not in {"data", "binaryData"}}
     return {**kept, "data": data} if data else None
 

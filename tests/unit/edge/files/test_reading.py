@@ -42,7 +42,13 @@ def test_a_folder_stands_for_all_documents_below_it_in_order(tmp_path: Path) -> 
 
     found = read([str(tmp_path)], NOTHING)
 
-    assert [source.data for source in found] == [b"a/c.json", b"a/d.json.gz", b"a/z.yml", b"b.yaml"]
+    assert [source.data for source in found] == [
+        b"a/c.json",
+        b"a/d.json.gz",
+        b"a/z.yml",
+        b"b.yaml",
+        b"\n",
+    ]
 
 
 def test_a_link_back_up_does_not_lead_in_circles(tmp_path: Path) -> None:

@@ -1,0 +1,212 @@
+"""Splits saved kubectl output and manifest files into JSON documents.
+
+A source may hold JSON and YAML documents one after the other, mixed with kubectl's messages and with
+the container logs of `kubectl cluster-info dump`. What is skipped is recorded, and is a blocking
+problem if objects may be missing because of it.
+"""
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+import msgspec
+
+from springtide.model.problem import Problem
+from springtide.wire import yaml_blocks
+from springtide.wire.errors import InvalidDocument, MalformedDocument
+from springtide.wire.json_faults import end_of_first, malformed_json
+from springtide.wire.origin import Origin
+from springtide.wire.source import Source
+from springtide.wire.text import is_json, next_document, utf8
+from springtide.wire.yaml import DEPTH_MAX, Limits, Lines
+
+_COLLECTIONS: Final = (dict, list)
+_NAMES_SHOWN: Final = 3
+_YAML_NAMES: Final = (".yaml", ".yml", ".yaml.gz", ".yml.gz")
+_RAW: Final = msgspec.json.Decoder(msgspec.Raw)
+_LOGS: Final = re.compile(
+    rb"\n==== START (logs for [^\n]* ====)(?:.*?==== END \1|(?P<truncated>.*))", re.DOTALL
+)
+_MESSAGE: Final = re.compile(
+    rb"\n(?=\S)(?:Warning: |[IWE]\d{4} \d\d:|No resources found|\$ (?:kubectl|oc) |```"
+    rb"|(?P<error>Error from server|error: (?:the server|You must)|Unable to connect to the server"
+    rb"|The connection to the server))[^\r\n]*"
+)
+_OBJECT_FIELD: Final = re.compile(rb"""(?i)\b(?:kind|apiVersion|items|nvidia|vnpus)["']?\s*:""")
+_WORKLOAD_FIELD: Final = re.compile(rb"""(?i)\b(?:containers|spec|allocatable|maxSize)["']?\s*:""")
+_KUSTOMIZATION: Final = re.compile(r"(?:^|/)kustomization\.ya?ml$")
+_KUSTOMIZE_CHANGE: Final = re.compile(
+    rb"(?m)^(?:replicas|patches\w*|replacements|helmCharts|components|transformers|generators):"
+    rb"""|^ *- ["']?(?:\.\./|\w+://|github\.com/|git@)"""
+)
+
+
+def may_hold_workload(data: bytes) -> bool:
+    """Return whether text without a usable kind has fields of a workload, node or node group."""
+    return _WORKLOAD_FIELD.search(data) is not None
+
+
+def load(data: bytes, origin: Origin) -> object:
+    """Decode a document to plain data that is shallow enough to be walked recursively."""
+    value = msgspec.json.decode(data)
+    level = [value] if isinstance(value, _COLLECTIONS) else []
+    for _ in range(DEPTH_MAX):
+        level = [
+            child
+            for parent in level
+            for child in (parent.values() if isinstance(parent, dict) else parent)
+            if isinstance(child, _COLLECTIONS)
+        ]
+        if not level:
+            return value
+    reason = f"maps and lists are nested more than {DEPTH_MAX} deep. Flatten the document."
+    raise origin.fault((), reason)
+
+
+class DocumentReader:
+    """Passes each document to `consume`, which must decode all of it before it changes any state.
+
+    The callback lets the usual input, one large JSON list, be parsed only once.
+    """
+
+    def __init__(self, consume: Callable[[bytes, Origin], None]) -> None:
+        self._consume = consume
+        self._limits = Limits()
+        self._skipped: set[str] = set()
+        self._notes: dict[str, None] = {}
+        self.problems: list[Problem] = []
+
+    def read(self, sources: Iterable[Source]) -> None:
+        """Read all sources, or raise a DocumentFault."""
+        for source in sources:
+            try:
+                self._read(source)
+            except MalformedDocument:
+                data = utf8(source.data)
+                if (
+                    not source.is_discovered
+                    or _OBJECT_FIELD.search(data)
+                    or may_hold_workload(data)
+                ):
+                    raise
+                self.skip(source.name)
+            except MemoryError:
+                reason = "it does not fit in memory. Raise the memory limit, or dump fewer kinds."
+                raise InvalidDocument(source.name, line=0, field="", reason=reason) from None
+
+    def read_completely(self, sources: Iterable[Source]) -> None:
+        """Like `read`, but raise the first problem, for callers whose result cannot carry it."""
+        self.read(sources)
+        for each in self.problems:
+            raise InvalidDocument(each.source, line=0, field=each.object, reason=each.message)
+
+    def skip(self, name: str) -> None:
+        """Record a file whose content is unrelated to Kubernetes."""
+        self._skipped.add(name)
+
+    def block(self, source: str, where: str, message: str, *, field: str = "") -> None:
+        """Record that objects may be missing from the input."""
+        self.problems.append(
+            Problem(source=source, object=where, field=field, message=message, is_blocking=True)
+        )
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """Return sentences about what was skipped."""
+        count = len(self._skipped)
+        if not count:
+            return tuple(self._notes)
+        files = "1 file" if count == 1 else f"{count} files"
+        names = ", ".join(sorted(self._skipped)[:_NAMES_SHOWN])
+        more = f" and {count - _NAMES_SHOWN} more" if count > _NAMES_SHOWN else ""
+        return (*self._notes, f"Skipped {files} without Kubernetes objects: {names}{more}.")
+
+    def _read(self, source: Source) -> None:
+        data, name = utf8(source.data), source.name
+        origin = Origin(source=name, is_discovered=source.is_discovered)
+        if source.unread_reason:
+            self.block(name, "not read", source.unread_reason)
+        elif _KUSTOMIZATION.search(name) and _KUSTOMIZE_CHANGE.search(data):
+            message = "it changes or adds objects. Pipe in the output of `kubectl kustomize`."
+            self.block(name, "not applied", message)
+        elif source.is_discovered and (not data or data.isspace()):
+            self.skip(name)
+        else:
+            try:
+                self._read_documents(data, origin)
+            except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+                raise malformed_json(error, data, source=name) from error
+
+    def _read_documents(self, data: bytes, origin: Origin) -> None:
+        if is_json(data):
+            try:
+                return self._consume(data, origin)
+            except msgspec.ValidationError:
+                raise
+            except msgspec.DecodeError:
+                pass
+        for document, place in self._split(self._strip_messages(data, origin.source), origin):
+            self._consume(document, place)
+        return None
+
+    def _split(self, data: bytes, origin: Origin) -> Iterator[tuple[bytes, Origin]]:
+        start = 0
+        while is_json(data, start):
+            try:
+                end, following = _json_extent(data, start, origin.source)
+            except MalformedDocument:
+                # A flow mapping starts like JSON.
+                if origin.source.endswith(_YAML_NAMES):
+                    break
+                raise
+            yield data[start:end], origin
+            start = following
+        if start < len(data):
+            rest = b"\n" * data.count(b"\n", 0, start) + data[start:]
+            for document, lines in self._from_yaml(rest, origin.source):
+                yield document, msgspec.structs.replace(origin, document=lines)
+
+    def _from_yaml(self, data: bytes, source: str) -> Iterable[tuple[bytes, Lines]]:
+        try:
+            return yaml_blocks.to_json(data, source, self._limits)
+        except MalformedDocument as error:
+            if not source.endswith((".json", ".json.gz")):
+                raise
+            line = data.count(b"\n", 0, len(data) - len(data.lstrip())) + 1
+            reason, remedy = "this is not JSON.", "Remove the text before the first brace."
+            raise MalformedDocument(source, line=line, reason=reason, remedy=remedy) from error
+
+    def _strip_messages(self, data: bytes, source: str) -> bytes:
+        """Replace logs and kubectl's messages with empty lines, so that line numbers stay right."""
+
+        def strip_logs(found: re.Match[bytes]) -> bytes:
+            if found["truncated"] is not None:
+                self.block(source, "truncated", "it ends inside a container log. Dump it again.")
+            note = (
+                f"{source} comes from `kubectl cluster-info dump`, which lists all pods only with "
+                "--all-namespaces."
+            )
+            self._notes[note] = None
+            return b"\n" * found[0].count(b"\n")
+
+        def strip_message(found: re.Match[bytes]) -> bytes:
+            if found["error"]:
+                text = found[0].strip().decode(errors="replace")
+                message = f'kubectl reported "{text}". Fix that and dump the cluster again.'
+                self.block(source, "incomplete", message)
+            return b"\n"
+
+        return _MESSAGE.sub(strip_message, _LOGS.sub(strip_logs, b"\n" + data))[1:]
+
+
+def _json_extent(data: bytes, start: int, source: str) -> tuple[int, int]:
+    """Return where the JSON document at `start` ends, and where the next document starts."""
+    try:
+        _RAW.decode(memoryview(data)[start:])
+    except msgspec.DecodeError as error:
+        size = end_of_first(error)
+        if size is not None and (following := next_document(data, start + size)) is not None:
+            return start + size, following
+        line = data.count(b"\n", 0, start) + 1
+        raise malformed_json(error, data[start:], source=source, first_line=line) from error
+    return len(data), len(data)

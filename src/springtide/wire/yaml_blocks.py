@@ -1,0 +1,149 @@
+"""Fast conversion of block-style YAML, as kubectl prints it, to JSON.
+
+A cluster dump repeats the same blocks thousands of times. The text is split by indentation and each
+distinct entry is converted once. Only `key: word` and `key:` before a nested block are interpreted
+here; any other fragment goes to the full parser in `yaml`. A split inside a quoted scalar or a flow
+collection leaves a fragment that does not parse. Then, as for aliases and errors, the full parser
+reads the whole stream, so both always give the same result.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+from functools import cache, cached_property, lru_cache
+from typing import Final
+
+from msgspec.json import encode
+
+from springtide.wire import yaml
+from springtide.wire.errors import MalformedDocument
+from springtide.wire.scalars import resolved
+
+_CACHE_ENTRIES: Final = 8192
+_CACHED_BYTES_MAX: Final = 4096
+_INDENT_MAX: Final = 48
+# Each column can open a map and a list.
+_FRAGMENT_DEPTH_MAX: Final = yaml.DEPTH_MAX - 2 * (_INDENT_MAX + 1)
+
+_WORD: Final = rb"[\w./][!-~]{0,500}"
+_KEY: Final = rb"%s:[ \n]" % _WORD
+_SCALAR_ENTRY: Final = re.compile(rb' *(%s): (?:(%s)(?<!:)|("[ !#-\[\]-~]*"))\n' % (_WORD, _WORD))
+_BLOCK_ENTRY: Final = re.compile(rb" *(%s):\n(?= *(?:- |%s))" % (_WORD, _KEY))
+_MAP_ITEM: Final = re.compile(rb" *- %s" % _KEY)
+_ENTRY_START: Final = re.compile(rb"""( *)(?:(- )|[\w./"'])""")
+_COMMENTS: Final = re.compile(rb"(?:(?:#[ -~]*)?\n)*+")
+# Other line breaks and the byte order mark change what a column is.
+_LAYOUT_CHARACTERS: Final = tuple(each.encode() for each in "\r\x85\u2028\u2029\ufeff")
+
+
+class LazyLines:
+    """The line numbers of a document, computed only when an error message needs one."""
+
+    def __init__(self, text: bytes, line: int) -> None:
+        self._text = text
+        self.line = line
+
+    def line_of(self, path: tuple[str | int, ...]) -> int:
+        """Return the line of the field at this path, or of the nearest enclosing field."""
+        return self.line + self._document.line_of(path) - 1
+
+    @cached_property
+    def _document(self) -> yaml.Document:
+        return yaml.documents(self._text, "")[0]
+
+
+class _NeedsFullParserError(Exception):
+    """The stream cannot be converted fragment by fragment."""
+
+
+def to_json(data: bytes, source: str, limits: yaml.Limits) -> Iterable[tuple[bytes, yaml.Lines]]:
+    """Return each document of a YAML stream as JSON with its lines, or raise MalformedDocument."""
+    try:
+        return list(_documents(data))
+    except (_NeedsFullParserError, MalformedDocument):
+        pass
+    return ((encode(each.value), each) for each in yaml.documents(data, source, limits=limits))
+
+
+def _documents(data: bytes) -> Iterator[tuple[bytes, yaml.Lines]]:
+    data = data.replace(b"\r\n", b"\n")
+    if any(each in data for each in _LAYOUT_CHARACTERS):
+        raise _NeedsFullParserError
+    line = 1
+    for part in re.split(rb"---\n(?<![^\n]---\n)", data):
+        comments = _COMMENTS.match(part)
+        assert comments is not None
+        if text := part[comments.end() :]:
+            if not _ENTRY_START.match(text):
+                raise _NeedsFullParserError
+            yield _block(text), LazyLines(text, line + comments[0].count(b"\n"))
+        line += part.count(b"\n") + 1
+
+
+def _block(text: bytes) -> bytes:
+    """Convert a map or a list that starts in the first line."""
+    first = _ENTRY_START.match(text)
+    assert first is not None
+    indent, is_list = len(first[1]), bool(first[2])
+    if indent > _INDENT_MAX:
+        return encode(_parse(text))
+    starts = [0]
+    for boundary in _boundaries(indent, is_list=is_list).finditer(text):
+        if boundary.lastindex is None:
+            return encode(_parse(text))
+        starts.append(boundary.start() + 1)
+    entries = [
+        _cached_entry(text[start:end])
+        if end - start < _CACHED_BYTES_MAX
+        else _entry(text[start:end])
+        for start, end in zip(starts, [*starts[1:], len(text)], strict=True)
+    ]
+    if is_list:
+        return b"[%s]" % b",".join([value for _, value in entries])
+    if len(dict(entries)) < len(entries):
+        raise _NeedsFullParserError
+    return b"{%s}" % b",".join(map(b":".join, entries))
+
+
+@cache
+def _boundaries(indent: int, *, is_list: bool) -> re.Pattern[bytes]:
+    """Return a pattern for lines that end an entry; its group matches if a sibling starts there."""
+    # A list may have the same indentation as its key.
+    nested, sibling = (rb" ", rb"- ") if is_list else (rb"(?: |- )", rb"""[\w./"']""")
+    spaces = b" " * indent
+    return re.compile(rb"\n(?!%s%s)(?:(%s%s)| *+[^\n#])" % (spaces, nested, spaces, sibling))
+
+
+def _entry(text: bytes) -> tuple[bytes, bytes]:
+    """Return the key and the value of an entry as JSON; a list item has an empty key."""
+    if (found := _SCALAR_ENTRY.fullmatch(text)) and (key := _string(found[1])):
+        if value := found[3] or _string(found[2]):
+            return key, value
+    elif (found := _BLOCK_ENTRY.match(text)) and (key := _string(found[1])):
+        return key, _block(text[found.end() :])
+    elif _MAP_ITEM.match(text):
+        return b"", _block(text.replace(b"-", b" ", 1))
+    match _parse(text):
+        case [item]:
+            return b"", encode(item)
+        case dict(entries) if len(entries) == 1:
+            name, item = entries.popitem()
+            return encode(name), encode(item)
+        case _:
+            raise _NeedsFullParserError
+
+
+_cached_entry: Final = lru_cache(maxsize=_CACHE_ENTRIES)(_entry)
+
+
+def _string(word: bytes) -> bytes | None:
+    """Return a plain scalar as JSON if it is a string."""
+    value = resolved(word.decode())
+    return encode(value) if isinstance(value, str) else None
+
+
+def _parse(text: bytes) -> yaml.Plain:
+    limits = yaml.Limits(depth=_FRAGMENT_DEPTH_MAX, alias_bytes=0)
+    found = yaml.documents(text, "", limits=limits)
+    if len(found) != 1:
+        raise _NeedsFullParserError
+    return found[0].value
