@@ -46,6 +46,7 @@ from bench import (  # noqa: E402
     scores,
     simulation,
     simulation_calls,
+    yaml_dump,
 )
 from bench.figure import Figure  # noqa: E402
 
@@ -57,6 +58,7 @@ BENCHES: dict[str, Callable[[], Iterator[Figure]]] = {
     "replica_members": replica_members.measure,
     "decode": decode.measure,
     "plan_dump": plan_dump.measure,
+    "yaml_dump": yaml_dump.measure,
     "explanations": explanations.measure,
     "gangs": gangs.measure,
     "first_sight": first_sight.measure,

@@ -14,6 +14,7 @@ import numpy as np
 
 from springtide.apps.bench.bands import Band, Bands
 from springtide.base.errors import SpringtideError
+from springtide.base.escaping import escape_controls
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -121,7 +122,7 @@ def _curve(axes: "Axes", band: Band, look: dict[str, Any], *, first: int = 0) ->
 
 
 def _labelled(axes: "Axes", title: str, unit: str) -> None:
-    axes.set_title(title)
+    axes.set_title(escape_controls(title), parse_math=False)
     axes.set_xlabel("asked for by the pods so far, % of all GPUs")
     axes.set_ylabel(unit)
     axes.grid(visible=True, alpha=0.3)

@@ -9,6 +9,7 @@ from springtide.apps.planner.families import Policies
 from springtide.apps.why import Request, WhyReport, run
 from springtide.apps.why.asked import Names
 from springtide.base.clock import Clock
+from springtide.base.escaping import escape_controls
 from springtide.cli import asking, formats, why_table
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
@@ -99,7 +100,10 @@ def _text(report: WhyReport, times: Times, view: View, terminal: Terminal) -> st
             return formats.as_yaml(report)
         case "name":
             return "\n".join(
-                f"pod/{name}" for each in report.pods if not each.fits for name in each.pods
+                f"pod/{escape_controls(name)}"
+                for each in report.pods
+                if not each.fits
+                for name in each.pods
             )
         case "table" | "wide":
             style = Style(

@@ -7,10 +7,21 @@ import msgspec
 import yaml
 
 from springtide.apps.planner.report import PlanReport
+from springtide.base.escaping import escape_controls, escape_lines
 
 INDENT: Final = 2
 # Long enough that no sentence is broken; the C library takes no infinity.
 LINE_MAX: Final = 1_000_000
+
+
+def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
+    # Only in double quotes do the escapes that `Terminal` writes keep their meaning.
+    style = None if escape_lines(text) == text else '"'
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
+
+
+_Dumper: Any = type("_Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})
+_Dumper.add_representer(str, _represent_text)
 
 
 def as_json(report: msgspec.Struct) -> str:
@@ -20,10 +31,9 @@ def as_json(report: msgspec.Struct) -> str:
 
 def as_yaml(report: msgspec.Struct) -> str:
     """Return the report as a YAML document."""
-    dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
     text = yaml.dump(
         msgspec.to_builtins(report),
-        Dumper=dumper,
+        Dumper=_Dumper,
         sort_keys=False,
         allow_unicode=True,
         width=LINE_MAX,
@@ -43,8 +53,9 @@ def as_documents(
     """
     if output == "yaml":
         dumped = (
-            yaml.safe_dump(
+            yaml.dump(
                 each,
+                Dumper=_Dumper,
                 sort_keys=False,
                 allow_unicode=True,
                 width=LINE_MAX,
@@ -64,7 +75,7 @@ def as_documents(
 def as_names(report: PlanReport) -> str:
     """Return the groups to grow as resource names, one a line."""
     return "\n".join(
-        f"nodegroup.springtide.io/{group.name}"
+        f"nodegroup.springtide.io/{escape_controls(group.name)}"
         for group in report.groups
         if group.size_after > group.size_before
     )

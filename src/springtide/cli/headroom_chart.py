@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from springtide.apps.headroom.report import DevicesReport, HeadroomReport, PoolReport
+from springtide.base.escaping import escape_controls
 from springtide.cli.headroom_table import gib, model
 
 FULL: Final = "█"
@@ -30,7 +31,7 @@ def _block(pool: PoolReport, devices: DevicesReport, size: int) -> list[str]:
     if devices.cores:
         bars.append(("cores", devices.cores_used, devices.cores, ""))
     lines = [_used(*bar, size=size) for bar in bars if bar[2]]
-    return [title, *lines, *_histogram(devices, size)]
+    return [escape_controls(title), *lines, *_histogram(devices, size)]
 
 
 def _used(name: str, used: int, total: int, of: str, *, size: int) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from springtide.apps.headroom.report import AskReport, HeadroomReport, LimitReport
+from springtide.base.escaping import escape_controls, escape_csv_row
 
 ALL: Final = "(all)"
 COLUMNS: Final = (
@@ -21,13 +22,15 @@ def as_csv(report: HeadroomReport, *, has_headers: bool) -> str:
     if has_headers:
         writer.writerow(COLUMNS)
     for ask in report.asks:
-        writer.writerows(_rows(ask))
+        writer.writerows(map(escape_csv_row, _rows(ask)))
     return buffer.getvalue().rstrip("\n")
 
 
 def as_names(report: HeadroomReport) -> str:
     """Return the asks of which more fit as resource names, one a line."""
-    return "\n".join(f"ask.springtide.io/{ask.name}" for ask in report.asks if ask.more)
+    return "\n".join(
+        f"ask.springtide.io/{escape_controls(ask.name)}" for ask in report.asks if ask.more
+    )
 
 
 def _rows(ask: AskReport) -> Iterator[tuple[str | int, ...]]:

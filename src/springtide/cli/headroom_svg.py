@@ -9,6 +9,7 @@ from html import escape
 from typing import Final, NamedTuple
 
 from springtide.apps.headroom.report import DevicesReport, HeadroomReport, PoolReport
+from springtide.base.escaping import escape_controls
 from springtide.cli.headroom_chart import BINS
 from springtide.cli.headroom_table import gib, model
 
@@ -48,7 +49,7 @@ def drawn(report: HeadroomReport) -> str:
     lines = [
         f'<svg xmlns="http://www.w3.org/2000/svg" {size} role="img" aria-labelledby="title about">',
         '<title id="title">Occupancy of devices</title>',
-        f'<desc id="about">{escape(report.summary)}</desc>',
+        f'<desc id="about">{_escape(report.summary)}</desc>',
         f"<style>{STYLE}</style>",
         f'<rect class="ground" width="{WIDTH}" height="{height}"/>',
         _text(24, 32, "Occupancy of devices", "title"),
@@ -112,16 +113,20 @@ class _Box(NamedTuple):
     height: int
 
 
+def _escape(text: str) -> str:
+    return escape(escape_controls(text))
+
+
 def _text(x: int, y: int, text: str, class_name: str = "", *, anchor: str = "") -> str:
     named = f' class="{class_name}"' if class_name else ""
     anchored = f' text-anchor="{anchor}"' if anchor else ""
-    return f'<text x="{x}" y="{y}"{named}{anchored}>{escape(text)}</text>'
+    return f'<text x="{x}" y="{y}"{named}{anchored}>{_escape(text)}</text>'
 
 
 def _rect(box: _Box, class_name: str, *, title: str = "") -> str:
     size = f'width="{box.width}" height="{box.height}"'
     place = f'<rect class="{class_name}" x="{box.x}" y="{box.y}" {size}'
-    return f"{place}><title>{escape(title)}</title></rect>" if title else f"{place}/>"
+    return f"{place}><title>{_escape(title)}</title></rect>" if title else f"{place}/>"
 
 
 def _line(x1: int, y1: int, x2: int, y2: int) -> str:

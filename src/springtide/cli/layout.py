@@ -1,6 +1,7 @@
 """Text in columns and paragraphs. Without a width nothing is wrapped: programs read lines.
 
-Lines carry colour; whoever writes them to something that is no terminal removes it.
+Lines carry colour; whoever writes them to something that is no terminal removes it. Control characters
+in the given text are escaped, so apply colour afterwards.
 """
 
 import textwrap
@@ -8,6 +9,8 @@ from collections.abc import Sequence
 from typing import Final
 
 import click
+
+from springtide.base.escaping import escape_controls
 
 GAP: Final = "  "
 WORD_MIN: Final = 16
@@ -24,6 +27,7 @@ def table(
 ) -> list[str]:
     """Return the lines of a table; what is too wide is wrapped inside its column."""
     shown = [list(headers), *rows] if has_headers else list(rows)
+    shown = [[escape_controls(cell) for cell in row] for row in shown]
     widths = _widths(shown, width)
     lines: list[str] = []
     for number, row in enumerate(shown):
@@ -37,6 +41,7 @@ def table(
 
 def paragraph(text: str, *, width: int | None, indent: str = "") -> list[str]:
     """Return the text as lines no wider than the width."""
+    text = escape_controls(text)
     if width is None:
         return [indent + text]
     return textwrap.wrap(

@@ -4,6 +4,7 @@ Also installed as `kubectl-springtide`, which kubectl finds as `kubectl springti
 """
 
 import errno
+import io
 import os
 import sys
 from collections.abc import Sequence
@@ -24,6 +25,7 @@ from springtide.cli.profile import profile
 from springtide.cli.replay import replay
 from springtide.cli.replicas import replicas
 from springtide.cli.snapshot import snapshot
+from springtide.cli.stderr import write_error
 from springtide.cli.why import why
 
 _PLUGIN: Final = "kubectl-springtide"
@@ -99,10 +101,12 @@ def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
     except click.Abort:
         return INTERRUPTED
     except click.ClickException as fault:
-        fault.show()
+        message = io.StringIO()
+        fault.show(message)
+        write_error(message.getvalue().removesuffix("\n"))
         return USAGE
     except SpringtideError as fault:
-        click.echo(f"Error: {fault}", err=True)
+        write_error(f"Error: {fault}")
         return fault.code if isinstance(fault, Ended) else USAGE
     except (BrokenPipeError, SystemExit):
         # The latter is how click ends where whoever read the answer is gone.
@@ -122,7 +126,7 @@ def _unread() -> int:
 
 def _unwritten(fault: OSError) -> int:
     _forget(sys.stdout)
-    click.echo(f"Error: standard output cannot be written: {fault.strerror}. Make room.", err=True)
+    write_error(f"Error: standard output cannot be written: {fault.strerror}. Make room.")
     return USAGE
 
 

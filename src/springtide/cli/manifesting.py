@@ -5,7 +5,6 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, Literal
 
-import click
 import msgspec
 
 from springtide.apps.manifests import (
@@ -26,6 +25,7 @@ from springtide.base.labels import key_faults, value_faults
 from springtide.base.selectors import MalformedSelector, parse_selector
 from springtide.cli import formats
 from springtide.cli.endings import USAGE, Ended
+from springtide.cli.stderr import write_error
 from springtide.cli.terminal import standard_output
 from springtide.edge import files
 from springtide.model.replicas.settings import ReplicaSettings
@@ -172,7 +172,7 @@ def _authority(path: str) -> bytes:
 
 def _tell(given: Given) -> None:
     for each in given.warnings:
-        click.echo(f"Warning: {given.origin.source}: {each.field}: {each.words}", err=True)
+        write_error(f"Warning: {given.origin.source}: {each.field}: {each.words}")
 
 
 def _judge(found: Iterable[Finding], printed: Printed) -> None:
@@ -181,7 +181,7 @@ def _judge(found: Iterable[Finding], printed: Printed) -> None:
     for each in found:
         stops = each.stops(printed)
         stopping += stops
-        click.echo(f"{'Error' if stops else 'Warning'}: {each}", err=True)
+        write_error(f"{'Error' if stops else 'Warning'}: {each}")
     if stopping:
         what = "this is" if stopping == 1 else f"these {stopping} faults are"
         raise Ended(f"Nothing can be relied on until {what} mended.", USAGE)
@@ -200,7 +200,7 @@ def _write(settings: ReplicaSettings, choices: Choices, wanted: Mapping[str, Any
     # kubectl does not look into folders in a folder, so that no patch is applied as an object.
     _put(f"{folder}/{PATCHES}", (patch(settings, choices),), output)
     _put(folder, documents, output)
-    click.echo(f"Wrote {len(documents)} objects and a patch to {folder}.", err=True)
+    write_error(f"Wrote {len(documents)} objects and a patch to {folder}.")
 
 
 def _put(folder: str, documents: Iterable[Document], output: Literal["yaml", "json"]) -> None:

@@ -2,7 +2,6 @@
 
 from typing import Literal, assert_never
 
-import click
 import msgspec
 
 from springtide.apps.planner import Onlooker, PlanReport, Request, run
@@ -14,6 +13,7 @@ from springtide.base.names import CPU, MEMORY
 from springtide.cli import formats, plan_table
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
+from springtide.cli.stderr import write_error
 from springtide.cli.terminal import Terminal, standard_output
 from springtide.cli.warning import warn
 from springtide.cli.watching import watched
@@ -70,7 +70,7 @@ def answer(question: Question, view: View) -> PlanReport:
         terminal.write(text)
     for extender in report.extenders:
         if extender.is_missing:
-            click.echo(f"Error: {_missing(extender)}", err=True)
+            write_error(f"Error: {_missing(extender)}")
     return report
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import Final, Literal, assert_never
 
-import click
 import msgspec
 
 from springtide.apps.planner.onlooker import Onlooker
@@ -15,6 +14,7 @@ from springtide.cli.endings import USAGE, Ended
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
 from springtide.cli.plan_table import Style, Times
+from springtide.cli.stderr import write_error
 from springtide.cli.terminal import standard_output
 from springtide.cli.warning import warn
 from springtide.cli.watching import watched
@@ -61,9 +61,9 @@ def capture(
         )
         captured = capturing.run(found, request)
     for note in captured.notes:
-        click.echo(f"Warning: {note}", err=True)
+        write_error(f"Warning: {note}")
     for reason in captured.refused:
-        click.echo(f"Error: {reason}", err=True)
+        write_error(f"Error: {reason}")
     if captured.documents:
         standard_output().write(formats.as_documents(captured.documents, output, is_compact=True))
     return not captured.refused

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from types import TracebackType
 from typing import Final, Self, TextIO
 
+from springtide.base.escaping import escape_controls
 from springtide.wire.source import Source
 
 QUIET_S: Final = 1.0
@@ -44,7 +45,7 @@ class Note:
         """Return the note as one line that is narrower than the width, nothing if there is none."""
         if not self._doing:
             return ""
-        told = self._doing
+        told = escape_controls(self._doing)
         if self._total:
             told += f", {self._done:,} of {self._total:,} pods placed"
         # A full line would move the cursor on.

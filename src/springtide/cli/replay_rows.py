@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from springtide.apps.replay.report import DevicesOn, DifferenceReport, ReplayReport
+from springtide.base.escaping import escape_controls, escape_csv_row
 
 COLUMNS: Final = ("order", "pod", "created", "change", "policy", "node", "devices", "reason")
 
@@ -17,13 +18,13 @@ def as_csv(report: ReplayReport, *, has_headers: bool) -> str:
     if has_headers:
         writer.writerow(COLUMNS)
     for each in report.differences:
-        writer.writerows(_rows(each))
+        writer.writerows(map(escape_csv_row, _rows(each)))
     return buffer.getvalue().rstrip("\n")
 
 
 def as_names(report: ReplayReport) -> str:
     """Return the pods that differ as `why` takes them, one a line."""
-    return "\n".join(f"pod/{each.pod}" for each in report.differences)
+    return "\n".join(f"pod/{escape_controls(each.pod)}" for each in report.differences)
 
 
 def devices(given: Sequence[DevicesOn]) -> str:

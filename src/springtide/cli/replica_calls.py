@@ -31,7 +31,6 @@ NO: Final = 1
 WATCH_S: Final = 1.0
 WAIT_S: Final = 5.0
 """So much longer than the member a command waits for the answer of its hook."""
-_CLEAR: Final = "\x1b[H\x1b[2J\x1b[3J"
 _ENDINGS: Final = {400: USAGE, 401: DENIED, 403: DENIED, 404: USAGE, 409: NO, 503: UNREACHABLE}
 
 
@@ -113,7 +112,8 @@ async def _show(asked: Asked, output: str, *, is_watched: bool) -> None:
                 terminal.write("\n".join(lines))
                 return
             if terminal.width is not None:
-                terminal.write(f"{_CLEAR}" + "\n".join([*lines, "", "Ctrl-C ends."]))
+                terminal.clear()
+                terminal.write("\n".join([*lines, "", "Ctrl-C ends."]))
             elif lines != before:
                 terminal.write("\n".join([*lines, ""]))
             before = lines

@@ -6,11 +6,12 @@ import sys
 from collections.abc import Mapping
 from typing import Final
 
-import click
 import msgspec
 
 from springtide.apps.snapshot import Choices, Snapshot, run
+from springtide.base.escaping import escape_lines
 from springtide.cli.options import STDIN, Cluster
+from springtide.cli.stderr import write_error
 from springtide.cli.watching import watched
 from springtide.edge.files import read, write
 from springtide.edge.machine import secret
@@ -41,12 +42,14 @@ def save(order: Order) -> None:
         Choices(keeps_arguments=order.keeps_arguments, key=_key() if order.is_anonymised else None),
     )
     if order.output == STDIN:
-        sys.stdout.buffer.write(snapshot.data)
+        sys.stdout.buffer.write(escape_lines(snapshot.data.decode()).encode())
     else:
         is_packed = order.output.endswith(".gz")
         # Without the time of day, the same cluster gives the same file.
         write(order.output, gzip.compress(snapshot.data, mtime=0) if is_packed else snapshot.data)
-    click.echo(_account(snapshot, order.output), err=True)
+    for note in snapshot.notes:
+        write_error(note)
+    write_error(_account(snapshot, order.output))
 
 
 def _sources(order: Order) -> list[Source]:
@@ -59,7 +62,7 @@ def _sources(order: Order) -> list[Source]:
     with watched(order.verbosity) as onlooker:
         harvest = live.read(order.cluster, RESOURCES, onlooker=onlooker)
     for note in live.notes(harvest):
-        click.echo(f"Warning: {note}", err=True)
+        write_error(f"Warning: {note}")
     return [*files, *harvest.sources]
 
 

@@ -1,14 +1,19 @@
 """Where text goes: how wide it may be, whether it may have colour, which characters it may have."""
 
 import os
+import re
 import sys
 from typing import Final
 
 import click
 import msgspec
 
+from springtide.base.escaping import escape_lines
+
 WIDTH_MIN: Final = 40
 WIDTH_UNKNOWN: Final = 80
+_STYLE: Final = re.compile(r"(\x1b\[(?:0|1|3[1-6])m)")
+_CLEAR: Final = "\x1b[H\x1b[2J\x1b[3J"
 # For terminals that cannot show the sign itself.
 _PLAIN: Final = {"→": "->", "×": "x", "–": "-", "’": "'", "█": "#", "░": "."}
 
@@ -21,8 +26,14 @@ class Terminal(msgspec.Struct, frozen=True, kw_only=True):
     encoding: str = "utf-8"
 
     def write(self, text: str) -> None:
-        """Print one text to standard output."""
-        click.echo(self._encodable(text), color=self.has_colour)
+        """Print to standard output; control characters other than our own colours are escaped."""
+        parts = _STYLE.split(text)
+        parts[::2] = map(escape_lines, parts[::2])
+        click.echo(self._encodable("".join(parts)), color=self.has_colour)
+
+    def clear(self) -> None:
+        """Erase the screen."""
+        click.echo(_CLEAR, nl=False, color=self.has_colour)
 
     def _encodable(self, text: str) -> str:
         try:

@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 import click
 
 from springtide.base.telling import Level, Tell, Untold
+from springtide.cli.stderr import write_error
 
 ResultT = TypeVar("ResultT")
 
@@ -60,7 +61,7 @@ class Teller:
     def __call__(self, level: Level, event: str, **facts: str | float) -> None:
         """Print one event."""
         if self.hears(level):
-            click.echo(line(event, facts), err=True)
+            write_error(line(event, facts))
 
     def hears(self, level: Level) -> bool:
         """Return whether events of the level are printed."""

@@ -2,13 +2,13 @@
 
 from collections.abc import Iterable
 
-import click
-
 from springtide.apps.planner.report import ProblemReport
+from springtide.base.escaping import escape_controls
 from springtide.cli.plan_table import problem_text
+from springtide.cli.stderr import write_error
 
 
 def warn(problems: Iterable[ProblemReport]) -> None:
     """Print a line for each problem."""
     for problem in problems:
-        click.echo(f"Warning: {problem_text(problem)}", err=True)
+        write_error(f"Warning: {escape_controls(problem_text(problem))}")

@@ -9,6 +9,7 @@ from typing import Final, Protocol, TextIO
 import msgspec
 
 from springtide.base.clock import Calendar
+from springtide.base.escaping import escape_controls
 
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 
@@ -40,7 +41,7 @@ class JsonLines:
             **facts,
         }
         with suppress(OSError, ValueError):
-            stream.write(f"{_ENCODER.encode(line).decode()}\n")
+            stream.write(f"{escape_controls(_ENCODER.encode(line).decode())}\n")
             stream.flush()
 
     def _now(self) -> str:

@@ -8,6 +8,7 @@ import io
 from collections.abc import Iterable, Iterator, Mapping
 
 from springtide.apps.bench.jobs import Done
+from springtide.base.escaping import escape_csv_row
 
 STEPS = ("trace", "policy", "order", "seq", "arrived_milli", "used_milli", "frag_milli")
 
@@ -41,5 +42,5 @@ def column(policy: str) -> str:
 
 def _line(values: Iterable[str]) -> str:
     file = io.StringIO()
-    csv.writer(file, lineterminator="\n").writerow(values)
+    csv.writer(file, lineterminator="\n").writerow(escape_csv_row(values))
     return file.getvalue()

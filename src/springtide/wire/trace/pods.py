@@ -64,7 +64,7 @@ def _models(row: Row) -> tuple[str, ...]:
     text = row.text("gpu_spec")
     if not text:
         return ()
-    models = tuple(text.split("|"))
+    models = tuple(each.strip() for each in text.split("|"))
     if not all(models):
         reason = "a model between two bars is missing; write models as in T4|P100."
         raise row.fault("gpu_spec", reason)

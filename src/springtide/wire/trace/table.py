@@ -1,14 +1,15 @@
 """CSV with a header: rows whose cells know where they stand.
 
-Columns may come in any order. One that is missing, unknown or named twice, a row of another width and
-text that is not UTF-8 are faults; blank lines are skipped. A mark at the start is skipped too, and
-UTF-16, in which some spreadsheets save, is read.
+Columns may come in any order and case, separated by commas, semicolons, tabs or bars. Titles above the
+header, comments, empty rows, empty columns and spaces around cells are skipped. A missing, unknown or
+repeated column, a row of another width and text that is neither UTF-8 nor UTF-16 are errors.
 """
 
 import csv
 import io
 import re
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Final
 
 from springtide.wire.errors import InvalidDocument, MalformedDocument
@@ -17,7 +18,10 @@ from springtide.wire.text import utf8
 AMOUNT_MAX: Final = 2**40
 """More of anything than one machine has; sums of a million stay exact."""
 SHOWN_CHARACTERS_MAX: Final = 40
-_WHOLE: Final = re.compile(r"[0-9]{1,15}", re.ASCII)
+_WHOLE: Final = re.compile(r"([0-9]{1,15})(?:[.,]00?)?")
+"""pandas writes 8 as 8.0. With three zeros it could also be 8000."""
+_DELIMITERS: Final = ",;\t|"
+_TITLE_LINES_MAX: Final = 20
 
 
 class Row:
@@ -52,9 +56,9 @@ class Row:
     def amount(self, column: str, *, at_most: int = AMOUNT_MAX) -> int:
         """Return a cell as a whole number from 0 on."""
         text = self.text(column)
-        if _WHOLE.fullmatch(text) and (number := int(text)) <= at_most:
+        if (found := _WHOLE.fullmatch(text)) and (number := int(found[1])) <= at_most:
             return number
-        reason = f"{shown(text)} is no whole number from 0 to {at_most:,}; correct the cell."
+        reason = f"{shown(text)} is no whole number from 0 to {at_most:,}; write digits only."
         raise self.fault(column, reason)
 
     def optional(self, column: str) -> int | None:
@@ -70,14 +74,23 @@ def rows(
     data: bytes, *, source: str, required: Sequence[str], optional: Sequence[str] = ()
 ) -> Iterator[Row]:
     """Yield the rows below the header, or raise a DocumentFault."""
-    lines = _records(_text(data, source), source)
+    text = _text(data, source)
+    skipped, delimiter = _find_header(text, required)
+    lines = _records(text, source, skipped=skipped, delimiter=delimiter)
     line, header = next(lines, (1, []))
-    columns = _columns(header, source=source, line=line, required=required, optional=optional)
+    names = [_column_name(each) for each in header]
+    columns = _columns(names, source=source, line=line, required=required, optional=optional)
+    # An unnamed first column is the index that pandas and R write.
+    unnamed = [index for index, name in enumerate(names) if index and not name]
+    width = max(columns.values()) + 1
     is_empty = True
     for line, cells in lines:
-        if len(cells) != len(columns):
+        if cells == header:
+            continue
+        extra = [*cells[width:], *(cells[index] for index in unnamed if index < len(cells))]
+        if len(cells) < width or any(extra):
             reason = f"there are {len(cells)} cells under {len(columns)} columns;"
-            remedy = "separate cells by one comma each, and quote those that hold one."
+            remedy = f"separate cells by one {delimiter!r} each, and quote those that hold one."
             raise MalformedDocument(source, line=line, reason=reason, remedy=remedy)
         is_empty = False
         yield Row(cells, columns=columns, source=source, line=line)
@@ -105,24 +118,49 @@ def _text(data: bytes, source: str) -> str:
         ) from fault
 
 
-def _records(text: str, source: str) -> Iterator[tuple[int, list[str]]]:
+def _column_name(cell: str) -> str:
+    return re.sub(r"[\s-]+", "_", cell.strip().strip('"').strip().lower())
+
+
+def _find_header(text: str, required: Sequence[str]) -> tuple[int, str]:
+    """Return the index and the delimiter of the first line that names the most required columns."""
+    matches = {
+        (index, delimiter): len({*map(_column_name, line.split(delimiter))} & {*required})
+        for index, line in enumerate(islice(io.StringIO(text, newline=""), _TITLE_LINES_MAX))
+        for delimiter in _DELIMITERS
+    }
+    return max(matches, key=matches.__getitem__, default=(0, ","))
+
+
+def _records(
+    text: str, source: str, *, skipped: int, delimiter: str
+) -> Iterator[tuple[int, list[str]]]:
     """Yield line and cells of each record that is not blank; the line is its last."""
-    reader = csv.reader(io.StringIO(text, newline=""), strict=True)
+    lines = (line.rstrip("\r\n ") + "\n" for line in io.StringIO(text, newline=""))
+    for number, title in enumerate(islice(lines, skipped), 1):
+        if sum(cell.strip().isdecimal() for cell in title.split(delimiter)) > 1:
+            reason, remedy = "a row comes before the header;", "move the header to the top."
+            raise MalformedDocument(source, line=number, reason=reason, remedy=remedy)
+    reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
     try:
-        for cells in reader:
-            if cells:
-                yield reader.line_num, cells
+        for record in reader:
+            cells = [cell.strip() for cell in record]
+            if any(cells[1:]) or (any(cells) and not cells[0].startswith("#")):
+                yield skipped + reader.line_num, cells
     except csv.Error as fault:
         remedy = "close each quote that is opened, and write a quote inside a cell twice."
         raise MalformedDocument(
-            source, line=reader.line_num, reason=f"this is no CSV: {fault};", remedy=remedy
+            source,
+            line=skipped + reader.line_num,
+            reason=f"this is no CSV: {fault};",
+            remedy=remedy,
         ) from fault
 
 
 def _columns(
     header: list[str], *, source: str, line: int, required: Sequence[str], optional: Sequence[str]
 ) -> dict[str, int]:
-    columns = {name: index for index, name in enumerate(header)}
+    columns = {name: index for index, name in enumerate(header) if name}
 
     def fault(name: str, reason: str) -> InvalidDocument:
         return InvalidDocument(source, line=line, field=name, reason=reason)
@@ -137,7 +175,6 @@ def _columns(
             raise fault(
                 shown(name), f"no such column is known; leave it out, or name one of {known}."
             )
-    if len(columns) < len(header):
-        twice = next(name for name in header if header.count(name) > 1)
-        raise fault(twice, "the column stands there twice; leave one of them out.")
+        if header.count(name) > 1:
+            raise fault(name, "the column stands there twice; leave one of them out.")
     return columns

@@ -165,3 +165,28 @@ def test_a_node_ranks_once() -> None:
     assert str(caught.value) == (
         "ranks.csv, line 3: sn: 'n' stands on line 2 already; rename one of them."
     )
+
+
+@pytest.mark.parametrize("delimiter", [",", ";", "\t", "|", ", "])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Name,CPU Milli,memory-MiB , num_gpu,GPU_MILLI\n p ,1,2,0,0\n",
+        f"sep=,\nPods in May\n,,,,\n{PODS}# comment\np,1,2,0,0\n,,,,\n{PODS}",
+        f",{PODS}0,p,1.0,2.00,0,0,\n",
+    ],
+)
+def test_spreadsheet_and_pandas_exports_are_read(text: str, delimiter: str) -> None:
+    assert pods(text.replace(",", delimiter)) == pods(PODS + "p,1,2,0,0\n")
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (f"Title\n{PODS}p,1.000,2,0,0\n", "line 3: cpu_milli: '1.000' is no whole number"),
+        (f"{PODS}p,1,000,2,0,0\n", "line 2: there are 6 cells under 5 columns"),
+        (f"a,1,2,0,0\n{PODS}p,1,2,0,0\n", "line 1: a row comes before the header"),
+    ],
+)
+def test_ambiguous_rows_are_rejected(text: str, message: str) -> None:
+    assert message in fault(text)

@@ -1,0 +1,68 @@
+"""The fast YAML conversion gives the same values, lines and errors as the full parser."""
+
+import gzip
+import json
+import random
+from pathlib import Path
+
+import yaml as pyyaml
+
+from springtide.wire import yaml
+from springtide.wire.errors import MalformedDocument
+from springtide.wire.yaml_blocks import LazyLines, to_json
+
+DUMP = Path(__file__).resolve().parents[1] / "recorded" / "cluster-dump" / "after.json.gz"
+WORDS = [
+    "a", "b", "y", "017", "1e3", "1.0", "", ".", "...", "a:", "a:b", "a#b", "é", 'k:{"a":1}',
+    "x\n  a: b\n\n", "long " * 9, "k" * 130, 7, None, True,
+]  # fmt: skip
+EDITS = [
+    "", " ", "  ", "\n", "\t", "\r", "\r\n", "\x85", "\ufeff", "- ", "-", ": ", ":", "? ", '"', "'",
+    "[", "]", "{", "}", " # c", "\n# c\n", "|\n", "|+\n", ">2\n", " &x ", " *x", "<<: ", "!!str ",
+    "\n---\n", "\n...\n", "\n--- ", "a: b\n", "\\", "\x00",
+]  # fmt: skip
+
+
+def random_value(rng, depth):
+    if depth == 0 or rng.random() < 0.15:
+        return rng.choice(WORDS)
+    values = [random_value(rng, depth - 1) for _ in range(rng.randrange(4))]
+    return values if rng.random() < 0.3 else {str(rng.choice(WORDS)): each for each in values}
+
+
+def random_text(rng):
+    value = {"a": random_value(rng, 3), "b": random_value(rng, 2)}
+    text = pyyaml.dump(value, Dumper=pyyaml.CSafeDumper, width=30, indent=rng.choice([2, 2, 4]))
+    for _ in range(rng.randrange(3)):
+        at = rng.choice([index + 1 for index, each in enumerate(text) if each in "\n:'a"] + [0])
+        text = text[:at] + rng.choice(EDITS) + text[at + rng.randrange(3) :]
+    return text.encode()
+
+
+def outcome(data, *, is_fast):
+    try:
+        if is_fast:
+            found = [(json.loads(text), lines) for text, lines in to_json(data, "", yaml.Limits())]
+        else:
+            found = [(each.value, each) for each in yaml.documents(data, "")]
+    except MalformedDocument as error:
+        return str(error)
+    return [(repr(value), lines.line, lines.line_of(("b",))) for value, lines in found]
+
+
+def test_randomly_edited_documents_are_read_alike():
+    rng = random.Random(1)
+    for _ in range(800):
+        data = random_text(rng)
+        assert outcome(data, is_fast=True) == outcome(data, is_fast=False), data
+
+
+def test_a_recorded_dump_takes_the_fast_path():
+    dump = json.loads(gzip.decompress(DUMP.read_bytes()))
+    dump["items"] = dump["items"][::10]
+    data = pyyaml.dump(dump, Dumper=pyyaml.CSafeDumper).encode()
+
+    ((text, lines),) = to_json(data, "", yaml.Limits())
+
+    assert isinstance(lines, LazyLines)
+    assert json.loads(text) == yaml.documents(data, "")[0].value
