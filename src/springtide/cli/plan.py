@@ -42,7 +42,8 @@ No other server is talked to, except scheduler extenders if --call-extenders is 
   springtide plan -A --groups groups.yaml
   kubectl get nodes,pods,daemonsets -A -o json | springtide plan --groups groups.yaml
 
-Exit codes: 0 every pending pod can run after the plan, 1 some cannot, 2 wrong usage or input,
+Exit codes: 0 every pending pod can run after the plan, 1 some cannot or the result is incomplete,
+2 wrong usage or input,
 3 the cluster cannot be reached, or a scheduler extender that has to agree gave no answer,
 4 nodes or pods of the cluster may not be read.
 """
@@ -109,7 +110,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     "devices_total",
     type=Limit("NAME:N", "NVIDIA:16"),
     multiple=True,
-    help="Never plan for more devices of this family (NVIDIA) or registered type. May be repeated.",
+    help="Never plan for more devices of this family (NVIDIA) or type. May be repeated.",
 )
 @click.option(
     "--max-resource-total",
@@ -187,6 +188,7 @@ def plan(
     node_policy: str,
     device_policy: str,
     strict_hami: bool,
+    device_model: Literal["auto", "hami", "plain"],
     call_extenders: bool,
     extender_budget: float,
     extender_max_calls: int,
@@ -223,6 +225,7 @@ def plan(
             node_policy=node_policy,
             device_policy=device_policy,
             is_strict=strict_hami,
+            device_model=device_model,
             calls_extenders=call_extenders,
             extender_budget_s=extender_budget,
             extender_calls_max=extender_max_calls,

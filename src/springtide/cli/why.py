@@ -4,7 +4,7 @@ Everything behind the options is in `explaining`, which is imported when the com
 """
 
 import os
-from typing import Final
+from typing import Final, Literal
 
 import click
 from click.core import ParameterSource
@@ -25,7 +25,7 @@ from springtide.cli.verbosity import verbose_option
 
 FITS: Final = 0
 FITS_NOT: Final = 1
-_VIEW: Final = ("all_namespaces", "node_policy", "device_policy", "strict_hami")
+_VIEW: Final = ("all_namespaces", "node_policy", "device_policy", "strict_hami", "device_model")
 
 HELP: Final = """Say why pods have no node: node by node, device by device, and what would help.
 
@@ -43,8 +43,8 @@ answers; -A, policies, and -f beside it have the cluster itself read. Nothing is
   springtide why team-a/train-0 --server https://127.0.0.1:8443 --insecure-skip-tls-verify
   kubectl get nodes,pods -A -o json | springtide why -n team-a train-0
 
-Exit codes: 0 every pod that was asked about fits a node or has one, 1 some do not, 2 wrong usage or
-input, 3 the cluster or --server cannot be reached, 4 its nodes or pods may not be read.
+Exit codes: 0 every pod that was asked about fits a node or has one, 1 some do not or the result is
+incomplete, 2 wrong usage or input, 3 the cluster or --server cannot be reached, 4 its nodes or pods may not be read.
 """
 
 
@@ -97,6 +97,7 @@ def why(
     node_policy: str,
     device_policy: str,
     strict_hami: bool,
+    device_model: Literal["auto", "hami", "plain"],
     server: str,
     insecure_skip_tls_verify: bool,
     cluster: Cluster,
@@ -135,6 +136,7 @@ def why(
             node_policy=node_policy,
             device_policy=device_policy,
             is_strict=strict_hami,
+            device_model=device_model,
         ),
         explaining.View(
             output=output,
