@@ -165,7 +165,7 @@ def report(sources: Sequence[Source]) -> dict[str, Any]:
 
 
 def under_other_names(sources: Sequence[Source]) -> tuple[bytes, Names]:
-    names = Names(KEY)
+    names = Names(KEY, keeps_order=True)
     objects = anonymised([trimmed(each) for each in found(sources).objects], names)
     document = {"apiVersion": "v1", "kind": "List", "items": objects}
     return msgspec.json.encode(document), names

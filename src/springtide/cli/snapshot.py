@@ -42,9 +42,10 @@ not be read.
 )
 @click.option(
     "--anonymise",
+    "--anonymize",
     is_flag=True,
-    help="Replace names, ids, addresses, images and unknown words by made-up ones; the same words "
-    "by the same ones, so that references still match.",
+    help="Keep only allowlisted fields and words, and replace all other text with pseudonyms. "
+    "References and selectors still match.",
 )
 @click.option(
     "--keep-arguments",

@@ -39,7 +39,12 @@ def save(order: Order) -> None:
     """Write the snapshot, and say on standard error what it holds and what it does not."""
     snapshot = run(
         _sources(order),
-        Choices(keeps_arguments=order.keeps_arguments, key=_key() if order.is_anonymised else None),
+        Choices(
+            keeps_arguments=order.keeps_arguments,
+            key=_key() if order.is_anonymised else None,
+            # A fixed key promises the same names in later snapshots, which ranks would break.
+            keeps_order=not os.environ.get(KEY_VARIABLE),
+        ),
     )
     if order.output == STDIN:
         sys.stdout.buffer.write(escape_lines(snapshot.data.decode()).encode())

@@ -22,6 +22,7 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
 
     keeps_arguments: bool = False
     key: bytes | None = None
+    keeps_order: bool = False
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,7 +39,7 @@ def run(sources: Sequence[Source], choices: Choices) -> Snapshot:
     read = found(sources)
     objects = [trimmed(each, keeps_arguments=choices.keeps_arguments) for each in read.objects]
     if choices.key is not None:
-        objects = anonymised(objects, Names(choices.key))
+        objects = anonymised(objects, Names(choices.key, keeps_order=choices.keeps_order))
     return Snapshot(
         data=_document(objects), objects=len(objects), left_out=read.left_out, notes=read.notes
     )

@@ -1,8 +1,8 @@
 """A cluster as one document that can be handed to others.
 
-`objects` finds the objects that decide something, `trimming` takes out what is nobody's business,
-`names` makes up names, `anonymous` puts them in everywhere so that references still match, and
-`devices` does so inside the annotations of device plugins.
+`objects` selects the objects and `trimming` removes sensitive fields. `anonymous` applies the
+allowlists in `fields` and `words`, with pseudonyms from `names`, after a first pass in `survey`.
+`labels`, `devices` (annotations) and `expressions` (CEL) handle text that has a format of its own.
 """
 
 from springtide.wire.snapshot.anonymous import anonymised

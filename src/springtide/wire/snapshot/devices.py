@@ -11,25 +11,53 @@ from typing import Any, Final
 import msgspec
 
 from springtide.wire.snapshot.names import Names
-from springtide.wire.snapshot.words import is_api_word, is_value
+from springtide.wire.snapshot.words import is_amount, is_key_known, is_value, word_set
 
 Rewrite = Callable[[str, Names], str]
 
-_IDS: Final = frozenset({"id", "uuid", "UUID", "gpuUUID", "migUUID"})
+_IDS: Final = word_set("id uuid gpuuuid miguuid")
 # What a device is called by its maker, and how it is cut.
-_OF_MODELS: Final = frozenset({"type", "mode", "profile", "name", "devicevendor", "temp"})
-_TOKEN: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
-_OF_DEVICES: Final = r"(?:[a-z0-9-]+\.)*(?:hami\.io|nvidia\.com|huawei\.com)/.*"
+_OF_MODELS: Final = word_set("type mode profile name devicevendor temp")
+# In lower case: Go's JSON decoder ignores case.
+_FIELDS: Final = (
+    _IDS
+    | _OF_MODELS
+    | word_set("""
+    index count devmem devcore numa health score custominfo networkid migprofiles migtemplate
+    memory memorymb core cores slot slots slicecount placement placements start size
+    containerindex deviceindex gpuinstanceid computeinstanceid
+""")
+)
+_TOKEN: Final = re.compile(r"""[^\s,;:=\[\]{}"]+""")
+_HANDSHAKE: Final = re.compile(r"(Requesting|Reported|Deleted)([_ ][0-9.-]{10} [0-9:]{8})?")
+# The device configuration can define further chips, whose names are part of these keys.
+_CHIP_KEY: Final = re.compile(
+    r"(hami\.io/(?:node-register-|node-handshake-))(.+)()"
+    r"|(hami\.io/(?:no-)?use-)(.+)(-uuid)"
+    r"|(hami\.io/)(.+)(-devices-allocated|-devices-to-allocate)"
+)
+_OF_DEVICES: Final = (
+    r"(?:[a-z0-9-]+\.)*(?:hami\.io|(?:nvidia|huawei|enflame|metax-tech)\.com)/.*|hami-vnpu-core"
+)
 
 
 def rewritten(annotations: Mapping[str, Any], names: Names) -> dict[str, Any]:
     """Return the annotations that decide something."""
     kept = {}
     for key, value in annotations.items():
-        rewrite = _rule(key)
-        if rewrite is not None:
-            kept[key] = rewrite(value, names) if isinstance(value, str) else value
+        if (rewrite := _rule(key)) and (new_key := _key(key, names)):
+            kept[new_key] = rewrite(value, names) if isinstance(value, str) else type(value)()
     return kept
+
+
+def _key(key: str, names: Names) -> str | None:
+    if is_key_known(key):
+        return key
+    found = _CHIP_KEY.fullmatch(key)
+    if found is None:
+        return None
+    before, chip, after = (each for each in found.groups() if each is not None)
+    return f"{before}{names.model(chip)}{after}"
 
 
 def _rule(key: str) -> Rewrite | None:
@@ -39,12 +67,21 @@ def _rule(key: str) -> Rewrite | None:
     return None
 
 
-def _as_it_is(text: str, _: Names) -> str:
-    return text
-
-
 def _name(text: str, names: Names) -> str:
-    return text if is_value(text) and text not in names.known else names.name(text)
+    return names.text(text)
+
+
+def _model(text: str, names: Names) -> str:
+    return names.model(text)
+
+
+def _number(text: str, names: Names) -> str:
+    return text if is_amount(text) else names.text(text)
+
+
+def _handshake(text: str, names: Names) -> str:
+    found = _HANDSHAKE.match(text)
+    return found[0] if found else names.text(text)
 
 
 def _ids(text: str, names: Names) -> str:
@@ -65,31 +102,34 @@ def _records(text: str, names: Names) -> str:
 
 
 def _record(text: str, names: Names) -> str:
-    first, comma, rest = text.partition(",")
-    # Without fields it is no record; whoever reads it will say so.
-    return names.device(first) + comma + rest if comma else _word(text, names)
+    first, *rest = text.split(",")
+    if not rest:
+        return names.text(text)
+    fields = (each if is_value(each) or is_amount(each) else names.model(each) for each in rest)
+    return ",".join([names.device(first), *fields])
 
 
 def _json(text: str, names: Names) -> str:
     try:
-        value = msgspec.json.decode(text)
-    except msgspec.DecodeError:
+        return msgspec.json.encode(_plain(msgspec.json.decode(text), "", names)).decode()
+    except (msgspec.DecodeError, RecursionError):
         # It stays as unreadable as it is, with other words.
         return _tokens(text, names)
-    return msgspec.json.encode(_plain(value, "", names)).decode()
 
 
 def _plain(value: Any, field: str, names: Names) -> Any:
     if isinstance(value, dict):
-        if field.lower() == "custominfo":
-            return {}
-        changed = names.device if field == "score" else str
-        return {changed(key): _plain(each, key, names) for key, each in value.items()}
+        if field == "score":
+            return {names.device(key): _plain(each, "", names) for key, each in value.items()}
+        allowed = (key for key in value if key.lower() in _FIELDS)
+        return {key: _plain(value[key], key.lower(), names) for key in allowed}
     if isinstance(value, list):
         return [_plain(each, field, names) for each in value]
-    if not isinstance(value, str) or field.lower() in _OF_MODELS:
+    if not isinstance(value, str):
         return value
-    return names.device(value) if field in _IDS else _word(value, names)
+    if field in _OF_MODELS:
+        return names.model(value)
+    return names.device(value) if field in _IDS else names.text(value)
 
 
 def _words(text: str, names: Names) -> str:
@@ -104,8 +144,7 @@ def _tokens(text: str, names: Names) -> str:
 
 
 def _word(word: str, names: Names) -> str:
-    is_kept = word not in names.known and (is_value(word) or is_api_word(word))
-    return word if is_kept else names.name(word)
+    return word if word in _FIELDS or word == "template" else names.text(word)
 
 
 _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
@@ -116,7 +155,9 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (r".+(devices-allocated|devices-to-allocate|-allocations)", _records),
         (r".+/(use|nouse|no-use)-.*(uuid|UUID)", _ids),
         (r"hami\.io/device-cordon", _ids),
-        (r".+/(use|nouse|no-use)-.*type", _as_it_is),
+        (r".+/(use|nouse|no-use)-.*type", _model),
+        (r"hami\.io/node-handshake.*", _handshake),
+        (r"hami\.io/.*-time", _number),
         (_OF_DEVICES, _words),
         (r"springtide\.io/.*", _name),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),
@@ -124,9 +165,8 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
             r"volume(\.beta)?\.kubernetes\.io/(storage-class|selected-node|storage-provisioner)",
             _name,
         ),
-        (r"pv\.kubernetes\.io/bind-completed|pv\.kubernetes\.io/bound-by-controller", _as_it_is),
+        (r"pv\.kubernetes\.io/bind-completed|pv\.kubernetes\.io/bound-by-controller", _name),
         (r"pv\.kubernetes\.io/provisioned-by", _name),
-        (r"storage\.alpha\.kubernetes\.io/migrated-plugins", _as_it_is),
         (r"kubernetes\.io/config\.(mirror|source)", _name),
         (r"(scheduling\.)?(k8s\.io|x-k8s\.io|volcano\.sh)/.*", _name),
     )

@@ -1,41 +1,90 @@
-"""Which field of an object holds what, as far as that is not plain from the text in it."""
+"""The allowlist of fields that an anonymised snapshot keeps, and what each field holds.
 
+It is derived from the decoders' types, so a field that planning starts to read is kept as well.
+"""
+
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-LEFT_OUT: Final = frozenset(
-    {
-        "message", "env", "envFrom", "volumeMounts", "volumeDevices", "workingDir",
-        "terminationMessagePath", "securityContext", "hostAliases", "dnsConfig",
-        "hostname", "subdomain", "imagePullSecrets", "serviceAccount", "serviceAccountName",
-        "addresses", "podCIDR", "podCIDRs", "daemonEndpoints", "config", "containerID", "imageID",
-        "generateName", "finalizers", "volumesAttached", "volumesInUse", "mountOptions", "nodeID",
-        "opaque", "tlsConfig", "clientConnection", "leaderElection", "description",
-        "activeDeadlineSeconds", "parent", "managedFields",
-    }
-)  # fmt: skip
-NODE_INFO: Final = frozenset({"architecture", "operatingSystem", "kubeletVersion"})
-LABELS: Final = frozenset({"labels", "matchLabels", "nodeSelector", "selector"})
-QUANTITIES: Final = frozenset(
-    {"capacity", "allocatable", "requests", "limits", "allocatedResources", "podFixed", "overhead",
-     "hard", "used"}
-)  # fmt: skip
-AMOUNT: Final = (str, int, float)
-SELECTORS: Final = frozenset({"matchLabels", "matchExpressions", "nodeSelectorTerms"})
-WORDS_OF_API: Final = frozenset({"kind", "type", "reason", "operator", "effect", "phase", "status"})
-KEYS: Final = frozenset(
-    {"key", "topologyKey", "topologyKeys", "matchLabelKeys", "mismatchLabelKeys", "ignoredTaints",
-     "labelKey"}
-)  # fmt: skip
-# What devices of resource.k8s.io are described by, with a driver's domain or without.
-ATTRIBUTES: Final = frozenset({"attributes", "capacity"})
-VALUES: Final = frozenset({"value", "values", "string"})
-IMAGES: Final = frozenset({"image", "names"})
-# Kinds of which many are called by the domain of a maker, in other fields and expressions too.
-BY_DOMAIN: Final = frozenset({"CSIDriver", "DeviceClass", "RuntimeClass"})
-PREFIXES: Final = {
-    "Node": "node", "Pod": "pod", "Namespace": "ns", "PersistentVolumeClaim": "claim",
-    "PersistentVolume": "volume", "StorageClass": "class", "DaemonSet": "daemons",
-    "NodeGroups": "groups", "DeviceProfile": "profile",
-}  # fmt: skip
-# Maps whose keys are names of somebody's parts.
-NAMED: Final = frozenset({"minTaskMember"})
+from msgspec import inspect, structs
+
+from springtide.model.scheduler import SchedulerConfiguration
+from springtide.wire.crd.nodegroups import NodeGroupsDocument
+from springtide.wire.crd.profile_schema import ProfileDocument
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.kinds import DECODERS, kinds_read
+from springtide.wire.kubescheduler.defaults import DEFAULT_PLUGINS
+from springtide.wire.kubescheduler.names import ARGUMENTS
+from springtide.wire.snapshot.words import API_WORDS, word_set
+
+
+def _reachable(roots: Iterable[object]) -> Iterator[object]:
+    """Yield the descriptions of these types and of all fields and types inside them."""
+    stack: list[object] = [*inspect.multi_type_info(roots)]
+    while stack:
+        each = stack.pop()
+        if isinstance(each, tuple):
+            stack.extend(each)
+        elif isinstance(each, inspect.Type | inspect.Field):
+            yield each
+            stack.extend(structs.astuple(each))
+
+
+_TYPES: Final = tuple(
+    _reachable(
+        [
+            *(each.type for each in DECODERS.values()),
+            # Includes the parts of pods and nodes that are decoded separately.
+            *(each for each in vars(schema).values() if isinstance(each, type)),
+            *ARGUMENTS.values(),
+            SchedulerConfiguration,
+            NodeGroupsDocument,
+            ProfileDocument,
+        ]
+    )
+)
+# Fields that are read without a type, most of them in HAMi's device configuration.
+_UNTYPED: Final = word_set("""
+    nvidia vnpus configs templates commonWord memory memoryAllocatable memoryCapacity memoryFactor
+    resourceName resourceCountName resourceMemoryName resourceMemoryPercentageName resourceCoreName
+    resourcePriorityName defaultMemory defaultCores defaultGPUNum overwriteEnv gpuCorePolicy
+    superPod hamiVnpuCore aiCore aiCPU knownMigGeometries allowedGeometries models
+    highestTierAllowed highestTierName subGroupSize topology
+""")
+_UNUSED: Final = word_set("tlsConfig clientConnection leaderElection message")
+
+ALLOWED: Final = (
+    _UNTYPED | {each.encode_name for each in _TYPES if isinstance(each, inspect.Field)}
+) - _UNUSED
+ENUMERATED: Final = API_WORDS.union(
+    (kind for _, kind in kinds_read()),
+    (each.name for each in DEFAULT_PLUGINS),
+    (f"{each}Args" for each in ARGUMENTS),
+    *(each.values for each in _TYPES if isinstance(each, inspect.LiteralType)),
+    *(each.cls for each in _TYPES if isinstance(each, inspect.EnumType)),
+)
+"""The values that fields other than names and labels keep."""
+
+LABELS: Final = word_set("labels matchLabels nodeSelector selector")
+SELECTORS: Final = word_set("matchLabels matchExpressions nodeSelectorTerms")
+QUANTITIES: Final = word_set(
+    "capacity allocatable requests limits resources allocatedResources podFixed overhead hard used"
+)
+"""Maps of resource names to quantities, unless they hold further maps."""
+AMOUNTS: Final = word_set(
+    "value capacity maximumVolumeSize default min max step validValues storage"
+)
+KEYS: Final = word_set("""
+    key topologyKey topologyKeys matchLabelKeys mismatchLabelKeys ignoredTaints labelKey
+    apiVersion apiGroup resource extendedResourceName ignoredResources resourceName resourceCountName
+    resourceMemoryName resourceMemoryPercentageName resourceCoreName resourcePriorityName
+""")
+RESOURCE_LISTS: Final = word_set("managedResources resources")
+"""Lists whose entries have a resource as their `name`."""
+PLUGIN_LISTS: Final = word_set("enabled disabled pluginConfig")
+MODELS: Final = word_set("vendor commonWord models")
+MODEL_LISTS: Final = word_set("migGeometries allowedGeometries templates")
+ATTRIBUTES: Final = word_set("attributes capacity consumedCapacity counters")
+"""Maps whose keys name the attributes of DRA devices."""
+NAMED: Final = word_set("minTaskMember disruptedPods")
+"""Maps whose keys are names."""

@@ -1,77 +1,126 @@
-"""Words that are everybody's: they name no one's cluster, and stay as they are."""
+"""The allowlist of words that an anonymised snapshot keeps. All other text is replaced."""
 
 import ipaddress
 import re
+from functools import lru_cache
 from typing import Final
 
-WELL_KNOWN: Final = frozenset(
-    {
-        # Objects that every cluster has.
-        "default", "kubernetes", "kube-system", "kube-public", "kube-node-lease",
-        "system-node-critical", "system-cluster-critical", "default-scheduler", "hami-scheduler",
-        # Values that the API, HAMi and Springtide define.
-        "linux", "windows", "amd64", "arm64", "ppc64le", "s390x", "riscv64",
-        "true", "false", "on", "off", "yes", "no", "success", "failed", "allocating",
-        "binpack", "spread", "numa", "mutex", "topology-aware", "hami-core", "mig", "mps",
-        "filter", "prioritize", "bind", "preempt", "string", "int", "bool", "version",
-        "metadata.name", "*",
-    }
-)  # fmt: skip
-"""Whole words."""
 
-KEYS: Final = frozenset(
-    {"app", "component", "gpu", "k8s-app", "name", "release", "role", "tier", "version"}
+def word_set(text: str) -> frozenset[str]:
+    """Return the words of a text that lists them with spaces between."""
+    return frozenset(text.split())
+
+
+WELL_KNOWN: Final = word_set("""
+    default kubernetes kube-system kube-public kube-node-lease system-node-critical
+    system-cluster-critical default-scheduler hami-scheduler volcano scheduler-plugins-scheduler
+    linux windows amd64 arm64 ppc64le s390x riscv64 virtual-kubelet
+    true false True False TRUE FALSE on off yes no ignore success failed allocating
+    binpack spread numa mutex topology-aware hami-core mig mps rbd
+    filter prioritize bind preempt string int bool version metadata.name * 0.0.0.0 :: 127.0.0.1 ::1
+    gpu.nvidia.com mig.nvidia.com gpu.amd.com gpu.intel.com resource.kubernetes.io
+    kubernetes.io/no-provisioner ebs.csi.aws.com pd.csi.storage.gke.io disk.csi.azure.com
+""")
+"""Kept everywhere, also as names and label values."""
+
+API_WORDS: Final = word_set("""
+    Pending Running Succeeded Failed Unknown Complete Completed Suspended SuccessCriteriaMet
+    FailureTarget Active Terminating NotTerminating Available Bound Released Lost Inqueue
+    Ready MemoryPressure DiskPressure PIDPressure NetworkUnavailable Initialized ContainersReady
+    PodScheduled PodReadyToStartContainers PodResizePending PodResizeInProgress Infeasible Deferred
+    DisruptionTarget PreemptionByScheduler Unschedulable SchedulingGated SchedulerError
+    In NotIn Exists DoesNotExist Equal Gt Lt NoSchedule PreferNoSchedule NoExecute None
+    DoNotSchedule ScheduleAnyway Honor Ignore Always OnFailure Never PreemptLowerPriority
+    Restart RestartAllContainers RestartAllContainersOnContainerExits UserNamespacesHostNetworkSupport
+    TCP UDP SCTP ReadWriteOnce ReadOnlyMany ReadWriteMany ReadWriteOncePod Filesystem Block
+    Immediate WaitForFirstConsumer All ExactCount BestEffort NotBestEffort CrossNamespacePodAffinity
+    LeastAllocated MostAllocated RequestedToCapacityRatio System List Coscheduling GangScheduling
+    EBSLimits GCEPDLimits AzureDiskLimits CinderLimits SelectorSpread
+    Valid Verified Degraded Accepted Mismatch Indexed NonIndexed OrderedReady Parallel
+    ConfigMap CronJob NodeGroups DeviceProfile KubeSchedulerConfiguration hard soft force disable
+""")
+"""Kept as the values of API fields, in addition to the kinds and enumerations of the decoders."""
+
+_KEY_PARTS: Final = word_set("""
+    ai alibabacloud amazon amazonaws amd aws azure birentech cambricon cloud com eks eksctl enflame
+    gitee gke google habana hami huawei hygon iluvatar intel io k8s karpenter kops kserve kubeflow
+    kubernetes kunlunxin metax mindxdl mthreads nvidia org ray sh sigs springtide tech vastaitech
+    volcano x
+
+    accelerator agentpool allocate allocated allocations alpha app apps arch ascend attachable
+    autoscaler batch beta bind biren bound by capacity capacitytype category class clients
+    cloudprovider cluster completed component compute config control controller cordon core cores
+    count cpu criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum
+    deletioncandidateofclusterautoscaler device deviceclass devices disk domain driver drs ds ebs
+    ephemeral failure family fluentd gang gaudi gcu generation gpu gpucores gpumem gputype gpuuuid
+    group handshake hash hostname hugepages hypervisor id ignore impending index instance
+    instancegroup job kubescheduler limits lock major manufacturer master max me member memory
+    metadata mig min minor mirror mismatch mlu mode mr bi mutex name namespace network neuron
+    neuroncore no node nodegroup nodepool nodes nodewithimpairedvolumes not nouse numa number os per
+    percentage phase pid plane pod pods policy present pressure priority product profile provisioned
+    provisioner pv ready region register release replicas requests resource restriction revision
+    role scheduler scheduling score scoring selected sgpu shared shutdown simulated size smlu source
+    spec spot startup statefulset status storage taint task template termination tier time to
+    tobedeletedbyclusterautoscaler topology tpu type uid unavailable uninitialized unreachable
+    unschedulable use uuid va vcore version vgpu vmem vmemory vmlu vnpu volume volumes vxpu webhook
+    weights xe xpu zone
+""")
+"""Organizations, then the other parts of public label keys, resource names and API groups."""
+
+_MODEL_PARTS: Final = word_set("""
+    ada amd ascend blackwell dcu edition geforce generation gpu grid gtx hami core laptop max me mig
+    mlu mps npu nvidia nvl pcie pro q quadro rtx server shared super sxm tesla ti titan workstation
+""")
+_MODEL_NUMBER: Final = re.compile(
+    r"(?:[abhiklmptv]|g[bh]|mi|rtx|sxm|hbm|vir|ascend)[0-9]{1,4}[a-z]?[0-9]{0,2}"
+    r"|[0-9]{1,3}(?:[cg]|gb|[kmg]i)|v[0-9](?:alpha|beta)[0-9]|[0-9]"
 )
-"""Keys of labels without a domain that everybody uses."""
+_BARE_MODEL_NUMBER: Final = re.compile(r"[0-9]{2,4}(?:[a-z][0-9]?)?")
+PART: Final = re.compile(r"[^ ,./_+-]+")
+"""One part of a key or of a device model."""
 
-DOMAINS: Final = (
-    "kubernetes.io", "k8s.io", "x-k8s.io", "springtide.io", "hami.io", "nvidia.com", "amd.com",
-    "intel.com", "huawei.com", "volcano.sh", "amazonaws.com", "amazon.com", "google.com",
-    "azure.com", "karpenter.sh", "cambricon.com", "hygon.com", "metax-tech.com", "enflame.com",
-    "mthreads.com", "iluvatar.ai", "kunlunxin.com", "vastaitech.com", "birentech.com",
-)  # fmt: skip
-"""Domains of Kubernetes, of makers of devices and of clouds."""
-
-# API words are CamelCase, which names of objects cannot be.
-_API_WORD: Final = re.compile(r"[A-Z][A-Za-z0-9]*")
-_NUMBER: Final = re.compile(r"[+-]?[0-9]+(\.[0-9]*)?([eE][+-]?[0-9]+|[numkMGTPE]i?|Ki)?")
-_DURATION: Final = re.compile(r"([0-9]+(\.[0-9]+)?(ns|us|ms|s|m|h))+")
-_VERSION: Final = re.compile(r"v?[0-9]+(\.[0-9]+)*((alpha|beta)[0-9]+)?")
-_TIME: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z?([+-][0-9:]+)?")
-_MEANT_FOR_ALL: Final = frozenset({"0.0.0.0", "::", "127.0.0.1", "::1"})  # noqa: S104
+_UNIT: Final = r"(?:[eE][+-]?[0-9]{1,2}|[numkMGTPE%]|[KMGTPE]i)"
+_AMOUNT: Final = re.compile(rf"[+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+){_UNIT}?")
+# Longer numbers may be account or project IDs.
+_VALUE: Final = re.compile(
+    rf"[+-]?[0-9]{{1,6}}(?:\.[0-9]{{0,6}})?{_UNIT}?"
+    r"|(?:[0-9]{1,4}(?:\.[0-9]{1,3})?(?:ns|us|ms|s|m|h)){1,3}"
+    r"|v?[0-9]{1,4}(?:\.[0-9]{1,4}){0,2}(?:(?:alpha|beta)[0-9])?"
+    r"|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{8,18}(?:Z|[+-][0-9:]{5})?"
+)
 
 
-def is_domain_known(domain: str) -> bool:
-    """Return whether a domain is everybody's."""
-    return any(domain == known or domain.endswith(f".{known}") for known in DOMAINS)
-
-
+@lru_cache(maxsize=4096)
 def is_key_known(key: str) -> bool:
-    """Return whether the key of a label is everybody's."""
-    domain, slash, name = key.rpartition("/")
-    # Some keys look like a domain from end to end.
-    return is_domain_known(domain if slash else name) or (
-        not slash and (name in KEYS or name in WELL_KNOWN)
+    """Return whether a label key, resource name or domain consists only of public words."""
+    parts = PART.findall(key.lower())
+    return all(each in _KEY_PARTS or _MODEL_NUMBER.fullmatch(each) for each in parts) and (
+        not is_address(key)
+    )
+
+
+def is_model(text: str) -> bool:
+    """Return whether a text consists only of vendor words and model numbers."""
+    return not is_address(text) and all(
+        each in _MODEL_PARTS or _MODEL_NUMBER.fullmatch(each) or _BARE_MODEL_NUMBER.fullmatch(each)
+        for each in PART.findall(text.lower())
     )
 
 
 def is_value(word: str) -> bool:
-    """Return whether a word is a number, a version, a time, or a well known one."""
-    patterns = (_NUMBER, _DURATION, _VERSION, _TIME)
-    if not word or word in WELL_KNOWN:
-        return True
-    return not is_address(word) and any(each.fullmatch(word) for each in patterns)
+    """Return whether a word is well known, or a short number, a duration, a version or a time."""
+    return not word or word in WELL_KNOWN or _VALUE.fullmatch(word) is not None
 
 
-def is_api_word(word: str) -> bool:
-    """Return whether a word is one that the API defines, by its spelling."""
-    return _API_WORD.fullmatch(word) is not None
+def is_amount(word: str) -> bool:
+    """Return whether a word is a quantity of any size."""
+    return _AMOUNT.fullmatch(word) is not None
 
 
 def is_address(word: str) -> bool:
-    """Return whether a word is the address of somebody's machine."""
+    """Return whether a word is an IP address."""
     try:
         ipaddress.ip_address(word)
     except ValueError:
         return False
-    return word not in _MEANT_FOR_ALL
+    return True

@@ -106,7 +106,7 @@ def test_fields_that_nobody_knows_tell_nothing() -> None:
     (changed,) = other(pod)
 
     assert "alice" not in json.dumps(changed)
-    assert changed["spec"]["newField"].keys() == {"owner"}
+    assert changed["spec"] == {}
 
 
 def test_resources_of_somebody_are_renamed_in_asks_nodes_and_configurations_alike() -> None:
@@ -257,16 +257,8 @@ def put(value: Any, path: tuple[Any, ...], text: str) -> Any:
     return changed
 
 
-# What stays whatever it is: versions of the API and of programs, what makers call devices, and
-# the code of expressions.
-OPEN = {
-    "apiVersion", "architecture", "kubeletVersion", "operatingSystem", "vendor", "type", "mode",
-    "expression",
-}  # fmt: skip
-
-
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
-@pytest.mark.parametrize("word", ["acme-corp", "acme.com/corp"])
+@pytest.mark.parametrize("word", ["Acme7", "acme.k8s.io/gpu"])
 def test_a_strangers_word_is_told_nowhere(folder: Path, word: str) -> None:
     objects = found(files.read([str(folder)], stdin=io.BytesIO())).objects
 
@@ -274,7 +266,7 @@ def test_a_strangers_word_is_told_nowhere(folder: Path, word: str) -> None:
         (each.get("kind"), path)
         for each in objects
         for path in leaves(each)
-        if path[-1] not in OPEN and "acme" in json.dumps(other(put(each, path, word)))
+        if "acme" in json.dumps(other(put(each, path, word))).lower()
     ]
 
     assert told == []
@@ -294,6 +286,7 @@ def test_broken_objects_are_handled_too(broken: Any) -> None:
     (changed,) = other(broken)
 
     assert changed["kind"] == broken["kind"]
+    assert "acme" not in json.dumps(changed)
 
 
 def test_a_quota_limits_the_same_resource_as_pods_ask_for() -> None:

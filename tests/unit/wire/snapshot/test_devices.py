@@ -130,7 +130,7 @@ def test_an_unreadable_registration_stays_unreadable_without_names() -> None:
     [
         "hami.io/node-nvidia-register",
         "hami.io/vgpu-devices-allocated",
-        "hami.io/something-new",
+        "hami.io/mutex.lock",
         "nvidia.com/use-gpuuuid",
         "hami.io/vgpu-node",
     ],
@@ -144,4 +144,9 @@ def test_what_is_no_annotation_of_devices_tells_nothing(key: str, text: str) -> 
 
 
 def test_annotations_that_nobody_reads_are_left_out() -> None:
-    assert rewritten({"acme.com/owner": "alice", "checksum/config": "1"}, Names(b"key")) == {}
+    assert (
+        rewritten(
+            {"acme.com/owner": "alice", "checksum/config": "1", "hami.io/acme": "1"}, Names(b"key")
+        )
+        == {}
+    )

@@ -1,0 +1,92 @@
+"""The first pass of anonymisation: finds the names and the relations that must survive it."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from springtide.model.workload import HASH_LABEL
+from springtide.wire.snapshot.fields import ATTRIBUTES
+from springtide.wire.snapshot.names import Names
+from springtide.wire.snapshot.objects import Object
+
+_PREFIXES: Final = {
+    "Node": "node", "Pod": "pod", "Namespace": "ns", "PersistentVolumeClaim": "claim",
+    "PersistentVolume": "volume", "StorageClass": "class", "DaemonSet": "daemons",
+    "NodeGroups": "groups", "DeviceProfile": "profile",
+}  # fmt: skip
+_ACCELERATOR_DRIVER: Final = re.compile(r"[gnt]pu\.")
+
+
+def select(value: object, *path: str) -> Iterator[object]:
+    """Yield the values at a path, entering every list on the way; the object may be malformed."""
+    if isinstance(value, list):
+        for each in value:
+            yield from select(each, *path)
+    elif not path:
+        yield value
+    elif isinstance(value, dict) and path[0] in value:
+        yield from select(value[path[0]], *path[1:])
+
+
+def texts(value: object, *path: str) -> list[str]:
+    """Return the strings at a path."""
+    return [each for each in select(value, *path) if isinstance(each, str)]
+
+
+class Survey:
+    """What the objects contain, as far as one object's anonymisation depends on the others."""
+
+    def __init__(self, objects: Sequence[Object]) -> None:
+        self._objects = list(objects)
+        self._names: set[str] = set()
+        self.attributes: set[str] = set()
+        self.compared_keys: set[str] = set()
+        self.provider_ids = sorted(set(texts(self._objects, "spec", "providerID")))
+        self.groups = texts(self._objects, "groups", "name")
+        self._visit(self._objects, "")
+
+    def assign(self, names: Names) -> None:
+        """Assign the pseudonyms that depend on the kind of an object or on other names."""
+        pods = [each for each in self._objects if each.get("kind") == "Pod"]
+        names.rank(self._names, pods=set(texts(pods, "metadata", "name")))
+        for each in self._objects:
+            for name in texts(each, "metadata", "name"):
+                names.know(name, _PREFIXES.get(str(each.get("kind")), "object"))
+            for name in texts(each, "metadata", "namespace"):
+                names.know(name, "ns")
+            for name in texts(each, "spec", "nodeName"):
+                names.know(name, "node")
+            for name in texts(each, "groups", "name"):
+                names.know(name, "group")
+        for driver in texts(self._objects, "spec", "driver"):
+            if prefix := _ACCELERATOR_DRIVER.match(driver):
+                names.derive(driver, prefix[0] + names.identifier(driver))
+        for each in self._objects:
+            _derive_generated_names(each, names)
+
+    def _visit(self, value: object, field: str) -> None:
+        if isinstance(value, list):
+            for each in value:
+                self._visit(each, field)
+        elif isinstance(value, dict):
+            if value.get("operator") in ("Gt", "Lt", "Gte", "Lte"):
+                self.compared_keys.update(texts(value, "key"))
+            for key, each in value.items():
+                if field in ATTRIBUTES and isinstance(each, dict):
+                    self.attributes.add(key.rpartition("/")[2])
+                self._visit(each, "name" if field in {"labels", "annotations"} else key)
+        elif isinstance(value, str) and field.endswith(("name", "Name", "namespace", "values")):
+            self._names.add(value)
+
+
+def _derive_generated_names(value: Object, names: Names) -> None:
+    """Keep the form of names that controllers build from other names."""
+    for owner in texts(value, "metadata", "ownerReferences", "name"):
+        for suffix in texts(value, "metadata", "labels", HASH_LABEL):
+            if owner.endswith(f"-{suffix}"):
+                names.join(owner.removesuffix(f"-{suffix}"), suffix)
+    for uid in texts(value, "metadata", "ownerReferences", "uid") + texts(value, "metadata", "uid"):
+        names.derive(f"podgroup-{uid}", f"podgroup-{names.uid(uid)}")
+    for volume in select(value, "spec", "volumes"):
+        if isinstance(volume, dict) and "ephemeral" in volume:
+            names.join(*texts(value, "metadata", "name"), *texts(volume, "name"))
