@@ -328,7 +328,9 @@ def _not_yaml(fault: yaml.MarkedYAMLError, data: bytes, source: str) -> Malforme
         if b"\t" in indent
         else "Correct the indentation, quotes and brackets there."
     )
-    if b"{{" in text:
+    if "\xa0".encode() in b"".join(lines[max(0, line - 2) : line]):
+        remedy = "Replace the no-break spaces in or above this line with spaces."
+    elif b"{{" in text:
         remedy = _RENDER
     return _malformed(source, line, f"this is not YAML: {fault.problem}.", remedy)
 

@@ -137,6 +137,7 @@ def test_a_linked_directory_blocks_the_result_unless_it_is_named(folder, tmp_pat
         ),
         ("deep.json", b'{"kind": "Pod", "x": ' + b"[" * 10**6, "nested too deeply"),
         ("deep.yaml", b"kind: Pod\nx: " + b"[" * 300, "nested more than 200"),
+        ("pasted.yaml", "kind:\xa0Pod\nspec: {}\n".encode(), "no-break spaces"),
         ("zip.json", b"PK\x03\x04", "archive"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",

@@ -9,7 +9,7 @@ from springtide.wire.snapshot.words import is_amount, is_key_known
 
 _QUOTA_PREFIX: Final = re.compile(r"((?:limits\.|requests\.)?)(.*)", re.DOTALL)
 _DEVICE_CLASS: Final = "deviceclass.resource.kubernetes.io/"
-_MODEL_KEYS: Final = (".product", "accelerator", "/instance-gpu-name")
+_MODEL_KEYS: Final = (".product", "/accelerator", "/gke-accelerator", "/instance-gpu-name")
 _ZONE_KEYS: Final = ("kubernetes.io/zone", "kubernetes.io/region")
 
 

@@ -1,7 +1,7 @@
 """CSV with a header: rows whose cells know where they stand.
 
 Columns may come in any order and case, separated by commas, semicolons, tabs or bars. Titles above the
-header, comments, empty rows, empty columns and spaces around cells are skipped. A missing, unknown or
+header, comments, empty rows, empty columns and spaces around cells are skipped. A missing, misspelt or
 repeated column, a row of another width and text that is neither UTF-8 nor UTF-16 are errors.
 """
 
@@ -12,14 +12,15 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
+from springtide.base.nearest import nearest
 from springtide.wire.errors import InvalidDocument, MalformedDocument
 from springtide.wire.text import utf8
 
 AMOUNT_MAX: Final = 2**40
 """More of anything than one machine has; sums of a million stay exact."""
 SHOWN_CHARACTERS_MAX: Final = 40
-_WHOLE: Final = re.compile(r"([0-9]{1,15})(?:[.,]00?)?")
-"""pandas writes 8 as 8.0. With three zeros it could also be 8000."""
+_WHOLE: Final = re.compile(r"[0-9]{1,15}(?:[.,]00?)?|[0-9](?:[.,][0-9]{1,14})?[eE]\+?[0-9]{1,2}")
+"""pandas writes 8 as 8.0, and R writes 1e+05. 8.000 is ambiguous and rejected."""
 _DELIMITERS: Final = ",;\t|"
 _TITLE_LINES_MAX: Final = 20
 
@@ -56,9 +57,11 @@ class Row:
     def amount(self, column: str, *, at_most: int = AMOUNT_MAX) -> int:
         """Return a cell as a whole number from 0 on."""
         text = self.text(column)
-        if (found := _WHOLE.fullmatch(text)) and (number := int(found[1])) <= at_most:
-            return number
-        reason = f"{shown(text)} is no whole number from 0 to {at_most:,}; write digits only."
+        if _WHOLE.fullmatch(text):
+            number = float(text.replace(",", "."))
+            if number.is_integer() and number <= at_most:
+                return int(number)
+        reason = f"{shown(text)} is no whole number from 0 to {at_most:,}; correct the cell."
         raise self.fault(column, reason)
 
     def optional(self, column: str) -> int | None:
@@ -145,7 +148,7 @@ def _records(
     try:
         for record in reader:
             cells = [cell.strip() for cell in record]
-            if any(cells[1:]) or (any(cells) and not cells[0].startswith("#")):
+            if any(cells[1:]) or (any(cells) and not cells[0].startswith(("#", "```"))):
                 yield skipped + reader.line_num, cells
     except csv.Error as fault:
         remedy = "close each quote that is opened, and write a quote inside a cell twice."
@@ -169,8 +172,10 @@ def _columns(
         if name not in columns:
             reason = f"the column is missing; the first line must name {', '.join(required)}."
             raise fault(name, reason)
+    absent = [name for name in optional if name not in columns]
     for name in columns:
-        if name not in required and name not in optional:
+        # Other columns are ignored, unless they may be a misspelling.
+        if name not in required and name not in optional and nearest(name, absent):
             known = ", ".join([*required, *optional])
             raise fault(
                 shown(name), f"no such column is known; leave it out, or name one of {known}."

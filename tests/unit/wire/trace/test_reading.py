@@ -173,6 +173,7 @@ def test_a_node_ranks_once() -> None:
     [
         "Name,CPU Milli,memory-MiB , num_gpu,GPU_MILLI\n p ,1,2,0,0\n",
         f"sep=,\nPods in May\n,,,,\n{PODS}# comment\np,1,2,0,0\n,,,,\n{PODS}",
+        f"```csv\nremarks,{PODS}fine,p,1e+00,2.0E+00,0,0\n```\n",
         f",{PODS}0,p,1.0,2.00,0,0,\n",
     ],
 )
@@ -185,6 +186,7 @@ def test_spreadsheet_and_pandas_exports_are_read(text: str, delimiter: str) -> N
     [
         (f"Title\n{PODS}p,1.000,2,0,0\n", "line 3: cpu_milli: '1.000' is no whole number"),
         (f"{PODS}p,1,000,2,0,0\n", "line 2: there are 6 cells under 5 columns"),
+        (f"{PODS}p,1,2,0,0\nTotal,1,2,0,0\n", "line 3: name: this looks like a row of totals"),
         (f"a,1,2,0,0\n{PODS}p,1,2,0,0\n", "line 1: a row comes before the header"),
     ],
 )
