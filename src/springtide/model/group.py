@@ -7,9 +7,18 @@ import msgspec
 
 from springtide.base.selectors import Selector
 from springtide.model.node import Node
+from springtide.model.resources import Resources
 
 UNRANKED: Final = -(2**31)
 """The priority of a group that no rule gives one."""
+
+
+class SharedLimit(msgspec.Struct, frozen=True, kw_only=True):
+    """A limit on the total capacity, or the number of `nodes`, of the selected nodes in any group."""
+
+    name: str
+    selector: Selector
+    resources: Resources
 
 
 class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
@@ -19,6 +28,9 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     expression, whole string) or its labels match `selector`. `template` is the node that the input
     describes for a group without nodes; `profile` names a device profile; `price` is per node and
     hour, `priority` the larger the better. A group that `is_zero_or_max` has no node or all of them.
+
+    Nodes in `node_names` belong to the group too. `instance_type` names the catalog entry that the
+    template was built from. `limits` are those of the group's document.
     """
 
     name: str
@@ -34,6 +46,9 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
     homogeneity: str = ""
     is_zero_or_max: bool = False
     ignored_taints: tuple[str, ...] = ()
+    node_names: frozenset[str] = frozenset()
+    instance_type: str = ""
+    limits: tuple[SharedLimit, ...] = ()
 
 
 class PriorityRules(msgspec.Struct, frozen=True):

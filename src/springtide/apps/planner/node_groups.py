@@ -4,9 +4,11 @@ A node whose registration cannot be read is closed for that vendor, and reported
 """
 
 from collections.abc import Mapping, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.base.nearest import nearest
 from springtide.engine.capacity.situation import SizedGroup
 from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.simulation.templates import Fleet, build, members
@@ -18,6 +20,10 @@ from springtide.model.problem import Problem
 from springtide.model.profile import DeviceProfile, unknown_vendor
 from springtide.model.refusal import Refusal
 from springtide.wire.documents import Input
+from springtide.wire.errors import InvalidDocument
+
+FORCED_NODES_MAX: Final = 15_000
+"""The most nodes that `minSize` and `zeroOrMax` may add to a plan; each one is simulated."""
 
 Registered = dict[str, Inventory | Refusal]
 """What is registered on a node, by vendor, or why that cannot be read."""
@@ -93,8 +99,53 @@ def sized_groups(found: Input, fleet: Fleet, problems: list[Problem]) -> tuple[S
                 problems.append(_claimed_twice(node, first, group.name))
         size = len(own) if group.size is None else group.size
         ranked = _ranked(group, found.priorities)
-        sized.append(SizedGroup(group=ranked, size=size, template=build(ranked, own, fleet)))
+        own.sort(key=lambda node: _sample_rank(node, fleet))
+        template = build(ranked, own, fleet)
+        if isinstance(template, Refusal):
+            template = replace(template, detail=_why_empty(group, found.nodes))
+        sized.append(SizedGroup(group=ranked, size=size, template=template))
+    _check_forced_nodes(sized, found.sources)
     return tuple(sized)
+
+
+def _sample_rank(node: Node, fleet: Fleet) -> tuple[int, int, int, str]:
+    """Order nodes as template candidates: a node that has just joined lacks devices and daemons."""
+    devices = sum(amount.nano for name, amount in node.allocatable if "/" in name)
+    daemons = sum(pod.is_daemon for pod in fleet.pods_on.get(node.name, ()))
+    return -devices, len(node.taints), -daemons, node.name
+
+
+def _why_empty(group: NodeGroup, nodes: Sequence[Node]) -> str:
+    if members(group, nodes):
+        return "all of its nodes belong to earlier groups"
+    if group.selector is not None:
+        keys = {each.key for each in group.selector.requirements}
+        labels = {
+            f"{key}={node.labels[key]}" for node in nodes for key in keys if key in node.labels
+        }
+        close = nearest(str(group.selector), sorted(labels))
+        hint = f"; did you mean {close}?" if close else ""
+        return f"the selector {group.selector} matches no node{hint}"
+    if group.provider_id_pattern:
+        return f"the providerIdPattern {group.provider_id_pattern} matches no node"
+    return "none of its nodeNames is in the input"
+
+
+def _check_forced_nodes(groups: Sequence[SizedGroup], sources: Mapping[str, str]) -> None:
+    total = 0
+    for item in groups:
+        group = item.group
+        field, size = (
+            ("maxSize", group.max_size) if group.is_zero_or_max else ("minSize", group.min_size)
+        )
+        total += max(0, size - item.size)
+        if total > FORCED_NODES_MAX:
+            reason = (
+                f"with {size} for {group.name}, the groups require {total} new nodes, "
+                f"and at most {FORCED_NODES_MAX} are supported; lower it."
+            )
+            name = f"NodeGroup/{group.name}"
+            raise InvalidDocument(sources.get(name, name), line=0, field=field, reason=reason)
 
 
 def _ranked(group: NodeGroup, rules: PriorityRules | None) -> NodeGroup:

@@ -8,8 +8,11 @@ reason.
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
+from springtide.engine.placement.filters import type_matches
 from springtide.engine.placement.unregistered import PROFILE
-from springtide.model.device import Inventory
+from springtide.model.device import Device, Inventory
 from springtide.model.node import Node
 from springtide.model.profile import DeviceProfile, describing, opposed
 from springtide.model.refusal import Refusal
@@ -39,7 +42,16 @@ def promised(family: str, profile: DeviceProfile | Refusal | None) -> Inventory 
     if profile.degraded:
         return _unusable(f"degraded: {profile.name}: {profile.degraded}")
     devices = {**dict(profile.devices), **dict(profile.last_verified)}.get(family)
-    return Inventory(family, devices) if devices else None
+    if not devices:
+        return None
+    return Inventory(family, tuple(_with_vendor_prefix(each, family) for each in devices))
+
+
+def _with_vendor_prefix(device: Device, family: str) -> Device:
+    """Return the device as a plugin registers it: HAMi skips types that lack the vendor's name."""
+    if type_matches(family, device.type):
+        return device
+    return replace(device, type=f"{family}-{device.type}")
 
 
 def _unusable(why: str) -> Refusal:

@@ -13,6 +13,7 @@ from enum import StrEnum
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.selectors import Operator, Selector
 from springtide.engine.dynamic_resources.copies import are_whole, copied_uses
 from springtide.engine.placement.unregistered import unregistered
 from springtide.engine.simulation.daemons import expected
@@ -81,13 +82,21 @@ class Fleet(msgspec.Struct, frozen=True, kw_only=True):
 
 def members(group: NodeGroup, nodes: Sequence[Node]) -> tuple[Node, ...]:
     """Return the group's nodes, in input order."""
-    pattern = re.compile(group.provider_id_pattern) if group.provider_id_pattern else None
-    return tuple(
-        node
-        for node in nodes
-        if (pattern is not None and pattern.fullmatch(node.provider_id))
-        or (group.selector is not None and group.selector.matches(node.labels))
-    )
+    names = group.node_names | {node.name for node in _selected(group.selector, nodes)}
+    if group.provider_id_pattern:
+        pattern = re.compile(group.provider_id_pattern)
+        names |= {node.name for node in nodes if pattern.fullmatch(node.provider_id)}
+    return tuple(node for node in nodes if node.name in names) if names else ()
+
+
+def _selected(selector: Selector | None, nodes: Sequence[Node]) -> list[Node]:
+    if selector is None:
+        return []
+    # Every group scans every node, so narrow the list with plain comparisons first.
+    for each in selector.requirements:
+        if each.operator is Operator.EQUALS:
+            nodes = [node for node in nodes if node.labels.get(each.key) in each.values]
+    return [node for node in nodes if selector.matches(node.labels)]
 
 
 def build(group: NodeGroup, own: Sequence[Node], fleet: Fleet) -> Template | Refusal:

@@ -1,7 +1,7 @@
 """NodeGroups documents: the groups that may be scaled, as a person describes them.
 
 One document holds many groups. A group knows its nodes by a pattern of provider ids, by a node
-selector, or by both; one without nodes is described by a template. Everything that cannot be is
+selector, or by name; one without nodes is described by a template or an instance type. Invalid input is
 refused with the name of the field.
 """
 
@@ -13,8 +13,9 @@ import msgspec
 
 from springtide.base import quantity
 from springtide.base.names import PODS
+from springtide.base.nearest import nearest
 from springtide.base.taints import Taint
-from springtide.model.group import NodeGroup
+from springtide.model.group import NodeGroup, SharedLimit
 from springtide.model.node import Node
 from springtide.model.profile import Homogeneity
 from springtide.model.resources import Resources
@@ -31,7 +32,9 @@ _Effect = Literal["NoSchedule", "PreferNoSchedule", "NoExecute"]
 _Quantities = dict[str, str | int | float]
 
 
-class _Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
+class _Strict(
+    msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True, omit_defaults=True
+):
     """A part of the document in which every field counts."""
 
 
@@ -59,6 +62,7 @@ class GroupEntry(_Strict, frozen=True, kw_only=True):
     name: str
     provider_id_pattern: str = ""
     node_selector: NodeSelector | None = None
+    node_names: tuple[str, ...] = ()
     min_size: int = 0
     max_size: int
     size: int | None = None
@@ -68,7 +72,16 @@ class GroupEntry(_Strict, frozen=True, kw_only=True):
     profile: str = ""
     ignored_taints: tuple[str, ...] = ()
     zero_or_max: bool = False
+    instance_type: str = ""
     template: TemplateEntry | None = None
+
+
+class LimitEntry(_Strict, frozen=True, kw_only=True):
+    """A limit that the selected nodes of all groups share."""
+
+    name: str
+    node_selector: NodeSelector
+    resources: _Quantities
 
 
 class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
@@ -78,15 +91,28 @@ class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
     kind: Literal["NodeGroups"]
     metadata: dict[str, object] = {}
     groups: tuple[GroupEntry, ...]
+    limits: tuple[LimitEntry, ...] = ()
 
 
 def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
     """Return the groups of a document, or raise InvalidDocument for the first fault."""
     document = strict.read(value, NodeGroupsDocument, origin=origin)
+    limits = tuple(
+        SharedLimit(
+            name=each.name,
+            selector=to_selector(
+                each.node_selector, origin=origin, path=("limits", index, "nodeSelector")
+            ),
+            resources=to_resources(
+                each.resources, origin=origin, path=("limits", index, "resources")
+            ),
+        )
+        for index, each in enumerate(document.limits)
+    )
     seen: set[str] = set()
     groups = []
     for index, entry in enumerate(document.groups):
-        group = _Reading(entry, origin, ("groups", index)).group()
+        group = _Reading(entry, origin, ("groups", index)).group(limits)
         if group.name in seen:
             reason = f'the name "{group.name}" is given twice; each group needs its own.'
             raise origin.fault(("groups", index, "name"), reason)
@@ -105,12 +131,13 @@ class _Reading:
         self._origin = origin
         self._path = path
 
-    def group(self) -> NodeGroup:
+    def group(self, limits: tuple[SharedLimit, ...]) -> NodeGroup:
         entry = self._entry
         self._check_name()
         self._check_sizes()
         self._check_pattern()
-        if not entry.provider_id_pattern and entry.node_selector is None and not entry.template:
+        template = self._from_catalog() if entry.instance_type else entry.template
+        if not (entry.provider_id_pattern or entry.node_selector or entry.node_names or template):
             self._refuse(
                 (), "nothing says which nodes belong to it; add providerIdPattern or nodeSelector."
             )
@@ -127,11 +154,33 @@ class _Reading:
             size=entry.size,
             price=entry.price,
             priority=entry.priority,
-            template=self._template(entry.template) if entry.template is not None else None,
+            template=self._template(template) if template is not None else None,
             profile=entry.profile,
             homogeneity=entry.homogeneity or "",
             ignored_taints=entry.ignored_taints,
             is_zero_or_max=entry.zero_or_max,
+            node_names=frozenset(entry.node_names),
+            instance_type=entry.instance_type,
+            limits=limits,
+        )
+
+    def _from_catalog(self) -> TemplateEntry:
+        """Return the template of the instance type, overridden by the group's own template."""
+        from springtide.wire.catalog import instance_types  # noqa: PLC0415 - rarely needed
+
+        entry, known = self._entry, instance_types()
+        if entry.instance_type not in known:
+            close = nearest(entry.instance_type, list(known))
+            hint = f' (did you mean "{close}"?)' if close else ""
+            reason = f'"{entry.instance_type}" is not in the AWS catalog{hint}; correct it, or use template.capacity instead.'
+            self._refuse(("instanceType",), reason)
+        instance, given = known[entry.instance_type], entry.template or TemplateEntry()
+        selected = entry.node_selector.match_labels if entry.node_selector else {}
+        return msgspec.structs.replace(
+            given,
+            labels=instance.labels(selected | given.labels),
+            capacity={**instance.capacity(), **given.capacity},
+            allocatable={**instance.allocatable(), **given.capacity, **given.allocatable},
         )
 
     def _refuse(self, field: Path, reason: str) -> None:
@@ -178,17 +227,22 @@ class _Reading:
         )
 
     def _resources(self, read: Mapping[str, str | int | float], field: str) -> Resources:
-        return tuple(
-            sorted((name, self._quantity(each, field, name)) for name, each in read.items())
-        )
+        return to_resources(read, origin=self._origin, path=(*self._path, "template", field))
 
-    def _quantity(self, value: str | float, field: str, name: str) -> quantity.Quantity:
-        try:
-            found = quantity.from_json(value)
-        except quantity.MalformedQuantity as fault:
-            reason = f'"{fault.text}" is not a quantity; write one like 500m or 16Gi.'
-            raise self._origin.fault((*self._path, "template", field, Key(name)), reason) from fault
-        if found.nano < 0:
-            reason = f"{found} is below 0; a node cannot have less than nothing."
-            raise self._origin.fault((*self._path, "template", field, Key(name)), reason)
-        return found
+
+def to_resources(read: Mapping[str, str | int | float], *, origin: Origin, path: Path) -> Resources:
+    """Return the quantities by resource name, or raise InvalidDocument."""
+    return tuple(
+        sorted((name, _quantity(each, origin, (*path, Key(name)))) for name, each in read.items())
+    )
+
+
+def _quantity(value: str | float, origin: Origin, path: Path) -> quantity.Quantity:
+    try:
+        found = quantity.from_json(value)
+    except quantity.MalformedQuantity as error:
+        reason = f'"{error.text}" is not a quantity; write one like 500m or 16Gi.'
+        raise origin.fault(path, reason) from error
+    if found.nano < 0:
+        raise origin.fault(path, f"{found} is below 0; a node cannot have less than nothing.")
+    return found

@@ -34,7 +34,9 @@ Value = Annotated[
 ]
 
 
-class Expression(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Expression(
+    msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True
+):
     """One of `matchExpressions`."""
 
     key: Annotated[str, told("The label.", KEY_RULE, maxLength=KEY_CHARS_MAX, pattern=_KEY)]
@@ -68,7 +70,9 @@ SELECTOR_RULE: Final = rule(
 )
 
 
-class NodeSelector(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
+class NodeSelector(
+    msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True, omit_defaults=True
+):
     """A selector as written."""
 
     match_labels: Annotated[

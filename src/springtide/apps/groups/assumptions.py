@@ -1,0 +1,49 @@
+"""The assumptions of node group discovery, each stated once for all pools that it concerns."""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final
+
+from springtide.apps.planner.words import joined
+
+ASSUMED_GROWTH: Final = 1000
+_NAMES_SHOWN: Final = 6
+
+UNKNOWN_MAXIMUM: Final = (
+    f"The maximum size is unknown, so up to {ASSUMED_GROWTH} more nodes are assumed"
+)
+INFERRED: Final = (
+    "No pool label was found, so more nodes of the same hardware are assumed to be available"
+)
+SPLIT: Final = "Split by instance type, zone or hardware, assuming that the provider adds the kind of node that is needed"
+RUNNING_TYPES: Final = (
+    "Only instance types that have a node are evaluated, although Karpenter may launch others"
+)
+CATALOG_TYPES: Final = "Allowed instance types are compared without prices or availability, so Karpenter may choose others"
+NO_TEMPLATE: Final = "Not evaluated, because no node matches and the node size is unknown"
+OTHER_CLUSTER: Final = (
+    "Ignored, because no node in the input belongs to the same Cluster API cluster"
+)
+UNGROUPED: Final = "Nodes without a pool label are in no group (see --group-by-label)"
+DRIFTED: Final = "Cannot scale up, because the NodePool no longer allows such nodes"
+
+
+class Assumptions:
+    """Collects statements, each with the names of the pools, groups or nodes that it applies to."""
+
+    def __init__(self) -> None:
+        self._names: defaultdict[str, set[str]] = defaultdict(set)
+
+    def add(self, statement: str, *names: str) -> None:
+        """Record that the statement applies to these names."""
+        self._names[statement].update(names)
+
+    def sentences(self) -> tuple[str, ...]:
+        """Return one sentence for each statement."""
+        return tuple(f"{text}: {_abridge(names)}." for text, names in self._names.items() if names)
+
+
+def _abridge(names: Iterable[str]) -> str:
+    ordered = sorted(names)
+    hidden = len(ordered) - _NAMES_SHOWN
+    return joined([*ordered[:_NAMES_SHOWN], f"{hidden} more"] if hidden > 1 else ordered)

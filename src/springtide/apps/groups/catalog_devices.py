@@ -1,0 +1,102 @@
+"""Adds a HAMi device registration to catalog templates, in clusters whose GPUs HAMi manages."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.apps.groups.assumptions import Assumptions
+from springtide.apps.planner.device_models import HAMI_SCHEDULER
+from springtide.apps.planner.families import Policies
+from springtide.apps.planner.setting import families_of
+from springtide.base import quantity
+from springtide.engine.framework.requests import resource_names
+from springtide.engine.placement.family import DeviceFamily
+from springtide.engine.simulation.profiled import profile_of
+from springtide.engine.simulation.templates import members
+from springtide.model.device import Device, Inventory
+from springtide.model.node import Node
+from springtide.model.node_labels import INSTANCE_TYPE
+from springtide.model.profile import on_unknown_numa
+from springtide.vendors.nvidia.codec import REGISTER
+from springtide.vendors.nvidia.config import FAMILY_NAME
+from springtide.wire import catalog
+from springtide.wire.documents import Input
+from springtide.wire.hami import register
+
+_DEFAULT_SLOTS: Final = 10
+_USABLE_MEMORY_MIB: Final = {"T4": 15360, "T4g": 15360}
+"""GPUs for which EC2 lists the memory before ECC takes its share."""
+_ESTIMATED: Final = "Node resources are estimated from the instance catalog"
+_SHARED: Final = "HAMi is assumed to manage the GPUs (a DeviceProfile gives exact values)"
+
+
+def add_catalog_devices(found: Input) -> Input:
+    """Return the input with devices on the templates of empty groups that have an `instanceType`."""
+    family = families_of(found, Policies())[FAMILY_NAME]
+    samples: dict[str, Device] = {}
+    has_plain_gpus = False
+    for node in sorted(found.nodes, key=lambda node: node.name):
+        inventory = family.inventory(node)
+        if isinstance(inventory, Inventory) and inventory.devices:
+            samples.setdefault(node.labels.get(INSTANCE_TYPE, ""), inventory.devices[0])
+        elif inventory is None and catalog.GPU in dict(node.capacity):
+            has_plain_gpus = True
+    has_hami = bool(samples) or _requests_hami(found, family)
+    assumptions = Assumptions()
+    groups = list(found.groups)
+    for index, group in enumerate(groups):
+        template = group.template
+        if not group.instance_type or template is None or members(group, found.nodes):
+            continue
+        instance = catalog.instance_types()[group.instance_type]
+        assumptions.add(_ESTIMATED, instance.name)
+        is_shared = has_hami and (not has_plain_gpus or template.labels.get("gpu") == "on")
+        profile = profile_of(template, found.profiles, named=group.profile)
+        if instance.gpus and is_shared and profile is None and REGISTER not in template.annotations:
+            assumptions.add(_SHARED, instance.name)
+            groups[index] = replace(
+                group, template=_register(template, _devices(instance, samples))
+            )
+    return replace(found, groups=tuple(groups), notes=(*found.notes, *assumptions.sentences()))
+
+
+def _requests_hami(found: Input, family: DeviceFamily) -> bool:
+    """Return whether the input shows HAMi although no node has registered a GPU."""
+    hami_only = set(family.resource_names()) - {each.count for each in family.registrations()}
+    return found.device_config is not None or any(
+        spec.scheduler_name == HAMI_SCHEDULER or not hami_only.isdisjoint(resource_names(spec))
+        for spec in {pod.spec for pod in (*found.pods, *found.manifests)}
+    )
+
+
+def _devices(instance: catalog.InstanceType, samples: dict[str, Device]) -> list[Device]:
+    """Return the GPUs of a new node, copied from a running node of the same family if there is one."""
+    prefix = f"{instance.attributes()['family']}."
+    sample = next(
+        (each for name, each in samples.items() if name.startswith(prefix)), None
+    ) or Device(
+        id="",
+        index=0,
+        slots=min((each.slots for each in samples.values()), default=_DEFAULT_SLOTS),
+        memory_mib=_USABLE_MEMORY_MIB.get(instance.gpu_name, instance.gpu_memory_mib),
+        cores=100,
+        type=f"{FAMILY_NAME} {instance.gpu_name}",
+        mode="hami-core",
+    )
+    return [
+        on_unknown_numa(
+            replace(sample, id=f"GPU-{index}", index=index, is_healthy=True, links=()), index
+        )
+        for index in range(instance.gpus)
+    ]
+
+
+def _register(node: Node, devices: Sequence[Device]) -> Node:
+    slots = {catalog.GPU: quantity.of(sum(each.slots for each in devices))}
+    return replace(
+        node,
+        annotations={**node.annotations, REGISTER: register.encode(devices)},
+        capacity=tuple((dict(node.capacity) | slots).items()),
+        allocatable=tuple((dict(node.allocatable) | slots).items()),
+    )

@@ -1,0 +1,257 @@
+"""Builds a `NodeGroups` document from the nodes and pool definitions of an input."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.groups import assumptions
+from springtide.apps.groups.membership import Pool, assign_nodes, exact_selector
+from springtide.apps.groups.variants import TRANSIENT_TAINTS, Variant, homogeneity, running_variants
+from springtide.apps.planner.families import Policies
+from springtide.apps.planner.setting import InvalidInput, families_of
+from springtide.apps.planner.words import joined
+from springtide.base.nearest import nearest
+from springtide.engine.capacity.quotas import NODES
+from springtide.model.group import NodeGroup
+from springtide.model.node import Node
+from springtide.model.problem import Problem
+from springtide.wire.crd.nodegroups import (
+    API_VERSION,
+    KIND,
+    GroupEntry,
+    LimitEntry,
+    NodeGroupsDocument,
+    read_node_groups,
+)
+from springtide.wire.crd.selector import NodeSelector
+from springtide.wire.documents import Input
+from springtide.wire.origin import Origin
+from springtide.wire.pools import STATUS_CONFIG_MAP
+from springtide.wire.pools.spec import PoolSpec
+
+if TYPE_CHECKING:
+    from springtide.apps.groups.offerings import Offerings
+    from springtide.wire.pools.autoscaler_status import GroupStatus
+
+
+class Discovery(msgspec.Struct, frozen=True, kw_only=True):
+    """A `NodeGroups` document as plain data; `notes` state its sources and assumptions."""
+
+    document: dict[str, Any]
+    notes: tuple[str, ...]
+    problems: tuple[Problem, ...] = ()
+
+    def groups(self) -> tuple[NodeGroup, ...]:
+        """Return the groups of the document."""
+        return read_node_groups(self.document, origin=Origin(source="discovered node groups"))
+
+
+def discover(found: Input, *, label: str = "") -> Discovery:
+    """Discover node groups, grouping by `label` first. Raises `InvalidInput` if no node has it."""
+    if label and not any(node.labels.get(label) for node in found.nodes):
+        close = nearest(
+            label, sorted({key for node in found.nodes for key in node.labels} - {label})
+        )
+        remedy = f"Did you mean {close}?" if close else "See kubectl get nodes --show-labels."
+        raise InvalidInput(
+            f"--group-by-label {label}: no node has a value for this label. {remedy}"
+        )
+    if not found.pool_objects:
+        return _DocumentBuilder(found, label).build((), ())
+    from springtide.wire.pools.definitions import PoolDefinitions  # noqa: PLC0415
+
+    read = PoolDefinitions(found.pool_objects)
+    built = _DocumentBuilder(found, label).build([*read.specs.values()], [*read.statuses.values()])
+    return replace(built, notes=(*built.notes, *read.notes), problems=tuple(read.problems))
+
+
+class _DocumentBuilder:
+    """Turns each pool into node groups and the limits that they share."""
+
+    def __init__(self, found: Input, label: str) -> None:
+        self._found = found
+        self._label = label
+        self._nodes = sorted(found.nodes, key=lambda node: node.name)
+        self._families = families_of(found, Policies())
+        self._assumptions = assumptions.Assumptions()
+        self._groups: dict[str, GroupEntry] = {}
+        self._limits: list[LimitEntry] = []
+
+    def build(self, specs: Sequence[PoolSpec], statuses: Sequence[GroupStatus]) -> Discovery:
+        pools = assign_nodes(self._nodes, specs, self._label, self._assumptions)
+        unmatched = {each.name for each in statuses}
+        for pool in pools:
+            own = [each for each in statuses if _describes(each, pool)]
+            unmatched -= {each.name for each in own}
+            self._apply_status(pool, own)
+            self._add_pool(pool, own)
+        self._assumptions.add(
+            assumptions.NO_TEMPLATE, *(name.rpartition("/")[2] for name in unmatched)
+        )
+        notes = self._assumptions.sentences()
+        if self._groups:
+            sources = sorted({pool.spec.source for pool in pools})
+            origin = joined([*sources, STATUS_CONFIG_MAP] if statuses else sources)
+            notes = (
+                f"Node groups were discovered from {origin}; 'springtide groups' prints them for editing.",
+                *notes,
+            )
+        document = NodeGroupsDocument(
+            api_version=API_VERSION,
+            kind=KIND,
+            groups=tuple(self._groups.values()),
+            limits=tuple(self._limits),
+        )
+        return Discovery(document=msgspec.json.decode(msgspec.json.encode(document)), notes=notes)
+
+    @cached_property
+    def _offerings(self) -> Offerings:
+        from springtide.apps.groups.offerings import Offerings  # noqa: PLC0415
+
+        return Offerings(self._found, self._assumptions)
+
+    def _apply_status(self, pool: Pool, statuses: Sequence[GroupStatus]) -> None:
+        """Override the sizes of the definition with those that Cluster Autoscaler enforces."""
+        if not statuses:
+            return
+        pool.spec = replace(
+            pool.spec,
+            min_size=sum(each.health.min_size for each in statuses),
+            max_size=sum(each.health.max_size for each in statuses),
+        )
+        target = sum(each.health.cloud_provider_target for each in statuses)
+        if target > len(pool.nodes):
+            statement = "Nodes that Cluster Autoscaler has already requested count as new nodes"
+            self._assumptions.add(statement, f"{pool.spec.name} ({len(pool.nodes)} → {target})")
+        if any(each.scale_up.status in {"Backoff", "Unhealthy"} for each in statuses):
+            statement = "Cluster Autoscaler reports a failing scale-up, which is assumed to recover"
+            self._assumptions.add(statement, pool.spec.name)
+
+    def _add_pool(self, pool: Pool, statuses: Sequence[GroupStatus]) -> None:
+        spec = pool.spec
+        variants = running_variants(pool, self._families)
+        if spec.chooses_type or not variants:
+            allowed = [each for each in variants if not _is_drifted(each, spec)]
+            variants += self._offerings.variants(pool, allowed)
+        for statement in _statements(pool, variants, self._label):
+            self._assumptions.add(statement, spec.name)
+        base = dict([spec.label]) if spec.label else {}
+        labeled = [node for node in self._nodes if base.items() <= node.labels.items()]
+        for variant, labels, name in _name_variants(spec.name, variants):
+            selector = exact_selector(base | labels, variant.nodes, labeled) if base else None
+            entry = self._entry(self._unique(name), pool, variant, selector, statuses)
+            if len(variants) == 1:
+                entry = replace(entry, min_size=min(spec.min_size, entry.max_size))
+            self._groups[entry.name] = entry
+        limits = dict(spec.limits)
+        # With --group-by-label, nodes of this pool can be in the groups of another one.
+        if spec.max_size is not None and (len(variants) > 1 or len(labeled) > len(pool.nodes)):
+            limits[NODES] = spec.max_size
+        if limits and base:
+            self._limits.append(
+                LimitEntry(name=spec.name, node_selector=NodeSelector(base), resources=limits)
+            )
+
+    def _entry(
+        self,
+        name: str,
+        pool: Pool,
+        variant: Variant,
+        selector: NodeSelector | None,
+        statuses: Sequence[GroupStatus],
+    ) -> GroupEntry:
+        spec, nodes = pool.spec, variant.nodes
+        if _is_drifted(variant, spec):
+            self._assumptions.add(assumptions.DRIFTED, name)
+        policy = homogeneity(nodes, self._families) if pool.is_managed else None
+        if policy is not None:
+            self._assumptions.add(
+                f"Nodes register different devices, so the {policy} is used", name
+            )
+        taints = {taint.key for node in nodes for taint in node.taints}
+        return GroupEntry(
+            name=name,
+            node_selector=selector,
+            node_names=() if selector else tuple(node.name for node in nodes),
+            max_size=_max_size(pool, variant, statuses),
+            priority=spec.priority,
+            homogeneity=policy,
+            ignored_taints=tuple(sorted(taints & {*TRANSIENT_TAINTS, *spec.startup_taints})),
+            instance_type=variant.instance_type,
+            template=variant.template,
+        )
+
+    def _unique(self, name: str) -> str:
+        unique, number = name, 1
+        while unique in self._groups:
+            number += 1
+            unique = f"{name}-{number}"
+        return unique
+
+
+def _statements(pool: Pool, variants: Sequence[Variant], label: str) -> Iterator[str]:
+    """Yield the assumptions that apply to a whole pool."""
+    spec = pool.spec
+    key = spec.label[0] if spec.label else None
+    if not variants:
+        yield assumptions.NO_TEMPLATE
+        return
+    if not pool.is_managed and key != label:
+        yield assumptions.INFERRED
+    if spec.max_size is None and not spec.limits:
+        yield assumptions.UNKNOWN_MAXIMUM
+    if pool.is_karpenter:
+        yield assumptions.CATALOG_TYPES if spec.uses_catalog else assumptions.RUNNING_TYPES
+    elif len(variants) > 1 and pool.is_managed:
+        yield assumptions.SPLIT
+    if len(variants) > 1 and spec.min_size > len(pool.nodes):
+        yield "The minimum size of a split pool is not enforced"
+
+
+def _name_variants(
+    pool: str, variants: Sequence[Variant]
+) -> Iterator[tuple[Variant, dict[str, str], str]]:
+    """Yield each variant with the labels that distinguish it and a name built from them."""
+    pairs = {pair for each in variants for pair in each.labels.items()}
+    value_counts = Counter(key for key, _ in pairs)
+    labels = [
+        {key: value for key, value in each.labels.items() if value_counts[key] > 1}
+        for each in variants
+    ]
+    names = ["-".join([pool, *each.values()]) for each in labels]
+    uses = Counter(names)
+    for variant, own, name in zip(variants, labels, names, strict=True):
+        is_ambiguous = uses[name] > 1 and variant.nodes
+        yield variant, own, f"{name}-like-{variant.nodes[0].name}" if is_ambiguous else name
+
+
+def _max_size(pool: Pool, variant: Variant, statuses: Sequence[GroupStatus]) -> int:
+    size = len(variant.nodes)
+    if _is_drifted(variant, pool.spec):
+        return size
+    if pool.spec.max_size is None:
+        return size + assumptions.ASSUMED_GROWTH
+    zonal = [each.health.max_size for each in statuses if _has_instances(each, variant.nodes)]
+    return sum(zonal) if zonal else max(0, size + pool.spec.max_size - len(pool.nodes))
+
+
+def _is_drifted(variant: Variant, spec: PoolSpec) -> bool:
+    labels = variant.nodes[0].labels if variant.nodes and spec.chooses_type else {}
+    return any(each.key in labels and not each.matches(labels) for each in spec.requirements)
+
+
+def _describes(status: GroupStatus, pool: Pool) -> bool:
+    names = {pool.spec.name, pool.spec.owner}
+    is_named = status.name in names or status.pool_name in names
+    return not pool.is_karpenter and (is_named or _has_instances(status, pool.nodes))
+
+
+def _has_instances(status: GroupStatus, nodes: Sequence[Node]) -> bool:
+    prefix = status.node_prefix
+    return prefix is not None and any(node.name.rpartition("-")[0] == prefix for node in nodes)

@@ -1,0 +1,164 @@
+"""Variants of a pool that have no node yet, built from its definition and the instance catalog.
+
+A NodePool can allow thousands of combinations of instance type, zone and capacity type. Only those
+that differ in size, or in a label that a pending pod depends on, become node groups.
+"""
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from itertools import islice, product
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.apps.groups.assumptions import Assumptions
+from springtide.apps.groups.membership import Pool
+from springtide.apps.groups.variants import Variant
+from springtide.base.names import CPU, MEMORY
+from springtide.base.selectors import Operator, Requirement
+from springtide.model.node_labels import (
+    ARCH,
+    INSTANCE_TYPE,
+    KARPENTER_CAPACITY_TYPE,
+    OS,
+    REGION,
+    ZONE,
+)
+from springtide.wire import catalog
+from springtide.wire.documents import Input
+from springtide.wire.pools.spec import PoolSpec
+
+_COMBINATIONS_MAX: Final = 12
+_TYPE_PREFIXES: Final = (catalog.KARPENTER_PREFIX, catalog.AUTO_MODE_PREFIX)
+_EBS_ZONE: Final = "topology.ebs.csi.aws.com/zone"
+_GENERAL_PURPOSE_MIB_PER_CPU: Final = 4096
+
+
+class Offerings:
+    """Builds the variants without nodes for the pools of one input."""
+
+    def __init__(self, found: Input, assumptions: Assumptions) -> None:
+        self._assumptions = assumptions
+        self._selected = _selected_labels(found)
+        self._locations = {
+            key: sorted({node.labels[key] for node in found.nodes if key in node.labels})
+            for key in (ZONE, REGION)
+        }
+
+    def variants(self, pool: Pool, running: Sequence[Variant]) -> Iterator[Variant]:
+        """Yield the variants that the pool can launch in addition to the running ones."""
+        spec, template = pool.spec, pool.spec.template
+        if not spec.uses_catalog:
+            if {CPU, MEMORY} <= template.capacity.keys():
+                yield Variant(labels={}, template=template)
+            return
+        disk = dict(pool.nodes[0].allocatable).get(catalog.STORAGE) if pool.nodes else None
+        if disk is not None:
+            template = replace(template, capacity={catalog.STORAGE: str(disk)})
+        for instance, chosen in product(self._instance_types(spec), self._combinations(spec)):
+            relevant = {key: chosen[key] for key in chosen if key in self._selected}
+            relevant[INSTANCE_TYPE] = instance.name
+            if any(relevant.items() <= each.nodes[0].labels.items() for each in running):
+                continue
+            aliases = {_EBS_ZONE: chosen[ZONE]} if ZONE in chosen else {}
+            yield Variant(
+                labels={INSTANCE_TYPE: instance.name, **relevant},
+                instance_type=instance.name,
+                template=replace(template, labels={**chosen, **aliases, **template.labels}),
+            )
+
+    def _instance_types(self, spec: PoolSpec) -> list[catalog.InstanceType]:
+        requirements = list(self._type_requirements(spec))
+        is_listed = any(
+            each.key == INSTANCE_TYPE and each.operator is Operator.IN for each in requirements
+        )
+        distinct: dict[Hashable, catalog.InstanceType] = {}
+        for each in sorted(catalog.instance_types().values(), key=_preference):
+            labels = each.labels(spec.template.labels)
+            if all(requirement.matches(labels) for requirement in requirements):
+                selected = [
+                    (key, labels[key])
+                    for key, values in self._selected.items()
+                    if labels.get(key) in values
+                ]
+                size = (each.arch, each.cpus, each.gpus, each.gpu_memory_mib, *selected)
+                distinct.setdefault(each.name if is_listed else size, each)
+        return list(distinct.values())
+
+    def _type_requirements(self, spec: PoolSpec) -> Iterator[Requirement]:
+        types = catalog.instance_types()
+        attributes = next(iter(types.values())).attributes()
+        for each in spec.requirements:
+            if each.key == INSTANCE_TYPE and each.operator is Operator.IN:
+                unknown = (name for name in each.values if name not in types)
+                self._assumptions.add("Instance types that are not in the catalog", *unknown)
+            if (
+                each.key.startswith(_TYPE_PREFIXES)
+                and each.key.partition("/instance-")[2] not in attributes
+            ):
+                self._assumptions.add(
+                    f"The requirement on {each.key} is assumed to be met", spec.name
+                )
+            elif _depends_on_type(each.key):
+                yield each
+
+    def _combinations(self, spec: PoolSpec) -> list[dict[str, str]]:
+        """Return the combinations of the labels that do not depend on the instance type."""
+        choices = {key: values for key, values in self._locations.items() if values}
+        if spec.chooses_type:
+            choices |= {KARPENTER_CAPACITY_TYPE: ["on-demand", "spot"], OS: ["linux"]}
+        requirements = [each for each in spec.requirements if not _depends_on_type(each.key)]
+        for each in requirements:
+            if each.operator is Operator.IN:
+                choices[each.key] = sorted(set(each.values))
+            elif each.operator is Operator.EXISTS and self._selected.get(each.key):
+                choices.setdefault(each.key, sorted(self._selected[each.key]))
+        axes = []
+        for key in sorted(choices.keys() - spec.template.labels.keys()):
+            allowed = [
+                (key, value)
+                for value in choices[key]
+                if all(each.matches({key: value}) for each in requirements if each.key == key)
+            ]
+            axes.append(allowed if key in self._selected else allowed[:1])
+        combinations = [dict(each) for each in islice(product(*axes), _COMBINATIONS_MAX + 1)]
+        if len(combinations) > _COMBINATIONS_MAX:
+            statement = f"Only {_COMBINATIONS_MAX} combinations of zones and labels are evaluated"
+            self._assumptions.add(statement, spec.name)
+        return combinations[:_COMBINATIONS_MAX]
+
+
+def _depends_on_type(key: str) -> bool:
+    return key in {INSTANCE_TYPE, ARCH} or key.startswith(_TYPE_PREFIXES)
+
+
+def _preference(each: catalog.InstanceType) -> tuple[object, ...]:
+    """Order by likely cost: small GPUs first, then plain general-purpose types on Nitro."""
+    return (
+        each.gpu_memory_mib,
+        each.arch,
+        abs(each.memory_mib / each.cpus - _GENERAL_PURPOSE_MIB_PER_CPU),
+        not each.name.startswith("m"),
+        each.hypervisor != "nitro",
+        each.name.index("."),
+        each.cpus,
+    )
+
+
+def _selected_labels(found: Input) -> Mapping[str, set[str]]:
+    """Return the node label keys that unscheduled pods depend on, with the values they name."""
+    selected: defaultdict[str, set[str]] = defaultdict(set)
+    for spec in {pod.spec for pod in (*found.pods, *found.manifests) if not pod.node_name}:
+        for key, value in spec.node_selector:
+            selected[key].add(value)
+        for term in spec.required_node_terms or ():
+            for expression in term.expressions:
+                selected[expression.key].update(expression.values)
+        rules = spec.neighbours
+        keys = [each.topology_key for each in (*rules.affinity, *rules.anti_affinity)]
+        keys += [each.topology_key for each in rules.spread if each.is_hard]
+        if spec.volumes and found.storage.claims:
+            keys.append(ZONE)
+        for key in keys:
+            selected.setdefault(key, set())
+    return dict(selected)

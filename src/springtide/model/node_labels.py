@@ -1,0 +1,45 @@
+"""Well-known node labels that identify pools, hardware and location."""
+
+from typing import Final
+
+INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
+ZONE: Final = "topology.kubernetes.io/zone"
+REGION: Final = "topology.kubernetes.io/region"
+ARCH: Final = "kubernetes.io/arch"
+OS: Final = "kubernetes.io/os"
+GPU_PRODUCT: Final = "nvidia.com/gpu.product"
+KARPENTER_POOL: Final = "karpenter.sh/nodepool"
+KARPENTER_CAPACITY_TYPE: Final = "karpenter.sh/capacity-type"
+EKS_POOL: Final = "eks.amazonaws.com/nodegroup"
+EKS_CAPACITY_TYPE: Final = "eks.amazonaws.com/capacityType"
+EKS_COMPUTE_TYPE: Final = "eks.amazonaws.com/compute-type"
+EKSCTL_POOL: Final = "alpha.eksctl.io/nodegroup-name"
+
+POOL_LABELS: Final = (
+    KARPENTER_POOL,
+    "karpenter.sh/provisioner-name",
+    EKS_POOL,
+    EKSCTL_POOL,
+    "cloud.google.com/gke-nodepool",
+    "kubernetes.azure.com/agentpool",
+    "agentpool",
+    "node.alibabacloud.com/nodepool-id",
+    "alibabacloud.com/nodepool-id",
+    "kops.k8s.io/instancegroup",
+)
+"""Labels whose value is the name of a node pool, in order of precedence."""
+
+HARDWARE_LABELS: Final = (INSTANCE_TYPE, "beta.kubernetes.io/instance-type", GPU_PRODUCT)
+"""Labels that group the nodes outside any pool, in order of precedence."""
+
+HAMI_LABELS: Final = (("gpu", "on"), ("ascend", "on"))
+"""The default node selectors of HAMi's device plugins."""
+
+VARIANT_LABELS: Final = (INSTANCE_TYPE, ZONE, KARPENTER_CAPACITY_TYPE, EKS_CAPACITY_TYPE, OS)
+"""Nodes of one pool that differ in one of these labels are not interchangeable."""
+
+CONTROL_PLANE_LABELS: Final = (
+    "node-role.kubernetes.io/control-plane",
+    "node-role.kubernetes.io/master",
+)
+VIRTUAL_LABELS: Final = (("type", "virtual-kubelet"), (EKS_COMPUTE_TYPE, "fargate"))

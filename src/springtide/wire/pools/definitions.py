@@ -1,0 +1,76 @@
+"""Reads all pool objects of an input. An invalid object is a blocking problem: its limits are lost."""
+
+from collections.abc import Iterable
+
+from springtide.model.problem import Problem
+from springtide.wire import strict
+from springtide.wire.crd.nodegroups import to_resources
+from springtide.wire.errors import InvalidDocument
+from springtide.wire.k8s.parts import without_nulls
+from springtide.wire.origin import Origin
+from springtide.wire.pools import PoolObject
+from springtide.wire.pools.autoscaler_status import GroupStatus, read_status
+from springtide.wire.pools.cluster_api import MachineObject, read_machine_group
+from springtide.wire.pools.eksctl import read_cluster_config
+from springtide.wire.pools.karpenter import read_node_pool
+from springtide.wire.pools.spec import PoolSpec
+
+
+class PoolDefinitions:
+    """The pools and autoscaler statuses of an input; the first definition of each counts."""
+
+    def __init__(self, objects: Iterable[PoolObject]) -> None:
+        self.specs: dict[object, PoolSpec] = {}
+        self.statuses: dict[str, GroupStatus] = {}
+        self.problems: list[Problem] = []
+        self.notes: list[str] = []
+        self._templates: dict[str, MachineObject] = {}
+        templates_first = sorted(objects, key=lambda each: not each[0].endswith("Template"))
+        for kind, value, origin in templates_first:
+            try:
+                self._read(kind, without_nulls(value), origin)
+            except InvalidDocument as error:
+                metadata = value.get("metadata")
+                name = metadata.get("name") if isinstance(metadata, dict) else None
+                problem = Problem(
+                    source=origin.label,
+                    object=f"{kind}/{name}" if name else kind,
+                    field=error.field,
+                    message=f"{error.reason} Its node groups and limits are not used.",
+                    is_blocking=True,
+                )
+                self.problems.append(problem)
+
+    def _read(self, kind: str, value: object, origin: Origin) -> None:
+        match kind:
+            case "ConfigMap":
+                for status in read_status(value, origin):
+                    self.statuses.setdefault(status.name, status)
+            case "ClusterConfig":
+                self._add(read_cluster_config(value, origin), origin)
+            case "NodePool":
+                self._add([read_node_pool(value, origin)], origin)
+            case "MachineDeployment" | "MachinePool":
+                self._add([read_machine_group(kind, value, origin, self._templates)], origin)
+            case _:
+                template = strict.read(value, MachineObject, origin=origin)
+                self._templates.setdefault(template.key(kind), template)
+
+    def _add(self, specs: list[PoolSpec], origin: Origin) -> None:
+        if not specs:
+            self.notes.append(f"{origin.label} defines no node group.")
+        for spec in specs:
+            _validate(spec, origin)
+        for spec in specs:
+            if self.specs.setdefault(spec.label or spec.owner, spec) != spec:
+                self.notes.append(
+                    f"{origin.label} redefines {spec.name}; the first definition is used."
+                )
+
+
+def _validate(spec: PoolSpec, origin: Origin) -> None:
+    if spec.max_size is not None and spec.min_size > spec.max_size:
+        sizes = f"the minimum size {spec.min_size} exceeds the maximum {spec.max_size}"
+        raise origin.fault((), f"in {spec.name}, {sizes}; correct one of them.")
+    to_resources(spec.limits, origin=origin, path=("spec", "limits"))
+    to_resources(spec.template.capacity, origin=origin, path=("capacity",))
