@@ -4,6 +4,7 @@ from typing import assert_never
 
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.planner import Onlooker
 from springtide.apps.planner.families import Policies
 from springtide.apps.why import Request, WhyReport, run
@@ -36,6 +37,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     is_strict: bool = False
     device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
+    group_by_label: str = ""
     server: str = ""
     skips_verification: bool = False
     asks_extender: bool = False
@@ -59,6 +61,7 @@ def _explained(question: Question, clock: Clock, onlooker: Onlooker) -> tuple[Wh
     if told is not None:
         return told, Times(reading_s=clock.monotonic_s() - started_s, planning_s=0.0)
     found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
+    found = resolve_groups(found, label=question.group_by_label)
     read_s = clock.monotonic_s()
     report = run(found, _request(question), clock=clock, onlooker=onlooker)
     explained_s = clock.monotonic_s()

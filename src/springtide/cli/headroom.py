@@ -14,6 +14,7 @@ from springtide.cli.options import (
     Cluster,
     NearestChoice,
     filename_option,
+    group_by_label_option,
     inputs,
     policy_options,
     telling_options,
@@ -48,6 +49,7 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
 @click.command("headroom", help=HELP, short_help="Say how many more pods of each kind fit now.")
 @click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
 @filename_option
+@group_by_label_option
 @click.option(
     "--groups",
     multiple=True,
@@ -114,6 +116,7 @@ def headroom(
     paths: tuple[str, ...],
     filenames: tuple[str, ...],
     groups: tuple[str, ...],
+    group_by_label: str,
     asks: tuple[str, ...],
     manifests: tuple[str, ...],
     about: tuple[str, ...] | None,
@@ -144,6 +147,7 @@ def headroom(
         headroom_answer.Question(
             paths=(*to_read, *groups),
             cluster=live,
+            group_by_label=group_by_label,
             asks=asks,
             manifests=manifests,
             about=cast("tuple[headroom_answer.About, ...]", about or ()),

@@ -5,6 +5,7 @@ from typing import Literal, assert_never
 
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.headroom import About, HeadroomReport, Request, run
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.onlooker import NOBODY, Onlooker
@@ -37,6 +38,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     is_strict: bool = False
     device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
+    group_by_label: str = ""
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,6 +74,10 @@ def answered(
     started_s = clock.monotonic_s()
     manifests = _manifests(question.manifests)
     found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
+    # Headroom counts existing nodes only, so assumptions about new ones do not apply.
+    found = msgspec.structs.replace(
+        resolve_groups(found, label=question.group_by_label), notes=found.notes
+    )
     read_s = clock.monotonic_s()
     request = Request(
         asks=question.asks,

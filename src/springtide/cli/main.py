@@ -18,6 +18,7 @@ from springtide.cli.completion import completion
 from springtide.cli.demo import demo
 from springtide.cli.endings import INTERNAL_ERROR, INTERRUPTED, UNREAD, USAGE, Ended
 from springtide.cli.extender import extender
+from springtide.cli.groups import groups
 from springtide.cli.headroom import headroom
 from springtide.cli.options import NearestGroup
 from springtide.cli.plan import plan
@@ -53,6 +54,7 @@ def version() -> None:
 springtide.add_command(plan)
 springtide.add_command(headroom)
 springtide.add_command(why)
+springtide.add_command(groups)
 springtide.add_command(replay)
 springtide.add_command(profile)
 springtide.add_command(snapshot)

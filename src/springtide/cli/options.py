@@ -323,6 +323,12 @@ filename_option: Final = click.option(
     type=click.Path(allow_dash=True),
     help="Read this file or folder, or standard input for '-'. May be repeated.",
 )
+group_by_label_option: Final = click.option(
+    "--group-by-label",
+    default="",
+    metavar="LABEL",
+    help="Discover node groups by this node label, ahead of the well-known pool labels.",
+)
 groups_option: Final = click.option(
     "--groups",
     multiple=True,

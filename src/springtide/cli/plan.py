@@ -16,6 +16,7 @@ from springtide.cli.options import (
     NearestChoice,
     cluster_options,
     filename_option,
+    group_by_label_option,
     groups_option,
     inputs,
     policy_options,
@@ -54,6 +55,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
 @click.command("plan", help=HELP, short_help="Say which node groups make pending pods schedulable.")
 @click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
 @filename_option
+@group_by_label_option
 @groups_option
 @click.option(
     "-o",
@@ -173,6 +175,7 @@ def plan(
     paths: tuple[str, ...],
     filenames: tuple[str, ...],
     groups: tuple[str, ...],
+    group_by_label: str,
     output: Output,
     expander: tuple[str, ...],
     seed: int,
@@ -211,6 +214,7 @@ def plan(
         planning.Question(
             paths=(*to_read, *groups),
             cluster=live,
+            group_by_label=group_by_label,
             namespace=cluster.namespace,
             expanders=expander,
             seed=seed,

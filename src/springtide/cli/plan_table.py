@@ -213,8 +213,8 @@ def _remarks(report: PlanReport, style: Style) -> list[str]:
     sentences = remarks(report.not_evaluated, report.input.notes, style)
     if report.pending > len(report.fitting) and not report.groups:
         sentences.append(
-            "No node group was given: name some in a NodeGroups document (--groups) "
-            "to learn which of them would help."
+            "No node group was given or discovered: name the pool label with --group-by-label, "
+            "or pass a NodeGroups file with --groups."
         )
     return [line for text in sentences for line in paragraph(text, width=style.width)]
 

@@ -5,6 +5,7 @@ from typing import Literal, assert_never
 import click
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.planner import Onlooker, PlanReport, Request, run
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.report import ExtenderReport
@@ -37,6 +38,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     is_strict: bool = False
     device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
+    group_by_label: str = ""
     namespace: str = ""
     balances: bool = False
     ignored_labels: tuple[str, ...] = ()
@@ -86,6 +88,7 @@ def _planned(
         onlooker=onlooker,
         keeps_raws=question.calls_extenders,
     )
+    found = resolve_groups(found, label=question.group_by_label)
     read_s = clock.monotonic_s()
     rng = SeededRng(question.seed)
     report = run(found, _request(question), clock=clock, rng=rng, onlooker=onlooker)

@@ -6,6 +6,7 @@ from typing import Final, Literal, assert_never
 import click
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.planner.onlooker import Onlooker
 from springtide.apps.profiles import capture as capturing
 from springtide.apps.profiles import checking
@@ -51,6 +52,8 @@ def capture(
     clock = MachineClock()
     with watched(verbosity) as onlooker:
         found = read_input(source.paths, source.cluster, clock=clock, onlooker=onlooker)
+        if wanted["group"]:
+            found = resolve_groups(found)
         request = capturing.Request(
             selector=wanted["selector"],
             group=wanted["group"],

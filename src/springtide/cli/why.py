@@ -14,6 +14,7 @@ from springtide.cli.options import (
     NearestChoice,
     cluster_options,
     filename_option,
+    group_by_label_option,
     groups_option,
     inputs,
     is_piped,
@@ -25,7 +26,14 @@ from springtide.cli.verbosity import verbose_option
 
 FITS: Final = 0
 FITS_NOT: Final = 1
-_VIEW: Final = ("all_namespaces", "node_policy", "device_policy", "strict_hami", "device_model")
+_VIEW: Final = (
+    "all_namespaces",
+    "group_by_label",
+    "node_policy",
+    "device_policy",
+    "strict_hami",
+    "device_model",
+)
 
 HELP: Final = """Say why pods have no node: node by node, device by device, and what would help.
 
@@ -51,6 +59,7 @@ incomplete, 2 wrong usage or input, 3 the cluster or --server cannot be reached,
 @click.command("why", help=HELP, short_help="Say why pods have no node, and what would help.")
 @click.argument("pods", nargs=-1, metavar="[POD]...")
 @filename_option
+@group_by_label_option
 @groups_option
 @click.option(
     "-l",
@@ -91,6 +100,7 @@ def why(
     pods: tuple[str, ...],
     filenames: tuple[str, ...],
     groups: tuple[str, ...],
+    group_by_label: str,
     selector: str,
     all_nodes: bool,
     output: Output,
@@ -126,6 +136,7 @@ def why(
         explaining.Question(
             paths=(*to_read, *groups),
             cluster=live,
+            group_by_label=group_by_label,
             server=server,
             skips_verification=insecure_skip_tls_verify,
             asks_extender=bool(pods) and is_alone and not _has_own_view(ctx),

@@ -23,7 +23,7 @@ from springtide.model.resource_claims import DeviceObjects
 from springtide.model.selecting import Selecting
 from springtide.model.storage import Storage
 from springtide.model.workload import DaemonSet
-from springtide.wire import configurations, priorities, yaml
+from springtide.wire import configurations, pools, priorities, yaml
 from springtide.wire.errors import MalformedDocument, MalformedObject
 from springtide.wire.json_faults import end_of_first, malformed_json
 from springtide.wire.k8s.kinds import LIST_DECODER, group_of, label, reads
@@ -63,6 +63,7 @@ class Input(msgspec.Struct, frozen=True, kw_only=True):
     quotas: tuple[NamespaceQuota, ...] = ()
     pod_groups: tuple[PodGroup, ...] = ()
     groups: tuple[NodeGroup, ...] = ()
+    pool_objects: tuple[pools.PoolObject, ...] = ()
     priorities: PriorityRules | None = None
     profiles: tuple[DeviceProfile, ...] = ()
     device_config: Mapping[str, object] | None = None
@@ -108,6 +109,7 @@ class _Reading:
         self._keeps_raws = keeps_raws
         self._objects = Objects(keeps_raws=keeps_raws)
         self._ours = Ours()
+        self._pool_objects: list[pools.PoolObject] = []
         self._device_config: Mapping[str, object] | None = None
         self._scheduler: configurations.Given | None = None
         self._priorities: PriorityRules | None = None
@@ -150,6 +152,7 @@ class _Reading:
             quotas=tuple(objects.quotas.values()),
             pod_groups=objects.pod_groups,
             groups=tuple(ours.groups.values()),
+            pool_objects=tuple(self._pool_objects),
             priorities=self._priorities,
             profiles=profiles,
             device_config=self._device_config,
@@ -238,6 +241,9 @@ class _Reading:
             case configurations.SCHEDULER_GROUP, configurations.SCHEDULER_KIND:
                 self._objects.read[kind] += 1
                 self._add_scheduler(bytes(data), origin)
+            case _ if pools.is_pool_kind(group, kind):
+                self._objects.read[kind] += 1
+                self._pool_objects.append((kind, plain(data), origin))
             case "", "ConfigMap" if self._take_config_map(plain(data), origin):
                 self._objects.read[kind] += 1
             case _, "":
@@ -255,6 +261,9 @@ class _Reading:
 
     def _take_config_map(self, value: Any, origin: Origin) -> bool:
         """Return whether an entry of the ConfigMap is a configuration that we read."""
+        if pools.is_autoscaler_status(value):
+            self._pool_objects.append(("ConfigMap", value, origin))
+            return True
         name = label("ConfigMap", value, origin.place)
         has_found = self._take_priorities(value, name, origin)
         for key, text in configurations.embedded(value):

@@ -11,6 +11,7 @@ from typing import BinaryIO, Final
 
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.planner.setting import InvalidInput
 from springtide.apps.why.asked import UnknownPod
 from springtide.apps.why.question import Question, Reader, Told
@@ -23,7 +24,7 @@ from springtide.wire.documents import Input
 NICENESS: Final = 10
 NOTE: Final = (
     "This is what the running extender knows: nodes, pods, quotas, and what it holds for pods. It does "
-    "not follow volumes, claims of devices, disruption budgets, namespaces and node groups."
+    "not follow volumes, claims of devices, disruption budgets, namespaces and node group limits."
 )
 
 
@@ -38,7 +39,7 @@ def answered(source: BinaryIO) -> Told:
         tells_all_nodes=question.tells_all_nodes,
     )
     try:
-        report = run(_input(question, nodes, pods), request, clock=MachineClock())
+        report = run(resolve_groups(_input(question, nodes, pods)), request, clock=MachineClock())
     except (UnknownPod, InvalidInput) as fault:
         return Told(unknown=str(fault))
     return Told(report=msgspec.Raw(msgspec.json.encode(report)))

@@ -26,7 +26,7 @@ from springtide.engine.capacity.explain import (
 from springtide.engine.capacity.limits import Limiter
 from springtide.engine.capacity.minimum import at_least, raised
 from springtide.engine.capacity.options import Expander
-from springtide.engine.capacity.quotas import tracked
+from springtide.engine.capacity.quotas import shared_quotas, tracked
 from springtide.engine.capacity.schedulable import fill
 from springtide.engine.capacity.situation import GangAnswer, Plan, Situation, SizedGroup, Step
 from springtide.engine.gang.ground import likeness
@@ -59,9 +59,10 @@ class _Planner:
         self.tables = situation.tables
         self.progress = situation.progress
         self.overlay = Overlay(self.tables.ledger)
+        shared = shared_quotas(item.group for item in situation.groups)
         self.course = Course(
             self.overlay,
-            tracked(self.tables.ledger, situation.bounds.quotas),
+            tracked(self.tables.ledger, (*situation.bounds.quotas, *shared)),
             {item.group.name: item.size for item in situation.groups},
         )
         self.objected: Objections | None = None

@@ -20,6 +20,7 @@ from springtide.engine.capacity.explain import LIMIT
 from springtide.engine.simulation.templates import Template
 from springtide.model.accelerators import plain_accelerators
 from springtide.model.device import Inventory
+from springtide.model.group import NodeGroup
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.refusal import Refusal
@@ -135,6 +136,20 @@ class Tracker:
             else left
             for quota, left in zip(self._quotas, self._left, strict=True)
         )
+
+
+def shared_quotas(groups: Iterable[NodeGroup]) -> list[Quota]:
+    """Return the limits that node groups share, each once."""
+    documents = {id(group.limits): group.limits for group in groups}
+    return [
+        Quota(
+            name=each.name,
+            selector=each.selector,
+            limits=tuple((name, amount.value()) for name, amount in each.resources),
+        )
+        for limits in documents.values()
+        for each in limits
+    ]
 
 
 def tracked(ledger: Ledger, quotas: Sequence[Quota]) -> Tracker:

@@ -9,6 +9,7 @@ from springtide.base.clock import Clock
 from springtide.engine.capacity.batches import Batch
 from springtide.engine.capacity.estimate import estimate
 from springtide.engine.capacity.limits import Limiter, Threshold
+from springtide.engine.capacity.quotas import shared_quotas, tracked
 from springtide.engine.capacity.situation import SizedGroup
 from springtide.engine.capacity.start import Start, begin_all
 from springtide.engine.explain.changes import Change, ChangeKind
@@ -25,7 +26,8 @@ LIMIT = Refusal(rule="limit", reasons=("max node group size reached",), is_unres
 class GroupAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """What one more node of a group says: a refusal, or None if it takes the pod.
 
-    `start` stands for such a node, None where nobody knows what it would be.
+    `start` stands for such a node, None where nobody knows what it would be or a shared limit
+    forbids it.
     """
 
     group: SizedGroup
@@ -54,12 +56,16 @@ def grown(
         for start in begin_all(templates, tables, overlay, [pod_class])
     }
     batch = Batch(pod_class, (pod,))
+    tracker = tracked(overlay.ledger, shared_quotas(each.group for each in groups))
     answers = []
     for each in groups:
         start = starts.get(each.group.name)
         if start is None:
             assert isinstance(each.template, Refusal)
             answers.append(GroupAnswer(group=each, refusal=each.template))
+        elif not (allowance := tracker.allowed(start.template, 1)).count:
+            refusal = start.verdicts[pod_class] or allowance.refusal
+            answers.append(GroupAnswer(group=each, refusal=refusal))
         else:
             refusal = _answer(each, start, batch, overlay=overlay, clock=clock)
             answers.append(GroupAnswer(group=each, refusal=refusal, start=start))

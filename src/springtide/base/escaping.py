@@ -1,0 +1,30 @@
+"""Escapes user text so that terminals, XML parsers and spreadsheets treat it as text."""
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+# C0 and C1 controls, line separators, bidirectional overrides, and what XML or UTF-8 cannot hold.
+_CONTROL: Final = r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]"
+# Spreadsheets also split at semicolons, depending on the locale. A lone dash is not a formula.
+_FORMULA_START: Final = r'(?:^|(?<=;))(?=[\s"]*(?:[=+@]|-.))'
+
+
+def escape_controls(text: str) -> str:
+    """Return one line of text with control characters written as JSON escapes."""
+    if text.isprintable():
+        return text
+    return re.sub(_CONTROL, lambda found: f"\\u{ord(found[0]):04x}", text)
+
+
+def escape_lines(text: str) -> str:
+    """Like `escape_controls`, but keep line feeds."""
+    return "\n".join(map(escape_controls, text.split("\n")))
+
+
+def escape_csv_row(cells: Iterable[str | int]) -> list[str | int]:
+    """Return CSV cells with an apostrophe before text that a spreadsheet would evaluate."""
+    return [
+        re.sub(_FORMULA_START, "'", escape_controls(cell)) if isinstance(cell, str) else cell
+        for cell in cells
+    ]
