@@ -90,6 +90,8 @@ class ApiServer:
 
     def _page(self, asked: Asked) -> Object:
         kind, objects = self.lists[asked.path]
+        if name := asked.query.get("fieldSelector", "").partition("metadata.name=")[2]:
+            objects = [each for each in objects if each["metadata"]["name"] == name]
         start = int(asked.query.get("continue", "0"))
         # The most that a client may ask for is what makes a test page small.
         size = min(int(asked.query.get("limit", "0")) or len(objects), self._page_objects)

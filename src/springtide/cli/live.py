@@ -35,7 +35,7 @@ def notes(harvest: kube.Harvest) -> tuple[str, ...]:
     """Return what the cluster did not give, and what to do about it."""
     found = []
     if harvest.denied:
-        names = ", ".join(each.name for each in harvest.denied)
+        names = ", ".join(dict.fromkeys(each.name for each in harvest.denied))
         found.append(
             f"Not read, because the right to list them in the whole cluster is missing: {names}. "
             "Have it granted to have them looked at."

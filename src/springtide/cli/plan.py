@@ -41,7 +41,7 @@ No other server is talked to, except scheduler extenders if --call-extenders is 
 \b
   springtide plan FOLDER
   springtide plan -A --groups groups.yaml
-  kubectl get nodes,pods,daemonsets -A -o json | springtide plan --groups groups.yaml
+  kubectl get nodes,pods,daemonsets -A -o json | springtide plan
 
 Exit codes: 0 every pending pod can run after the plan, 1 some cannot or the result is incomplete,
 2 wrong usage or input,

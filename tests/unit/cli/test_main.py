@@ -141,8 +141,10 @@ def test_files_are_read_from_arguments_and_options_alike(capsys: Captured) -> No
     assert whole == parts
 
 
-def test_without_node_groups_the_plan_says_only_what_fits(capsys: Captured) -> None:
-    code = run(["plan", str(EXAMPLES / "card-memory" / "cluster.yaml")])
+def test_without_node_groups_the_plan_says_only_what_fits(tmp_path: Path, capsys: Captured) -> None:
+    cluster = (EXAMPLES.parent / "tests/cases/groups-from-labels/cluster.yaml").read_text()
+    (tmp_path / "cluster.yaml").write_text(cluster.replace("eks.amazonaws.com/nodegroup", "pool"))
+    code = run(["plan", str(tmp_path)])
 
     printed = capsys.readouterr()
     assert code == 1

@@ -73,17 +73,28 @@ class Offerings:
             each.key == INSTANCE_TYPE and each.operator is Operator.IN for each in requirements
         )
         distinct: dict[Hashable, catalog.InstanceType] = {}
+        allowed = []
         for each in sorted(catalog.instance_types().values(), key=_preference):
             labels = each.labels(spec.template.labels)
             if all(requirement.matches(labels) for requirement in requirements):
+                allowed.append(each)
                 selected = [
                     (key, labels[key])
                     for key, values in self._selected.items()
                     if labels.get(key) in values
                 ]
-                size = (each.arch, each.cpus, each.gpus, each.gpu_memory_mib, *selected)
+                has_high_memory = each.memory_mib >= 2 * _GENERAL_PURPOSE_MIB_PER_CPU * each.cpus
+                size = (
+                    each.arch,
+                    each.cpus,
+                    has_high_memory,
+                    each.gpus,
+                    each.gpu_memory_mib,
+                    *selected,
+                )
                 distinct.setdefault(each.name if is_listed else size, each)
-        return list(distinct.values())
+        most_memory = sorted(allowed, key=lambda each: each.memory_mib)[-1:]
+        return list(dict.fromkeys([*distinct.values(), *most_memory]))
 
     def _type_requirements(self, spec: PoolSpec) -> Iterator[Requirement]:
         types = catalog.instance_types()

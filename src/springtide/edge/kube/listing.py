@@ -67,7 +67,8 @@ async def _listed(
     get: Get, resource: Resource, version: str, patience: Patience, *, page_objects: int
 ) -> list[bytes]:
     path = resource.path(version)
-    fixed = [("labelSelector", resource.selector)] if resource.selector else []
+    selectors = {"labelSelector": resource.selector, "fieldSelector": resource.field_selector}
+    fixed = [(key, value) for key, value in selectors.items() if value]
     listing = paged(get, path, fixed, patience=patience, page_objects=page_objects)
     return [body async for _, body in listing]
 

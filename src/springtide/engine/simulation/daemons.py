@@ -32,7 +32,9 @@ _CONDITION_TOLERATIONS = tuple(
 def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[DaemonSet, ...]:
     """Return every DaemonSet, from the objects and from the pods of those that are missing."""
     found = {(item.namespace, item.name): item for item in objects}
-    for pod in pods:
+    # During a rollout the pods of one DaemonSet differ; the newest shows what a new node gets.
+    daemons = (pod for pod in pods if pod.is_daemon)
+    for pod in sorted(daemons, key=lambda pod: (pod.created, pod.name), reverse=True):
         if pod.owner is None or pod.owner.kind != "DaemonSet" or pod.is_finished:
             continue
         key = (pod.namespace, pod.owner.name)
@@ -44,7 +46,7 @@ def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[Daem
                 spec=_unbound(pod.spec),
                 labels=pod.labels,
             )
-    return tuple(found.values())
+    return tuple(found[key] for key in sorted(found))
 
 
 def runs_on(daemon: DaemonSet, node: Node) -> bool:

@@ -51,7 +51,8 @@ def _with_vendor_prefix(device: Device, family: str) -> Device:
     """Return the device as a plugin registers it: HAMi skips types that lack the vendor's name."""
     if type_matches(family, device.type):
         return device
-    return replace(device, type=f"{family}-{device.type}")
+    separator = "" if device.type[:1].isdigit() else "-"  # Ascend910B, NVIDIA-Tesla T4
+    return replace(device, type=f"{family}{separator}{device.type}")
 
 
 def _unusable(why: str) -> Refusal:

@@ -1,7 +1,8 @@
 """What is read from a live cluster: kinds with their places in the API, and nothing else.
 
 The table is the whole list, so that whoever grants the rights can see it: no Secrets, no Events. Of
-ConfigMaps only those that carry the label of HAMi's scheduler are asked for.
+ConfigMaps only those that carry the label of HAMi's scheduler, and Cluster Autoscaler's status, are
+requested.
 """
 
 from typing import Final
@@ -9,6 +10,7 @@ from typing import Final
 import msgspec
 
 from springtide.wire.k8s.kinds import reads
+from springtide.wire.pools import STATUS_CONFIG_MAP, is_pool_kind
 
 
 class Resource(msgspec.Struct, frozen=True, kw_only=True):
@@ -23,6 +25,7 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
     group: str = ""
     versions: tuple[str, ...] = ("v1",)
     selector: str = ""
+    field_selector: str = ""
     is_essential: bool = False
     is_optional: bool = False
 
@@ -112,6 +115,30 @@ RESOURCES: Final = (
     ),
     Resource(kind="ConfigMap", plural="configmaps", selector=HAMI_SELECTOR),
     Resource(
+        kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={STATUS_CONFIG_MAP}"
+    ),
+    Resource(
+        kind="NodePool",
+        plural="nodepools",
+        group="karpenter.sh",
+        versions=("v1", "v1beta1"),
+        is_optional=True,
+    ),
+    Resource(
+        kind="MachineDeployment",
+        plural="machinedeployments",
+        group="cluster.x-k8s.io",
+        versions=("v1beta2", "v1beta1"),
+        is_optional=True,
+    ),
+    Resource(
+        kind="MachinePool",
+        plural="machinepools",
+        group="cluster.x-k8s.io",
+        versions=("v1beta2", "v1beta1"),
+        is_optional=True,
+    ),
+    Resource(
         kind="NodeGroups",
         plural="nodegroups",
         group=OURS,
@@ -136,5 +163,8 @@ def judged() -> tuple[Resource, ...]:
     return tuple(
         each
         for each in RESOURCES
-        if reads(each.group, each.kind) or each.group == OURS or each.kind == "ConfigMap"
+        if reads(each.group, each.kind)
+        or is_pool_kind(each.group, each.kind)
+        or each.group == OURS
+        or each.kind == "ConfigMap"
     )

@@ -57,7 +57,7 @@ class _NodeInfo(Schema, frozen=True):
 
 
 class _Status(Schema, frozen=True):
-    capacity: dict[str, str | int | float] = {}
+    capacity: dict[str, str | int | float] = msgspec.field(default_factory=dict)
     node_info: _NodeInfo = _NodeInfo()
 
 

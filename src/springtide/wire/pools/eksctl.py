@@ -28,14 +28,14 @@ class _NodeGroup(Schema, frozen=True):
     instance_type: str = ""
     instance_types: tuple[str, ...] = ()
     instances_distribution: _Distribution = _Distribution()
-    instance_selector: dict[str, object] = {}
-    launch_template: dict[str, object] = {}
+    instance_selector: dict[str, object] = msgspec.field(default_factory=dict)
+    launch_template: dict[str, object] = msgspec.field(default_factory=dict)
     min_size: Size | None = None
     max_size: Size | None = None
     desired_capacity: Size | None = None
     availability_zones: tuple[str, ...] = ()
-    labels: dict[str, _Scalar] = {}
-    tags: dict[str, _Scalar] = {}
+    labels: dict[str, _Scalar] = msgspec.field(default_factory=dict)
+    tags: dict[str, _Scalar] = msgspec.field(default_factory=dict)
     taints: tuple[dict[str, _Scalar], ...] | dict[str, str] = ()
     ami_family: str = ""
     spot: bool = False

@@ -2,6 +2,8 @@
 
 from typing import Final, Literal
 
+import msgspec
+
 from springtide.base.selectors import Operator, Requirement
 from springtide.base.selectors.requirement import int64
 from springtide.model.node_labels import EKS_COMPUTE_TYPE, KARPENTER_POOL
@@ -57,7 +59,7 @@ class _Template(Schema, frozen=True):
 
 class _Spec(Schema, frozen=True):
     template: _Template = _Template()
-    limits: dict[str, str | int | float] = {}
+    limits: dict[str, str | int | float] = msgspec.field(default_factory=dict)
     weight: int = 0
     replicas: Size | None = None
 

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from springtide.wire import kubescheduler, yaml
+from springtide.wire import kubescheduler, pools, yaml
 from springtide.wire.configurations import embedded, is_device_config
 from springtide.wire.errors import MalformedDocument
 from springtide.wire.json_faults import end_of_first, malformed_json
@@ -108,11 +108,13 @@ def _chosen(value: object) -> Object | None:
         return _configuration(value)
     is_ours = group == GROUP or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
-    is_known = (group, kind) in _KEPT or reads(group, kind)
+    is_known = (group, kind) in _KEPT or reads(group, kind) or pools.is_pool_kind(group, kind)
     return value if is_ours or is_scheduler or is_known or is_device_config(value) else None
 
 
 def _configuration(config_map: Object) -> Object | None:
+    if pools.is_autoscaler_status(config_map):
+        return config_map
     data = dict(embedded(config_map))
     kept = {key: value for key, value in config_map.items() if key not in {"data", "binaryData"}}
     return {**kept, "data": data} if data else None
