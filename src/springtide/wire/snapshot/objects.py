@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from springtide.wire import kubescheduler, priorities
+from springtide.wire import kubescheduler, pools, priorities
 from springtide.wire.configurations import embedded, is_device_config
 from springtide.wire.k8s.kinds import group_of, reads
 from springtide.wire.k8s.resources import RESOURCES
@@ -79,11 +79,13 @@ def _chosen(value: object) -> Object | None:
         return value
     is_ours = group == GROUP or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
-    is_known = (group, kind) in _KEPT or reads(group, kind)
+    is_known = (group, kind) in _KEPT or reads(group, kind) or pools.is_pool_kind(group, kind)
     return value if is_ours or is_scheduler or is_known or is_device_config(value) else None
 
 
 def _configuration(config_map: Object) -> Object | None:
+    if pools.is_autoscaler_status(config_map):
+        return config_map
     data = dict(embedded(config_map))
     if (text := priorities.text_of(config_map)) is not None:
         data[priorities.KEY] = text
