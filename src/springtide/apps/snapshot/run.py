@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.apps.snapshot.node_groups import replace_pool_definitions
 from springtide.wire.snapshot import Names, anonymised, found, trimmed
 from springtide.wire.source import Source
 
@@ -38,10 +39,13 @@ def run(sources: Sequence[Source], choices: Choices) -> Snapshot:
     """Return the snapshot of all that the sources say, or raise MalformedDocument."""
     read = found(sources)
     objects = [trimmed(each, keeps_arguments=choices.keeps_arguments) for each in read.objects]
+    notes = read.notes
     if choices.key is not None:
+        objects, assumptions = replace_pool_definitions(objects)
+        notes += assumptions
         objects = anonymised(objects, Names(choices.key, keeps_order=choices.keeps_order))
     return Snapshot(
-        data=_document(objects), objects=len(objects), left_out=read.left_out, notes=read.notes
+        data=_document(objects), objects=len(objects), left_out=read.left_out, notes=notes
     )
 
 

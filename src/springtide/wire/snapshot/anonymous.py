@@ -54,6 +54,7 @@ class _Anonymizer:
             **{(each, "name"): self._enumerated for each in fields.PLUGIN_LISTS},
             **{(each, "name"): names.model for each in fields.MODEL_LISTS},
             ("devices", "type"): names.model,
+            "instanceType": self._labels.instance_text,
             "scopeName": self._enumerated,
             "ignoredResourceGroups": names.domain,
             "uid": names.uid,
@@ -175,7 +176,7 @@ class _Anonymizer:
         """Replace the patterns of the priority expander with the groups that they match."""
         yield {
             priority: [
-                f"^{re.escape(self._names.text(group))}(-|$)"
+                f"^{re.escape(self._names.text(group))}$"
                 for group in self._survey.groups
                 if any(re.search(each, group) for each in patterns)
             ]

@@ -10,7 +10,9 @@ from typing import Any, Final
 from springtide.wire.snapshot.objects import Object
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
-_ANYWHERE: Final = frozenset({"managedFields", "selfLink"})
+_ANYWHERE: Final = frozenset(
+    {"managedFields", "selfLink", "preBootstrapCommands", "overrideBootstrapCommand"}
+)
 _CONTAINERS: Final = frozenset({"containers", "initContainers", "ephemeralContainers"})
 _OF_CONTAINERS: Final = frozenset({"livenessProbe", "readinessProbe", "startupProbe", "lifecycle"})
 _ARGUMENTS: Final = frozenset({"command", "args"})
