@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.wire.snapshot import workloads
 from springtide.wire.snapshot.names import Names
 from springtide.wire.snapshot.words import is_amount, is_key_known, is_value, word_set
 
@@ -64,7 +65,7 @@ def _rule(key: str) -> Rewrite | None:
     for pattern, rewrite in _RULES:
         if pattern.fullmatch(key):
             return rewrite
-    return None
+    return _name if key in workloads.KEYS else None
 
 
 def _name(text: str, names: Names) -> str:

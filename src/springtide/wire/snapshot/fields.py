@@ -15,6 +15,7 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.kinds import DECODERS, kinds_read
 from springtide.wire.kubescheduler.defaults import DEFAULT_PLUGINS
 from springtide.wire.kubescheduler.names import ARGUMENTS
+from springtide.wire.snapshot import workloads
 from springtide.wire.snapshot.words import API_WORDS, word_set
 
 
@@ -54,9 +55,12 @@ _UNTYPED: Final = word_set("""
 _UNUSED: Final = word_set("tlsConfig clientConnection leaderElection message")
 
 ALLOWED: Final = (
-    _UNTYPED | {each.encode_name for each in _TYPES if isinstance(each, inspect.Field)}
+    _UNTYPED
+    | workloads.TERMS
+    | {each.encode_name for each in _TYPES if isinstance(each, inspect.Field)}
 ) - _UNUSED
 ENUMERATED: Final = API_WORDS.union(
+    (each for each in workloads.TERMS if each[:1].isupper()),
     (kind for _, kind in kinds_read()),
     (each.name for each in DEFAULT_PLUGINS),
     (f"{each}Args" for each in ARGUMENTS),
@@ -65,7 +69,7 @@ ENUMERATED: Final = API_WORDS.union(
 )
 """The values that fields other than names and labels keep."""
 
-LABELS: Final = word_set("labels matchLabels nodeSelector selector")
+LABELS: Final = word_set("labels matchLabels nodeSelector selector clusterSelector")
 SELECTORS: Final = word_set("matchLabels matchExpressions nodeSelectorTerms")
 QUANTITIES: Final = word_set(
     "capacity allocatable requests limits resources allocatedResources podFixed overhead hard used"

@@ -16,6 +16,7 @@ from springtide.wire.k8s.kinds import group_of, reads
 from springtide.wire.k8s.resources import RESOURCES
 from springtide.wire.origin import Origin
 from springtide.wire.ours import GROUP, KINDS
+from springtide.wire.snapshot.workloads import placeholder
 from springtide.wire.source import Source
 from springtide.wire.stream import DocumentReader, load, may_hold_workload
 
@@ -80,7 +81,11 @@ def _chosen(value: object) -> Object | None:
     is_ours = group == GROUP or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
     is_known = (group, kind) in _KEPT or reads(group, kind) or pools.is_pool_kind(group, kind)
-    return value if is_ours or is_scheduler or is_known or is_device_config(value) else None
+    return (
+        value
+        if is_ours or is_scheduler or is_known or is_device_config(value)
+        else placeholder(value, group, kind)
+    )
 
 
 def _configuration(config_map: Object) -> Object | None:

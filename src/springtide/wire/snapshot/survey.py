@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from springtide.model.workload import HASH_LABEL
+from springtide.wire.k8s.controllers.ownership import RAY_SUFFIX
 from springtide.wire.snapshot.fields import ATTRIBUTES
 from springtide.wire.snapshot.names import Names
 from springtide.wire.snapshot.objects import Object
@@ -82,6 +83,10 @@ class Survey:
 def _derive_generated_names(value: Object, names: Names) -> None:
     """Keep the form of names that controllers build from other names."""
     for owner in texts(value, "metadata", "ownerReferences", "name"):
+        is_ray = "RayCluster" in texts(value, "metadata", "ownerReferences", "kind")
+        if is_ray and (found := RAY_SUFFIX.search(owner)):
+            parent = names.text(owner[: found.start()])
+            names.derive(owner, f"{parent}-{names.identifier(owner)[-5:]}")
         for suffix in texts(value, "metadata", "labels", HASH_LABEL):
             if owner.endswith(f"-{suffix}"):
                 names.join(owner.removesuffix(f"-{suffix}"), suffix)

@@ -12,6 +12,9 @@ from springtide.wire.snapshot.objects import Object
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _ANYWHERE: Final = frozenset(
     {"managedFields", "selfLink", "preBootstrapCommands", "overrideBootstrapCommand"}
+    # Settings of Ray and KServe that often hold credentials.
+    | {"runtimeEnvYAML", "runtimeEnv", "serveConfigV2", "serveConfig", "rayStartParams"}
+    | {"gcsFaultToleranceOptions", "entrypoint", "storageUri", "storageUris"}
 )
 _CONTAINERS: Final = frozenset({"containers", "initContainers", "ephemeralContainers"})
 _OF_CONTAINERS: Final = frozenset({"livenessProbe", "readinessProbe", "startupProbe", "lifecycle"})
@@ -41,6 +44,14 @@ def _part(value: Any, field: str, keeps_arguments: bool) -> Any:  # noqa: FBT001
     # Keys of labels and of ConfigMaps are anybody's words, none of ours.
     if field in {"labels", "matchLabels", "data"}:
         return value
+    return _map(value, keeps_arguments)
+
+
+def _map(value: Object, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down
+    """Trim a map; custom workloads embed containers under field names of their own."""
+    has_lists = any(isinstance(value.get(key), list) for key in ("env", "command", "args"))
+    if has_lists or "readinessProbe" in value or "livenessProbe" in value:
+        return _container(value, keeps_arguments)
     return trimmed(value, keeps_arguments=keeps_arguments)
 
 

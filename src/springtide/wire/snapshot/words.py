@@ -5,13 +5,15 @@ import re
 from functools import lru_cache
 from typing import Final
 
+from springtide.wire.snapshot import workloads
+
 
 def word_set(text: str) -> frozenset[str]:
     """Return the words of a text that lists them with spaces between."""
     return frozenset(text.split())
 
 
-WELL_KNOWN: Final = word_set("""
+WELL_KNOWN: Final = workloads.NAMES | word_set("""
     default kubernetes kube-system kube-public kube-node-lease system-node-critical
     system-cluster-critical default-scheduler hami-scheduler volcano scheduler-plugins-scheduler
     linux windows amd64 arm64 ppc64le s390x riscv64 virtual-kubelet
@@ -45,7 +47,7 @@ _KEY_PARTS: Final = word_set("""
     ai alibabacloud amazon amazonaws amd aws azure birentech cambricon cloud com eks eksctl enflame
     gitee gke google habana hami huawei hygon iluvatar intel io k8s karpenter kops kserve kubeflow
     kubernetes kunlunxin metax mindxdl mthreads nvidia org ray sh sigs springtide tech vastaitech
-    volcano x
+    volcano x jobset leaderworkerset serving trainer
 
     accelerator agentpool allocate allocated allocations alpha app apps arch ascend attachable
     autoscaler batch beta bind biren bound by capacity capacitytype category class clients
@@ -93,6 +95,8 @@ _VALUE: Final = re.compile(
 @lru_cache(maxsize=4096)
 def is_key_known(key: str) -> bool:
     """Return whether a label key, resource name or domain consists only of public words."""
+    if key in workloads.KEYS:
+        return True
     parts = PART.findall(key.lower())
     return all(each in _KEY_PARTS or _MODEL_NUMBER.fullmatch(each) for each in parts) and (
         not is_address(key)

@@ -128,10 +128,10 @@ def test_existing_pods_count_towards_their_role(kind, owner, labels, missing, lo
 
 
 @pytest.mark.parametrize("cluster", ["w-raycluster-x7k2p", "w-x7k2p"])
-def test_ray_pods_are_found_without_their_cluster_object(cluster):
+def test_ray_pods_are_found_without_their_cluster_object(cluster, load):
     head = pod("p", f"RayCluster/{cluster}", {"ray.io/group": "headgroup"})
 
-    assert gpus_by_pod(read(MANIFESTS["RayJob"], head, pod("s", "Job/w"))) == WORKERS
+    assert gpus(load(MANIFESTS["RayJob"], head, pod("s", "Job/w"))) == [2, 2]
 
 
 def test_a_chain_of_child_objects_counts_once(load):

@@ -1,6 +1,7 @@
 """Creates the missing pods of workloads, and the pod groups of their gangs."""
 
 import itertools
+import math
 from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
@@ -32,15 +33,15 @@ class Expander:
     def _pods(self, missing: MissingPods, new: MissingRole, link: GangLink | None) -> Iterator[Pod]:
         entry, role, gangs = missing.entry, new.role, missing.state.gangs
         key, metadata, spec = entry.key, role.template.metadata, role.template.spec
-        uid = entry.uid or key.label
+        # A Volcano Job and a batch Job may have the same label.
+        uid = entry.uid or (f"{key.group}/{key.label}" if role.name else key.label)
         owner = Owner(kind=key.kind, name=key.name, uid=uid)
         own_links = gang_links(metadata, spec, owner)
         preferences = to_preferences(spec, self._parts, labels=metadata.labels)
         names = self._names(key.namespace, f"{key.name}-{role.name}" if role.name else key.name)
         # A gang with pods that exist has started, so only wholly new replicas form one.
-        started = gangs and -(
-            -len(missing.existing) * gangs // sum(r.count for r in missing.state.roles)
-        )
+        total = sum(each.count for each in missing.state.roles)
+        started = math.ceil(len(missing.existing) * gangs / total)
         for index in range(role.count - new.count, role.count):
             links, replica = own_links, index * gangs // role.count
             if link is not None and not own_links and (gangs == 1 or replica >= started):

@@ -17,6 +17,14 @@ _GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu", "intel.com/gpu", "habana.ai/gau
 _BACKEND: Final = 'annotations["multinode/executor-backend"]'
 _DEFAULT_RESOURCES: Final = {key: {"cpu": "1", "memory": "2Gi"} for key in ("requests", "limits")}
 
+# Snapshots keep these paths and values, which this module reads.
+TERMS: Final = (
+    *FRAMEWORKS, *EXPLAINERS, _BACKEND, "model.modelFormat", "runtime", "protocolVersion",
+    "protocolVersions", "disabled", "multiModel", "supportedModelFormats.autoSelect", "workerSpec",
+    "pipelineParallelSize", "tensorParallelSize",
+)  # fmt: skip
+NAMES: Final = (*FRAMEWORKS, _CONTAINER, "mp", "ModelMesh")
+
 
 def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]) -> Field:
     """Return the service with `replicas` and a `template` for each component."""

@@ -9,6 +9,11 @@ from springtide.wire.k8s.controllers.table import WorkloadKind
 GROUP: Final = "ray.io"
 _AUTOSCALER_RESOURCES: Final = {"limits": {"cpu": "500m", "memory": "512Mi"}}
 
+# Snapshots keep these paths and values, which this module reads.
+TERMS: Final = (
+    "clusterSelector", "enableInTreeAutoscaling", "autoscalerOptions",
+)  # fmt: skip
+
 
 def resolve(root: Field, row: WorkloadKind) -> Field:
     """Add the autoscaler sidecar, and lower each group's gang minimum to its `minReplicas`."""

@@ -11,6 +11,14 @@ _STEP: Final = 'template.metadata.labels["trainer.kubeflow.org/trainjob-ancestor
 _POD: Final = "template.spec.template"
 _ASSUMED_RUNTIME: Final = Field(nest("template.spec.replicatedJobs", [{"name": _NODE}]))
 
+# Snapshots keep these paths and values, which this module reads.
+TERMS: Final = (
+    _STEP, "runtimeRef", "trainer.numNodes", "resourcesPerNode",
+    "runtimePatches.trainingRuntimeSpec", "mlPolicy.mpi.runLauncherAsNode", "podSpecOverrides",
+    "podTemplateOverrides", "targetJobs",
+)  # fmt: skip
+NAMES: Final = (_NODE, "trainer")
+
 
 def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]) -> Field:
     """Return the TrainJob with `spec.replicatedJobs` and `spec.podGroupPolicy` filled in."""

@@ -1,0 +1,57 @@
+"""The parts of custom workloads that a snapshot needs, derived from the table of workload kinds."""
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+import msgspec
+
+from springtide.wire.k8s.controllers import kserve, ray, trainer, unknown
+from springtide.wire.k8s.controllers.fields import steps
+from springtide.wire.k8s.controllers.table import TABLE
+
+_REPLICA_TYPES: Final = ("Master", "Worker", "Chief", "PS", "Evaluator", "Launcher", "Scheduler")
+_IDENTITY: Final = ("name", "generateName", "namespace", "uid", "ownerReferences")
+
+
+def _strings(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, msgspec.Struct):
+        yield from _strings(msgspec.structs.astuple(value))
+    elif isinstance(value, tuple):
+        for each in value:
+            yield from _strings(each)
+
+
+TERMS: Final = frozenset(
+    term
+    for text in _strings((TABLE, _REPLICA_TYPES, kserve.TERMS, ray.TERMS, trainer.TERMS))
+    for term in (text, *steps(text))
+)
+"""The field names, keys and enumerated values that workloads are read by."""
+KEYS: Final = frozenset(
+    {each for each in TERMS if "/" in each}
+    | {key for row in TABLE for key in (*row.name_labels, *row.role_labels)}
+)
+"""Label and annotation keys."""
+NAMES: Final = frozenset(
+    {*map(str.lower, _REPLICA_TYPES), *kserve.NAMES, *trainer.NAMES}
+    | {role.label_value or role.name for row in TABLE for role in row.roles}
+)
+"""Names and label values that have a fixed meaning."""
+
+
+def placeholder(value: dict[str, Any], group: str, kind: str) -> dict[str, Any] | None:
+    """Return enough of a misspelt or unsupported workload for a plan to report it, else None.
+
+    The spec is not kept, because nothing is known about where it holds secrets.
+    """
+    if unknown.misspelling(group, kind) is None and not unknown.runs_pods(kind, value.get("spec")):
+        return None
+    metadata = value["metadata"] if isinstance(value.get("metadata"), dict) else {}
+    return {
+        "apiVersion": value.get("apiVersion", ""),
+        "kind": kind,
+        "metadata": {key: metadata[key] for key in _IDENTITY if key in metadata},
+        "spec": {"containers": [{"resources": {}}]},
+    }
