@@ -53,6 +53,7 @@ def staged(
     clock: Clock,
     namespace: str = "",
     onlooker: Onlooker = NOBODY,
+    probes: frozenset[str] = frozenset(),
 ) -> Iterator[Stage]:
     """Give the stage; extenders, if there are calls for them, are there as long as it is used.
 
@@ -67,7 +68,9 @@ def staged(
     claimable = Claimable(storage=found.storage, devices=found.device_objects, selectors=selectors)
     judges = schedulers(found.scheduler, kinds, claimable)
     device_models = DeviceModelSelector(found, kinds, policies.device_model)
-    picture = assemble(found, kinds, spreading=judges.spreading, selector=device_models)
+    picture = assemble(
+        found, kinds, spreading=judges.spreading, selector=device_models, probes=probes
+    )
     notes: tuple[str, ...] = ()
     if namespace:
         picture, notes = within(picture, namespace)
