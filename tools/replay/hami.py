@@ -15,6 +15,7 @@ recording which nodes HAMi had registered, and checks that it reads the same dev
 import gzip
 import json
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -32,6 +33,7 @@ from springtide.wire.k8s.parts import Parts
 from springtide.wire.k8s.pods import to_pod
 from tools.replay.hami_comparing import Comparison
 from tools.replay.hami_deciding import Answers, Deciding
+from tools.replay.hami_defects import allowing_defects
 from tools.replay.hami_forms import (
     allocations_of,
     schema_pod,
@@ -55,6 +57,13 @@ def replay_scenario(scenario: Json, configs: Mapping[str, str]) -> list[str]:
 
 def replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool = False) -> Report:
     """Replay one scenario; strictly, with HAMi's peculiarities of placement."""
+    run = partial(_replay, scenario, configs)
+    if is_strict:
+        return run(is_strict=True)
+    return allowing_defects(run, scenario, configs.get(scenario["config"], ""))
+
+
+def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> Report:
     report = Report()
     steps = scenario.get("steps", ())
     try:

@@ -84,14 +84,13 @@ _ASCEND_DENIALS: Final = (
 
 
 def _ascend(config: str, flags: Json, *, is_strict: bool) -> Kind:
-    del is_strict
     read = ascend.config_from(_document(config))
     if not flags.get("enableAscend", True):
         read = ascend.AscendConfig()
     words = [chip.word for chip in read.chips]
     texts = (ascend_codec.ALLOCATED, ascend_codec.TO_ALLOCATE)
     return Kind(
-        family=ascend.Ascend(read, **_policies(flags)),
+        family=ascend.Ascend(read, **_policies(flags), is_strict=is_strict),
         registers={
             chip.word: (ascend_codec.REGISTER.format(word=chip.word), chip.count_name)
             for chip in read.chips

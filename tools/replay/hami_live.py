@@ -10,6 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -44,6 +45,7 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.parts import Parts
 from springtide.wire.k8s.pods import to_pod
+from tools.replay.hami_defects import allowing_defects
 from tools.replay.hami_forms import (
     nano,
     recorded_form,
@@ -54,7 +56,7 @@ from tools.replay.hami_forms import (
 )
 from tools.replay.hami_kinds import Json, kinds_of
 from tools.replay.hami_quotas import QuotaLimits
-from tools.replay.hami_report import Difference, Report, Skip
+from tools.replay.hami_report import FIXED_DEFECTS, Difference, Report, Skip
 
 STABLE_MAX: Final = 12
 NOW_S: Final = datetime(2026, 11, 30, tzinfo=UTC).timestamp()
@@ -63,6 +65,7 @@ TIMES: Final = frozenset({"hami.io/vgpu-time", "predicate-time", BIND_TIME})
 DIFFERENCES: Final = (
     Difference("crash", "HAMi crashes; we answer."),
     Difference("simulation", "Templates are not the live scheduler's matter."),
+    *FIXED_DEFECTS,
     Difference("forged", "Allocations that users bring are denied."),
     Difference("senseless quantity", "What makes no sense is denied; HAMi lets the pod pass."),
     Difference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),
@@ -95,6 +98,11 @@ DIFFERENCES: Final = (
 
 def replay(scenario: Json, configs: Mapping[str, str]) -> Report:
     """Replay one scenario."""
+    run = partial(_replay, scenario, configs)
+    return allowing_defects(run, scenario, configs.get(scenario["config"], ""))
+
+
+def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> Report:
     report = Report()
     registered = scenario.get("registered", {"result": "panic"})
     if registered.get("result") == "panic":
@@ -103,7 +111,7 @@ def replay(scenario: Json, configs: Mapping[str, str]) -> Report:
     if scenario["id"].startswith("mixed-"):
         report.skipped["several families"] += 1
         return report
-    world = World(scenario, configs)
+    world = World(scenario, configs, is_strict=is_strict)
     for index, step in enumerate(scenario["steps"]):
         if step["do"] == "simulate":
             report.skipped["simulation"] += 1
@@ -128,11 +136,13 @@ def replay(scenario: Json, configs: Mapping[str, str]) -> Report:
 class World:
     """The API server of one scenario, and the live scheduler beside it."""
 
-    def __init__(self, scenario: Json, configs: Mapping[str, str]) -> None:
+    def __init__(
+        self, scenario: Json, configs: Mapping[str, str], *, is_strict: bool = False
+    ) -> None:
         flags = scenario["flags"]
         self.scenario = scenario
         vendor = scenario["id"].partition("-")[0]
-        (self.kind,) = kinds_of(vendor, configs[scenario["config"]], flags)
+        (self.kind,) = kinds_of(vendor, configs[scenario["config"]], flags, is_strict=is_strict)
         self.family = self.kind.family
         self.parts = Parts()
         self.nodes: dict[str, dict[str, Any]] = {}

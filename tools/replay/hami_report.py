@@ -13,10 +13,16 @@ class Difference(msgspec.Struct, frozen=True):
     why: str
 
 
+FIXED_DEFECTS: Final = (
+    Difference("native sidecars", "They add to the app containers; HAMi takes the larger."),
+    Difference("910C pairs", "Chips go in pairs only with superPod; in HAMi always."),
+    Difference("spread and NPU networks", "One network is preferred; HAMi's spread avoids it."),
+)
 DIFFERENCES: Final = (
     Difference("bind", "Node locks and bindings are a live matter."),
     Difference("register loop", "When HAMi reads a registration again is a live matter."),
     Difference("admission", "Whom the webhook takes over or denies is not the family's matter."),
+    *FIXED_DEFECTS,
     Difference("crash", "HAMi crashes; we answer."),
     Difference("senseless quantity", "What makes no sense is refused; HAMi lets the pod pass."),
     Difference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),

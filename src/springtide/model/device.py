@@ -12,14 +12,25 @@ import msgspec
 from msgspec.structs import replace
 
 
-class MigPlacement(msgspec.Struct, frozen=True, order=True, gc=False):
-    """Where a MIG instance sits on its card: first slice and number of slices."""
+class MigPlacement(msgspec.Struct, frozen=True, order=True, omit_defaults=True, gc=False):
+    """Where a MIG instance sits on its card: first slice and number of slices.
+
+    With HAMi's `knownMigGeometries`, `start` is the instance's index in the given `geometry`.
+    """
 
     start: int
     size: int
+    geometry: int = -1
+
+    @property
+    def is_in_geometry(self) -> bool:
+        """Return whether the instance belongs to a configured geometry."""
+        return self.geometry >= 0
 
     def overlaps(self, other: "MigPlacement") -> bool:
-        """Return whether the two intervals share a slice."""
+        """Return whether the two share a slice, or need different geometries of the card."""
+        if self.geometry != other.geometry:
+            return True
         return self.start < other.start + other.size and other.start < self.start + self.size
 
 
@@ -155,10 +166,11 @@ class Allocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """What one pod got of one family: per container (init containers first) its grants.
 
     `unclaimed` are MIG reservations (device id, placement) that no grant accounts for; they occupy
-    their card all the same.
+    their card all the same. `sidecars` are the positions of the native sidecars that have grants.
     """
 
     family: str
     containers: tuple[tuple[Grant, ...], ...]
     init_count: int = 0
     unclaimed: tuple[tuple[str, MigPlacement], ...] = ()
+    sidecars: tuple[int, ...] = ()

@@ -14,7 +14,9 @@ def plain_shares(allocation: Allocation, inventory: Inventory) -> tuple[Share, .
     return tuple(
         [
             share_of(charge, position)
-            for charge in collapse(allocation.containers, allocation.init_count)
+            for charge in collapse(
+                allocation.containers, allocation.init_count, allocation.sidecars
+            )
             for position in found.get(charge.device_id, ())
         ]
     )

@@ -1,15 +1,20 @@
 """What a pod as a whole costs on each device it touches.
 
-Init containers run one after the other and never beside the app containers, so a device is charged
-the larger of the largest init container and the sum of the app containers. Every app container takes
-one sharing slot of each of its devices; init containers share one.
+A device is charged the pod's peak usage, as Kubernetes computes it for other resources. App
+containers and native sidecars add up. Any other init container runs alone, except for the sidecars
+that started before it. Each running container takes one sharing slot.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
 from springtide.model.device import Grant
+
+_Usage = tuple[int, int, int]
+"""Slots, memory in MiB and cores."""
+
+_UNUSED: _Usage = (0, 0, 0)
 
 
 class Charge(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -21,39 +26,40 @@ class Charge(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     cores: int
 
 
-def collapse(containers: Sequence[Sequence[Grant]], init_count: int) -> tuple[Charge, ...]:
+def collapse(
+    containers: Sequence[Sequence[Grant]], init_count: int, sidecars: Sequence[int] = ()
+) -> tuple[Charge, ...]:
     """Return the charges of a pod, sorted by device id; the first `init_count` lists are init."""
-    app = _by_device(containers[init_count:])
-    if not any(containers[:init_count]):
-        return tuple([_charge(device_id, (), app[device_id]) for device_id in sorted(app)])
-    init = _by_device(containers[:init_count])
+    running: dict[str, _Usage] = {}
+    peaks: dict[str, _Usage] = {}
+    for position, grants in enumerate(containers):
+        for grant in grants:
+            slots, memory_mib, cores = running.get(grant.device_id, _UNUSED)
+            usage = (slots + 1, memory_mib + grant.memory_mib, cores + grant.cores)
+            if position >= init_count or position in sidecars:
+                running[grant.device_id] = usage
+            else:
+                peaks[grant.device_id] = _larger(peaks.get(grant.device_id, _UNUSED), usage)
+    # A hand-written allocation may be negative; it frees nothing.
+    for device_id, usage in running.items():
+        peaks[device_id] = _larger(peaks.get(device_id, _UNUSED), usage)
     return tuple(
-        _charge(device_id, init.get(device_id, ()), app.get(device_id, ()))
-        for device_id in sorted(init.keys() | app.keys())
+        [
+            Charge(device_id=device_id, slots=slots, memory_mib=memory_mib, cores=cores)
+            for device_id, (slots, memory_mib, cores) in sorted(peaks.items())
+        ]
     )
 
 
-def _by_device(containers: Iterable[Iterable[Grant]]) -> dict[str, list[Grant]]:
-    grants: dict[str, list[Grant]] = {}
-    for container in containers:
-        for grant in container:
-            grants.setdefault(grant.device_id, []).append(grant)
-    return grants
+def peak(amounts: Sequence[int], init_count: int, sidecars: Sequence[int]) -> int:
+    """Return a pod's peak usage of one resource, given the amount of each container."""
+    running = highest = 0
+    for position, amount in enumerate(amounts):
+        highest = max(highest, running + amount)
+        if position >= init_count or position in sidecars:
+            running += amount
+    return highest
 
 
-def _charge(device_id: str, init: Sequence[Grant], app: Sequence[Grant]) -> Charge:
-    if not init and len(app) == 1:
-        only = app[0]
-        # Written by hand, an allocation may be negative; it frees nothing.
-        memory_mib, cores = max(only.memory_mib, 0), max(only.cores, 0)
-        return Charge(device_id=device_id, slots=1, memory_mib=memory_mib, cores=cores)
-    return Charge(
-        device_id=device_id,
-        slots=max(len(app), 1),
-        memory_mib=max(_most(g.memory_mib for g in init), sum(g.memory_mib for g in app)),
-        cores=max(_most(g.cores for g in init), sum(g.cores for g in app)),
-    )
-
-
-def _most(numbers: Iterable[int]) -> int:
-    return max(numbers, default=0)
+def _larger(one: _Usage, other: _Usage) -> _Usage:
+    return max(one[0], other[0]), max(one[1], other[1]), max(one[2], other[2])

@@ -1,11 +1,12 @@
 """A whole pod on one node, container by container.
 
-Init containers are tried one by one, each against the node as it is now: they run alone and do not
-see each other's use. App containers run together: they are tried in order against one trial that
-each of them fills further. The first container that is refused refuses the pod.
+App containers and native sidecars run together: they are placed in order on one shared trial. Any
+other init container sees only the sidecars before it, and leaves no usage behind. The first
+container that is rejected rejects the pod.
 """
 
 from collections.abc import Callable, Sequence
+from copy import copy
 from typing import TypeVar
 
 from springtide.model.device import Grant
@@ -17,12 +18,30 @@ TrialT = TypeVar("TrialT")
 Grants = tuple[Grant, ...]
 
 
+def long_running(
+    requests: Sequence[RequestT | None], init_count: int, sidecars: Sequence[int]
+) -> list[RequestT]:
+    """Return the requests of the native sidecars and the app containers."""
+    together = (*(requests[position] for position in sidecars), *requests[init_count:])
+    return [each for each in together if each is not None]
+
+
+def split_independent(
+    requests: Sequence[RequestT | None], init_count: int, sidecars: Sequence[int]
+) -> tuple[list[RequestT], list[RequestT]]:
+    """Split requests into those that see the node unchanged, and those that see earlier ones."""
+    present = [each for each in requests if each is not None]
+    count = 1 + sum(each is not None for each in requests[: min(sidecars, default=init_count)])
+    return present[:count], present[count:]
+
+
 def place_containers(
     requests: Sequence[RequestT | None],
     *,
     init_count: int,
     fresh: Callable[[], TrialT],
     fit: Callable[[TrialT, RequestT], Grants | Refusal],
+    sidecars: Sequence[int] = (),
 ) -> tuple[Grants, ...] | Refusal:
     """Return each container's grants (none where it asks for none), or the first refusal.
 
@@ -35,10 +54,12 @@ def place_containers(
             containers.append(())
             continue
         trial = fresh() if shared is None else shared
+        if position >= init_count or position in sidecars:
+            shared = trial
+        elif trial is shared:
+            trial = copy(trial)
         granted = fit(trial, request)
         if isinstance(granted, Refusal):
             return granted
-        if position >= init_count:
-            shared = trial
         containers.append(granted)
     return tuple(containers)

@@ -6,7 +6,7 @@ devices are tried and the checks of their use are those of HAMi's standard fit, 
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Final
+from typing import Final, Self
 
 import msgspec
 from msgspec.structs import replace
@@ -47,6 +47,14 @@ class Trial:
         self.memory_mib = [use.memory_mib for use in uses]
         self.cores = [use.cores for use in uses]
         self.opaque = [use.opaque for use in uses]
+
+    def __copy__(self) -> Self:
+        """Return a trial that can be charged without changing this one."""
+        clone = object.__new__(type(self))
+        for name in (*Trial.__slots__, *self.__slots__):
+            value = getattr(self, name)
+            setattr(clone, name, value.copy() if isinstance(value, list) else value)
+        return clone
 
     def order(
         self,

@@ -13,6 +13,7 @@ from springtide.model.pod import Container, Pod
 from springtide.model.refusal import Refusal
 from springtide.vendors.ascend.config import FAMILY_NAME, SOFT, AscendConfig, Chip
 from springtide.wire.hami import keys
+from springtide.wire.hami.allocations import sidecars_of
 from springtide.wire.hami.numbers import parse_bool
 
 SPLIT_MODE: Final = "huawei.com/vnpu-mode"
@@ -32,11 +33,12 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     cores: int = 0
     use_ids: Names = None
     avoid_ids: Names = None
+    is_strict: bool = False
 
     @property
     def needs_pairs(self) -> bool:
-        """Return whether the request is served with whole modules."""
-        return self.chip.is_paired and self.count > 1
+        """Return whether the request is served with whole modules; HAMi 2.10 ignores `superPod`."""
+        return self.chip.is_paired and (self.chip.is_super_pod or self.is_strict) and self.count > 1
 
 
 Wanted = tuple[Request, ...]
@@ -48,11 +50,13 @@ class AscendAsk(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=F
 
     requests: tuple[Wanted | None, ...]
     init_count: int = 0
+    sidecars: tuple[int, ...] = ()
     node_policy: str
     device_policy: str
     weights: Weights = EVEN
     numa_bind: bool = False
     is_soft: bool = False
+    is_strict: bool = False
 
     @property
     def family(self) -> str:
@@ -94,12 +98,12 @@ def is_soft(pod: Pod) -> bool:
 
 
 def ask_of(
-    pod: Pod, config: AscendConfig, *, node_policy: str, device_policy: str
+    pod: Pod, config: AscendConfig, *, node_policy: str, device_policy: str, is_strict: bool = False
 ) -> AscendAsk | Refusal | None:
     """Return what the pod asks; None if it asks nothing, a Refusal if the ask makes no sense."""
     requests: list[Wanted | None] = []
     for container in (*pod.spec.init_containers, *pod.spec.containers):
-        wanted = _wanted(container, pod, config)
+        wanted = _wanted(container, pod, config, is_strict=is_strict)
         if isinstance(wanted, Refusal):
             return wanted
         requests.append(wanted or None)
@@ -113,11 +117,13 @@ def ask_of(
     return AscendAsk(
         requests=tuple(requests),
         init_count=len(pod.spec.init_containers),
+        sidecars=sidecars_of(pod, requests, is_strict=is_strict),
         node_policy=notes.get(keys.NODE_POLICY, node_policy),
         device_policy=notes.get(keys.DEVICE_POLICY, device_policy),
         weights=weights,
         numa_bind=parse_bool(notes.get(keys.NUMA_BIND, "")) is True,
         is_soft=is_soft(pod),
+        is_strict=is_strict,
     )
 
 
@@ -153,14 +159,16 @@ def cores_asked(request: Request) -> int:
     return min(request.cores, PERCENT)
 
 
-def _wanted(container: Container, pod: Pod, config: AscendConfig) -> Wanted | Refusal:
+def _wanted(
+    container: Container, pod: Pod, config: AscendConfig, *, is_strict: bool
+) -> Wanted | Refusal:
     found: list[Request] = []
     for chip in config.chips:
         request = request_of(container, chip, pod)
         if isinstance(request, Refusal):
             return request
         if request is not None:
-            found.append(request)
+            found.append(msgspec.structs.replace(request, is_strict=is_strict))
     return tuple(found)
 
 

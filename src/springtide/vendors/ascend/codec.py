@@ -20,7 +20,7 @@ from springtide.model.refusal import Refusal
 from springtide.vendors.ascend.ask import request_of
 from springtide.vendors.ascend.config import FAMILY_NAME, SOFT, AscendConfig, Chip
 from springtide.wire.hami import Malformed, containers, register
-from springtide.wire.hami.allocations import fell_back, realigned, without_ended_init
+from springtide.wire.hami.allocations import fell_back, realigned, sidecars_of, without_ended_init
 
 REGISTER: Final = "hami.io/node-register-{word}"
 TO_ALLOCATE: Final = "hami.io/{word}-devices-to-allocate"
@@ -67,7 +67,9 @@ def encode(allocation: Allocation, config: AscendConfig) -> dict[str, str]:
     return annotations
 
 
-def decode(pod: Pod, config: AscendConfig) -> Allocation | Refusal | None:
+def decode(
+    pod: Pod, config: AscendConfig, *, is_strict: bool = False
+) -> Allocation | Refusal | None:
     """Return what the pod holds; a Refusal if it cannot be read, None if nothing is written."""
     named = _named(ALLOCATED, pod.annotations, config)
     if not named or fell_back(pod):
@@ -78,10 +80,12 @@ def decode(pod: Pod, config: AscendConfig) -> Allocation | Refusal | None:
         if isinstance(answer, Refusal):
             return answer
         written.append(answer)
+    aligned = without_ended_init(_merged(written), pod, is_strict=is_strict)
     return Allocation(
         family=FAMILY_NAME,
-        containers=without_ended_init(_merged(written), pod),
+        containers=aligned,
         init_count=len(pod.spec.init_containers),
+        sidecars=sidecars_of(pod, aligned, is_strict=is_strict),
     )
 
 

@@ -43,10 +43,12 @@ class Ascend:
         *,
         node_policy: str = "binpack",
         device_policy: str = "spread",
+        is_strict: bool = False,
     ) -> None:
         self.config = DEFAULT_CONFIG if config is None else config
         self._node_policy = node_policy
         self._device_policy = device_policy
+        self._is_strict = is_strict
 
     @property
     def name(self) -> str:
@@ -84,7 +86,11 @@ class Ascend:
     def ask(self, pod: Pod) -> AscendAsk | Refusal | None:
         """Return what the pod wants of this family; None if nothing, a Refusal if it makes no sense."""
         return ask_of(
-            pod, self.config, node_policy=self._node_policy, device_policy=self._device_policy
+            pod,
+            self.config,
+            node_policy=self._node_policy,
+            device_policy=self._device_policy,
+            is_strict=self._is_strict,
         )
 
     def spell(self, portion: Portion) -> Spelling | Refusal:
@@ -148,7 +154,7 @@ class Ascend:
 
     def stated(self, pod: Pod) -> AmountList:
         """Return what admission holds against a quota: amounts that the pod states outright."""
-        return quota.stated_by(pod, self.config)
+        return quota.stated_by(pod, self.config, is_strict=self._is_strict)
 
     def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
         """Return nothing: quotas are not looked at when a pod is placed."""
@@ -167,7 +173,7 @@ class Ascend:
 
     def decode(self, pod: Pod) -> Allocation | Refusal | None:
         """Return what a running pod holds; a Refusal if unreadable, None if nothing is written."""
-        return codec.decode(pod, self.config)
+        return codec.decode(pod, self.config, is_strict=self._is_strict)
 
     def detail(self, ask: Hashable, inventory: Inventory, refusal: Refusal) -> str:
         """Return the numbers behind a refusal, such as `12000 MiB asked, 11441 MiB a card`."""

@@ -34,10 +34,14 @@ def place(ask: AscendAsk, view: DeviceView, *, ranks: tuple[int, ...] = ()) -> A
     def fit(trial: Trial, wanted: Wanted) -> Grants | Refusal:
         return fit_container(ask, wanted, trial)
 
-    containers = place_containers(ask.requests, init_count=ask.init_count, fresh=fresh, fit=fit)
+    containers = place_containers(
+        ask.requests, init_count=ask.init_count, fresh=fresh, fit=fit, sidecars=ask.sidecars
+    )
     if isinstance(containers, Refusal):
         return containers
-    return Allocation(family=FAMILY_NAME, containers=containers, init_count=ask.init_count)
+    return Allocation(
+        family=FAMILY_NAME, containers=containers, init_count=ask.init_count, sidecars=ask.sidecars
+    )
 
 
 def fit_container(ask: AscendAsk, wanted: Wanted, trial: Trial) -> Grants | Refusal:

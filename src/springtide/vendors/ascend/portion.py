@@ -4,6 +4,9 @@ Ids play no part, so that chips which are equal but for their names are equal he
 are per cent, whatever the chip has, and are left out.
 """
 
+from collections.abc import Sequence
+
+from springtide.engine.placement.containers import long_running
 from springtide.engine.placement.family import Portion
 from springtide.engine.placement.filters import type_matches
 from springtide.model.device import Device
@@ -13,7 +16,9 @@ from springtide.vendors.ascend.ask import AscendAsk, Wanted, cores_asked, memory
 def portion_of(ask: AscendAsk, device: Device) -> Portion | None:
     """Return what the ask takes of each chip like this one, None if it takes none like it."""
     init = _of_kind(ask.requests[: ask.init_count], device)
-    together = _of_kind(ask.requests[ask.init_count :], device) or init[:1]
+    together = (
+        _of_kind(long_running(ask.requests, ask.init_count, ask.sidecars), device) or init[:1]
+    )
     if not together or not device.is_healthy:
         return None
     return Portion(
@@ -23,7 +28,7 @@ def portion_of(ask: AscendAsk, device: Device) -> Portion | None:
     )
 
 
-def _of_kind(containers: tuple[Wanted | None, ...], device: Device) -> Wanted:
+def _of_kind(containers: Sequence[Wanted | None], device: Device) -> Wanted:
     return tuple(
         each
         for wanted in containers

@@ -24,10 +24,14 @@ _NOTHING: Final = Inventory(FAMILY_NAME, ())
 
 
 def scores(ask: AscendAsk, columns: DeviceColumns, rows: Rows, *, loads: Float32) -> Float32:
-    """Return each row's score, given how loaded it is; negative under the node policy spread."""
-    if any(request.chip.is_networked for request in ask.all_requests()):
-        loads = loads + _closeness(ask, columns, rows)
-    return -loads if ask.node_policy == SPREAD else loads
+    """Return each row's score: the load, negated under spread, plus a network bonus."""
+    is_spread = ask.node_policy == SPREAD
+    signed = -loads if is_spread else loads
+    if not any(request.chip.is_networked for request in ask.all_requests()):
+        return signed
+    bonus = _closeness(ask, columns, rows)
+    # HAMi 2.10 negates the bonus with the load, so that spread prefers the worse network.
+    return signed - bonus if is_spread and ask.is_strict else signed + bonus
 
 
 def _closeness(ask: AscendAsk, columns: DeviceColumns, rows: Rows) -> Float32:

@@ -5,12 +5,13 @@ HAMi holds NPUs against a quota at admission only, so that placing a pod does no
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from springtide.engine.placement.collapse import collapse
+from springtide.engine.placement.collapse import collapse, peak
 from springtide.model.device import Allocation, Grant
 from springtide.model.pod import Container, Pod
 from springtide.model.resources import AmountList
 from springtide.vendors.ascend.ask import Request, request_of
 from springtide.vendors.ascend.config import AscendConfig, Chip
+from springtide.wire.hami.allocations import sidecars_of
 
 
 def factors_of(config: AscendConfig) -> Mapping[str, int]:
@@ -26,15 +27,17 @@ def charges_of(allocation: Allocation, config: AscendConfig) -> AmountList:
     return tuple(pair for chip in config.chips for pair in _held(allocation, chip))
 
 
-def stated_by(pod: Pod, config: AscendConfig) -> AmountList:
-    """Return what a pod states outright: the larger of its apps together and its largest init."""
-    return tuple(pair for chip in config.chips for pair in _stated_of(chip, pod))
+def stated_by(pod: Pod, config: AscendConfig, *, is_strict: bool = False) -> AmountList:
+    """Return the peak of the amounts that the pod's containers state explicitly."""
+    return tuple(
+        pair for chip in config.chips for pair in _stated_of(chip, pod, is_strict=is_strict)
+    )
 
 
 def _held(allocation: Allocation, chip: Chip) -> Iterator[tuple[str, int]]:
     own = [_of_word(grants, chip.word) for grants in allocation.containers]
     if any(own):
-        charges = collapse(own, allocation.init_count)
+        charges = collapse(own, allocation.init_count, allocation.sidecars)
         memory_mib = sum(each.memory_mib for each in charges)
         yield from _named(chip, memory_mib, sum(each.cores for each in charges))
 
@@ -43,12 +46,12 @@ def _of_word(grants: Sequence[Grant], word: str) -> tuple[Grant, ...]:
     return tuple(grant for grant in grants if grant.type == word)
 
 
-def _stated_of(chip: Chip, pod: Pod) -> Iterator[tuple[str, int]]:
-    inits = [_stated(each, chip, pod) for each in pod.spec.init_containers]
-    apps = [_stated(each, chip, pod) for each in pod.spec.containers]
+def _stated_of(chip: Chip, pod: Pod, *, is_strict: bool) -> Iterator[tuple[str, int]]:
+    init = pod.spec.init_containers
+    stated = [_stated(each, chip, pod) for each in (*init, *pod.spec.containers)]
+    sidecars = sidecars_of(pod, stated, is_strict=is_strict)
     memory_mib, cores = (
-        max(max((each[part] for each in inits), default=0), sum(each[part] for each in apps))
-        for part in (0, 1)
+        peak([each[part] for each in stated], len(init), sidecars) for part in (0, 1)
     )
     if memory_mib or cores:
         yield from _named(chip, memory_mib, cores)

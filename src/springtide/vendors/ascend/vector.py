@@ -23,6 +23,7 @@ from springtide.engine.placement.cells import (
     table,
     without_alarm,
 )
+from springtide.engine.placement.containers import split_independent
 from springtide.engine.placement.family import ACCEPTED, Rows, Verdicts
 from springtide.engine.placement.filters import type_matches
 from springtide.engine.placement.order import MUTEX, has_token
@@ -40,17 +41,16 @@ _TABLES_MAX: Final = 4096
 def evaluate(ask: AscendAsk, columns: DeviceColumns, rows: Rows) -> Verdicts:
     """Return the verdicts over these rows: the first refusing request's, or that all pass."""
     cells = AscendCells(columns, rows)
-    init = [wanted for wanted in ask.requests[: ask.init_count] if wanted is not None]
-    app = [wanted for wanted in ask.requests[ask.init_count :] if wanted is not None]
+    independent, dependent = split_independent(ask.requests, ask.init_count, ask.sidecars)
     verdicts: Verdicts | None = None
-    for wanted in dict.fromkeys([*init, *app[:1]]):
+    for wanted in dict.fromkeys(independent):
         for index, request in enumerate(wanted):
             answer = _judged(cells, ask, request)
             if index:
                 answer.is_exact[:] = False
             verdicts = answer if verdicts is None else joined(verdicts, answer)
     assert verdicts is not None
-    if len(app) > 1:
+    if dependent:
         np.logical_and(verdicts.is_exact, ~verdicts.fits, out=verdicts.is_exact)
     return verdicts
 

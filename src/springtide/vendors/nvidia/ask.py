@@ -11,7 +11,9 @@ from springtide.engine.placement.trial import PERCENT
 from springtide.model.pod import Container, Pod
 from springtide.model.refusal import Refusal
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
+from springtide.vendors.nvidia.geometries import ModelGeometries
 from springtide.wire.hami import keys
+from springtide.wire.hami.allocations import sidecars_of
 from springtide.wire.hami.numbers import parse_bool
 
 USE_TYPES: Final = "nvidia.com/use-gputype"
@@ -61,6 +63,7 @@ class NvidiaAsk(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=F
 
     requests: tuple[Request | None, ...]
     init_count: int = 0
+    sidecars: tuple[int, ...] = ()
     node_policy: str
     device_policy: str
     weights: Weights = EVEN
@@ -72,6 +75,7 @@ class NvidiaAsk(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=F
     vgpu_mode: str | None = None
     allowance: Allowance | None = None
     is_strict: bool = False
+    geometries: tuple[ModelGeometries, ...] = ()
 
     @property
     def family(self) -> str:
@@ -119,6 +123,7 @@ def ask_of(
     return NvidiaAsk(
         requests=tuple(requests),
         init_count=len(pod.spec.init_containers),
+        sidecars=sidecars_of(pod, requests, is_strict=is_strict),
         node_policy=notes.get(keys.NODE_POLICY, node_policy),
         device_policy=notes.get(keys.DEVICE_POLICY, device_policy),
         weights=weights,
@@ -129,6 +134,7 @@ def ask_of(
         numa_bind=parse_bool(notes.get(keys.NUMA_BIND, "")) is True,
         vgpu_mode=notes.get(VGPU_MODE),
         is_strict=is_strict,
+        geometries=config.geometries or (),
     )
 
 

@@ -17,6 +17,7 @@ from springtide.model.device import Device, DeviceView, Inventory, MigPlacement
 from springtide.vendors.nvidia import mig
 from springtide.vendors.nvidia.ask import NvidiaAsk, Request
 from springtide.vendors.nvidia.config import FAMILY_NAME
+from springtide.vendors.nvidia.geometries import profiles_of
 from springtide.vendors.nvidia.quota import Bound
 
 _ELIGIBILITIES_MAX: Final = 16384
@@ -76,7 +77,7 @@ def mode_ok(ask: NvidiaAsk, mode: str) -> bool:
 class CardTrial(Trial):
     """A trial of cards that may be cut into MIG instances, with what a quota allows the pod."""
 
-    __slots__ = ("bound", "eligible", "kind", "occupied")
+    __slots__ = ("bound", "eligible", "geometries", "kind", "occupied")
 
     def __init__(
         self,
@@ -90,6 +91,7 @@ class CardTrial(Trial):
         super().__init__(view, ranks)
         self.bound = bound
         self.kind = kind
+        self.geometries = ask.geometries
         self.eligible = eligibility(ask, kind)
         self.occupied = [use.occupied for use in view.uses]
 
@@ -113,7 +115,8 @@ class CardTrial(Trial):
         self, position: int, queued: Sequence[int], *, memory_mib: int
     ) -> mig.Instance | None:
         """Return the MIG instance that a request would get after those queued, or None."""
-        profiles = self.devices[position].mig_profiles
+        device = self.devices[position]
+        profiles = device.mig_profiles or profiles_of(self.geometries, device.type)
         occupied = list(self.occupied[position])
         for earlier_mib in queued:
             earlier = mig.select(profiles, occupied, memory_mib=earlier_mib)

@@ -16,8 +16,9 @@ from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal
 from springtide.vendors.nvidia.ask import request_of
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
+from springtide.vendors.nvidia.geometries import decode_instance, encode_instance
 from springtide.wire.hami import Malformed, colon, containers, keys, links, mig, register
-from springtide.wire.hami.allocations import fell_back, realigned, without_ended_init
+from springtide.wire.hami.allocations import fell_back, realigned, sidecars_of, without_ended_init
 
 REGISTER: Final = "hami.io/node-nvidia-register"
 PAIR_SCORES: Final = "hami.io/node-nvidia-score"
@@ -53,15 +54,18 @@ def inventory_of(node: Node) -> Inventory | Refusal | None:
 
 def encode(allocation: Allocation) -> dict[str, str]:
     """Return the pod annotations that the device plugin reads."""
-    text = containers.encode(allocation.containers)
+    granted = [tuple(map(encode_instance, grants)) for grants in allocation.containers]
+    text = containers.encode(granted)
     annotations = {TO_ALLOCATE: text, ALLOCATED: text}
-    reservations = list(_reservations(allocation.containers))
+    reservations = list(_reservations(granted))
     if reservations:
         annotations[MIG_ALLOCATIONS] = mig.encode(reservations)
     return annotations
 
 
-def decode(pod: Pod, config: NvidiaConfig) -> Allocation | Refusal | None:
+def decode(
+    pod: Pod, config: NvidiaConfig, *, is_strict: bool = False
+) -> Allocation | Refusal | None:
     """Return what the pod holds; a Refusal if it cannot be read, None if nothing is written.
 
     A pod that fell back to waiting after a failed bind holds nothing, whatever is still written.
@@ -73,17 +77,20 @@ def decode(pod: Pod, config: NvidiaConfig) -> Allocation | Refusal | None:
         written = containers.entries(text)
     except Malformed as fault:
         return unreadable(FAMILY_NAME, pod, f"{ALLOCATED}: {fault}")
+    if "[" in text:
+        written = tuple(tuple(map(decode_instance, grants)) for grants in written)
     reservations = _read_reservations(pod)
     granted = _with_instances(written, reservations) if reservations else written
     is_asking = [
         request_of(container, config) is not None
         for container in (*pod.spec.init_containers, *pod.spec.containers)
     ]
-    aligned = without_ended_init(realigned(granted, is_asking), pod)
+    aligned = without_ended_init(realigned(granted, is_asking), pod, is_strict=is_strict)
     return Allocation(
         family=FAMILY_NAME,
         containers=aligned,
         init_count=len(pod.spec.init_containers),
+        sidecars=sidecars_of(pod, aligned, is_strict=is_strict),
         unclaimed=_unclaimed(reservations, aligned),
     )
 
@@ -164,6 +171,6 @@ def _unclaimed(
     left = [(reservation.device_id, reservation.placement) for reservation in reservations]
     for grants in allocated:
         for grant in grants:
-            if grant.mig_placement is not None:
+            if grant.mig_placement is not None and not grant.mig_placement.is_in_geometry:
                 left.remove((grant.device_id, grant.mig_placement))
     return tuple(left)

@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 
 from springtide.engine.placement.configured import read_section
+from springtide.vendors.nvidia.geometries import ModelGeometries
 
 FAMILY_NAME: Final = "NVIDIA"
 """The family's name: HAMi's common word, and the type that requests and allocations carry."""
@@ -36,6 +37,9 @@ class NvidiaConfig(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     hides_cards: bool = msgspec.field(name="overwriteEnv", default=False)
     core_policy: str = msgspec.field(name="gpuCorePolicy", default="")
     runtime_class: str = msgspec.field(name="runtimeClassName", default="")
+    geometries: tuple[ModelGeometries, ...] | None = msgspec.field(
+        name="knownMigGeometries", default=None
+    )
 
     @property
     def names(self) -> frozenset[str]:

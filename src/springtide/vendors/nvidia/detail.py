@@ -9,6 +9,7 @@ from springtide.engine.placement.reasons import Reason
 from springtide.engine.placement.trial import PERCENT
 from springtide.model.device import Inventory
 from springtide.model.refusal import Refusal
+from springtide.vendors.nvidia import geometries
 from springtide.vendors.nvidia.ask import NvidiaAsk, Request
 from springtide.vendors.nvidia.cards import memory_asked
 
@@ -32,6 +33,7 @@ def _descriptions(ask: NvidiaAsk) -> Mapping[str, Describe]:
         Reason.CARD_TIME_SLICING_EXHAUSTED: detail.slots,
         Reason.CARD_NOT_HEALTH: detail.unhealthy,
         Reason.CARD_CORDONED: _cordoned,
+        Reason.CARD_MIG_TOPOLOGY_INFEASIBLE: partial(_geometries, ask),
     }
 
 
@@ -65,6 +67,12 @@ def _types(ask: NvidiaAsk, devices: Devices) -> str:
     asked += [f"type {', '.join(ask.avoid_types)} unwanted"] if ask.avoid_types else []
     asked += [f"mode {ask.vgpu_mode} asked, {modes or 'none'} registered"] if ask.vgpu_mode else []
     return f"{', '.join(asked)}; the node has {present}" if asked else f"the node has {present}"
+
+
+def _geometries(ask: NvidiaAsk, devices: Devices) -> str:
+    cards = filter(geometries.uses_geometries, devices)
+    is_known = all(geometries.profiles_of(ask.geometries, card.type) for card in cards)
+    return "" if is_known else geometries.MISSING
 
 
 def _cordoned(devices: Devices) -> str:

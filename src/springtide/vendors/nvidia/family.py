@@ -163,7 +163,7 @@ class Nvidia:
 
     def stated(self, pod: Pod) -> AmountList:
         """Return what admission holds against a quota: amounts that the pod states outright."""
-        return quota.stated_by(pod, self.config)
+        return quota.stated_by(pod, self.config, is_strict=self._is_strict)
 
     def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
         """Return the most that such a pod could take of any of these cards."""
@@ -180,7 +180,7 @@ class Nvidia:
 
     def decode(self, pod: Pod) -> Allocation | Refusal | None:
         """Return what a running pod holds; a Refusal if unreadable, None if nothing is written."""
-        return codec.decode(pod, self.config)
+        return codec.decode(pod, self.config, is_strict=self._is_strict)
 
     def detail(self, ask: Hashable, inventory: Inventory, refusal: Refusal) -> str:
         """Return the numbers behind a refusal, such as `12000 MiB asked, 11441 MiB a card`."""

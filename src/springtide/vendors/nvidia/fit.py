@@ -19,6 +19,7 @@ from springtide.vendors.nvidia import mig, topology
 from springtide.vendors.nvidia.ask import NvidiaAsk, Request
 from springtide.vendors.nvidia.cards import CardTrial, memory_asked
 from springtide.vendors.nvidia.config import FAMILY_NAME
+from springtide.vendors.nvidia.geometries import uses_geometries
 from springtide.vendors.nvidia.quota import Bound
 from springtide.vendors.nvidia.screening import ceilings
 
@@ -39,10 +40,27 @@ def place(ask: NvidiaAsk, view: DeviceView, *, ranks: tuple[int, ...] = ()) -> A
             bound.note(granted)
         return granted
 
-    containers = place_containers(ask.requests, init_count=ask.init_count, fresh=fresh, fit=fit)
+    containers = place_containers(
+        ask.requests,
+        init_count=ask.init_count,
+        fresh=fresh,
+        fit=fit,
+        sidecars=_additive_init(ask, kind),
+    )
     if isinstance(containers, Refusal):
         return containers
-    return Allocation(family=FAMILY_NAME, containers=containers, init_count=ask.init_count)
+    return Allocation(
+        family=FAMILY_NAME, containers=containers, init_count=ask.init_count, sidecars=ask.sidecars
+    )
+
+
+def _additive_init(ask: NvidiaAsk, inventory: Inventory) -> Sequence[int]:
+    """Return the positions of the init containers whose usage later containers must see."""
+    # The kubelet allocates for all containers before it starts one, and applying another
+    # geometry would destroy the instance of an init container.
+    if ask.geometries and all(map(uses_geometries, inventory.devices)):
+        return range(ask.init_count)
+    return ask.sidecars
 
 
 def fit_container(ask: NvidiaAsk, request: Request, trial: CardTrial) -> Grants | Refusal:
@@ -251,6 +269,6 @@ def _instance_grant(position: int, memory_mib: int, trial: CardTrial) -> Grant |
         type=FAMILY_NAME,
         memory_mib=profile.memory_mib,
         cores=profile.cores,
-        profile=profile.name,
+        profile="" if instance.placement.is_in_geometry else profile.name,
         mig_placement=instance.placement,
     )

@@ -2,6 +2,7 @@
 
 The smallest profile with enough memory that still has a free legal placement is taken. Small shapes
 are placed from the high end, others from the low end, which keeps room for the large ones.
+Profiles that come from `geometries` are tried in configured order instead.
 """
 
 from collections.abc import Sequence
@@ -43,6 +44,8 @@ def _options(
     profiles: tuple[MigProfile, ...],
 ) -> tuple[tuple[MigProfile, tuple[MigPlacement, ...]], ...]:
     """Return the profiles from small to large, each with its placements in order of preference."""
+    if any(each.is_in_geometry for profile in profiles for each in profile.placements):
+        return tuple((profile, profile.placements) for profile in profiles)
     named = {profile.name: profile for profile in reversed(profiles)}
     by_size = sorted(profiles, key=lambda profile: (profile.memory_mib, profile.slices))
     return tuple((profile, _preferred(named[profile.name])) for profile in by_size)

@@ -3,6 +3,7 @@
 Ids play no part, so that cards which are equal but for their names are equal here.
 """
 
+from springtide.engine.placement.containers import long_running
 from springtide.engine.placement.family import Portion
 from springtide.engine.placement.filters import type_matches, type_ok
 from springtide.engine.placement.trial import PERCENT
@@ -17,8 +18,7 @@ def portion_of(ask: NvidiaAsk, device: Device) -> Portion | None:
     if not _suits(ask, device):
         return None
     init = [each for each in ask.requests[: ask.init_count] if each is not None]
-    app = [each for each in ask.requests[ask.init_count :] if each is not None]
-    together = app or init[:1]
+    together = long_running(ask.requests, ask.init_count, ask.sidecars) or init[:1]
     return Portion(
         count=sum(each.count for each in together),
         memory_mib=max(memory_asked(each, device) for each in together),

@@ -1,7 +1,7 @@
 """What NVIDIA cards count for against the quota of a namespace, and how a quota bounds an ask.
 
-Memory and cores are limited, each under its resource name. A pod counts as it is charged: per card the
-larger of what its init containers take and what its app containers take together.
+Memory and cores are limited, each under its resource name. A pod counts as it is charged: its peak
+usage of each card.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 from msgspec import structs
 
-from springtide.engine.placement.collapse import collapse
+from springtide.engine.placement.collapse import collapse, peak
 from springtide.engine.placement.trial import PERCENT
 from springtide.model.device import Allocation, Grant
 from springtide.model.device_columns import DeviceColumns
@@ -18,6 +18,7 @@ from springtide.model.resources import AmountList
 from springtide.vendors.nvidia import mig
 from springtide.vendors.nvidia.ask import Allowance, NvidiaAsk, Request, request_of
 from springtide.vendors.nvidia.config import NvidiaConfig
+from springtide.wire.hami.allocations import sidecars_of
 
 _NOTHING = -1
 """Less than any pod takes, even one that asks for nothing of the resource."""
@@ -38,11 +39,13 @@ class Bound:
     Init containers come first; every container is told by what it was granted.
     """
 
-    __slots__ = ("_allowance", "_granted", "_init_count")
+    __slots__ = ("_allowance", "_granted", "_init_count", "_sidecars")
 
     def __init__(self, ask: NvidiaAsk, allowance: Allowance) -> None:
         self._allowance = allowance
         self._init_count = sum(each is not None for each in ask.requests[: ask.init_count])
+        requesting = [at for at, each in enumerate(ask.requests) if each is not None]
+        self._sidecars = [requesting.index(at) for at in ask.sidecars]
         self._granted: list[Grants] = []
 
     def note(self, grants: Grants) -> None:
@@ -51,7 +54,7 @@ class Bound:
 
     def allows(self, grants: Grants) -> bool:
         """Return whether the next container may have so much on top."""
-        sums = held([*self._granted, grants], self._init_count)
+        sums = held([*self._granted, grants], self._init_count, self._sidecars)
         return self._allowance.covers(sums.memory_mib, sums.cores)
 
 
@@ -63,16 +66,16 @@ def factors_of(config: NvidiaConfig) -> Mapping[str, int]:
 
 def charges_of(allocation: Allocation, config: NvidiaConfig) -> AmountList:
     """Return what an allocation counts for."""
-    return _named(held(allocation.containers, allocation.init_count), config)
+    return _named(held(allocation.containers, allocation.init_count, allocation.sidecars), config)
 
 
-def stated_by(pod: Pod, config: NvidiaConfig) -> AmountList:
-    """Return what a pod states outright: the larger of its apps together and its largest init."""
-    inits = [_stated(each, config) for each in pod.spec.init_containers]
-    apps = [_stated(each, config) for each in pod.spec.containers]
+def stated_by(pod: Pod, config: NvidiaConfig, *, is_strict: bool = False) -> AmountList:
+    """Return the peak of the amounts that the pod's containers state explicitly."""
+    init = pod.spec.init_containers
+    stated = [_stated(each, config) for each in (*init, *pod.spec.containers)]
+    sidecars = sidecars_of(pod, stated, is_strict=is_strict)
     memory_mib, cores = (
-        max(max((each[part] for each in inits), default=0), sum(each[part] for each in apps))
-        for part in (0, 1)
+        peak([each[part] for each in stated], len(init), sidecars) for part in (0, 1)
     )
     return _named(Sums(memory_mib, cores), config)
 
@@ -101,9 +104,9 @@ def within(ask: NvidiaAsk, left: Mapping[str, int], *, config: NvidiaConfig) -> 
     return structs.replace(ask, allowance=allowance)
 
 
-def held(containers: Sequence[Grants], init_count: int) -> Sums:
+def held(containers: Sequence[Grants], init_count: int, sidecars: Sequence[int] = ()) -> Sums:
     """Return what these containers hold; the first `init_count` of them are init containers."""
-    charges = collapse(containers, init_count)
+    charges = collapse(containers, init_count, sidecars)
     return Sums(sum(each.memory_mib for each in charges), sum(each.cores for each in charges))
 
 

@@ -3,6 +3,7 @@
 from functools import lru_cache
 from typing import Final
 
+from springtide.engine.placement.containers import split_independent
 from springtide.engine.placement.order import MUTEX, has_token
 from springtide.engine.placement.screening import Ceiling, Needed, Screen
 from springtide.engine.placement.trial import PERCENT
@@ -33,10 +34,9 @@ def screen(ask: NvidiaAsk) -> Screen | None:
 
 
 def judged_alone(ask: NvidiaAsk) -> tuple[Request, ...]:
-    """Return the distinct requests that meet the node as it is: of init and the first app container."""
-    init = [request for request in ask.requests[: ask.init_count] if request is not None]
-    app = [request for request in ask.requests[ask.init_count :] if request is not None]
-    return tuple(dict.fromkeys([*init, *app[:1]]))
+    """Return the distinct requests that meet the node as it is."""
+    independent, _ = split_independent(ask.requests, ask.init_count, ask.sidecars)
+    return tuple(dict.fromkeys(independent))
 
 
 @lru_cache(maxsize=_CEILINGS_MAX)

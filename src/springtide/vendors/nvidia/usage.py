@@ -19,7 +19,7 @@ Reserved = dict[str, list[MigPlacement]]
 def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[Share, ...]:
     """Return the shares of this allocation; cards that the node does not have are left out."""
     reserved = _reserved(allocation)
-    charges = collapse(allocation.containers, allocation.init_count)
+    charges = collapse(allocation.containers, allocation.init_count, allocation.sidecars)
     if not reserved:
         return _without_reservations(charges, inventory)
     shares = [share for charge in charges for share in _charged(charge, inventory, reserved)]

@@ -1,7 +1,7 @@
 """Verdicts over many nodes at once: the checks of `fit`, in the same order, as array operations.
 
-Every init container and the first app container are judged against the node as it is, so their
-refusals are exact. Later app containers see what earlier ones took, which only `fit` can follow: a
+Containers up to the first sidecar or app container are evaluated against the node as it is, so their
+refusals are exact. Later containers see what earlier ones took, which only `fit` can follow: a
 row that passes is then an upper bound. The same holds for MIG cards, whose geometry is not looked
 at here, and for NUMA binding across several NUMA nodes.
 """
@@ -24,6 +24,7 @@ from springtide.engine.placement.cells import (
     table,
     without_alarm,
 )
+from springtide.engine.placement.containers import split_independent
 from springtide.engine.placement.family import ACCEPTED, Rows, Verdicts
 from springtide.engine.placement.filters import type_matches, type_ok
 from springtide.engine.placement.order import MUTEX, TOPOLOGY_AWARE, has_token
@@ -44,7 +45,7 @@ _TABLES_MAX: Final = 4096
 def evaluate(ask: NvidiaAsk, columns: DeviceColumns, rows: Rows) -> Verdicts:
     """Return the verdicts over these rows: the first refusing request's, or that all pass."""
     cells = NvidiaCells(ask, columns, rows)
-    app = [request for request in ask.requests[ask.init_count :] if request is not None]
+    _, dependent = split_independent(ask.requests, ask.init_count, ask.sidecars)
     verdicts: Verdicts | None = None
     for request in judged_alone(ask):
         answer = _judged(cells, request)
@@ -52,7 +53,7 @@ def evaluate(ask: NvidiaAsk, columns: DeviceColumns, rows: Rows) -> Verdicts:
             bound(answer, cells, request=request, ask=ask, allowance=ask.allowance)
         verdicts = answer if verdicts is None else joined(verdicts, answer)
     assert verdicts is not None
-    if len(app) > 1:
+    if dependent:
         np.logical_and(verdicts.is_exact, ~verdicts.fits, out=verdicts.is_exact)
     if columns.closed:
         verdicts.is_exact[np.isin(rows, list(columns.closed))] = False

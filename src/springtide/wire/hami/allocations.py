@@ -33,7 +33,28 @@ def realigned(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[G
     return tuple(aligned)
 
 
-def without_ended_init(granted: tuple[Grants, ...], pod: Pod) -> tuple[Grants, ...]:
-    """Return the grants, those of init containers left out once all of them have ended."""
-    count = len(pod.spec.init_containers)
-    return ((),) * count + granted[count:] if pod.is_init_done else granted
+def sidecars_of(pod: Pod, entries: Sequence[object], *, is_strict: bool) -> tuple[int, ...]:
+    """Return the positions of the native sidecars whose entry is not empty.
+
+    Strict mode finds none, because HAMi 2.10 treats them as ordinary init containers.
+    """
+    init = pod.spec.init_containers
+    if is_strict or not init:
+        return ()
+    return tuple(at for at, each in enumerate(init) if each.is_sidecar and entries[at])
+
+
+def without_ended_init(
+    granted: tuple[Grants, ...], pod: Pod, *, is_strict: bool = False
+) -> tuple[Grants, ...]:
+    """Return the grants without those of ordinary init containers, once all of them have ended."""
+    init = pod.spec.init_containers
+    if not init:
+        return granted
+    keeps = [each.is_sidecar and not is_strict for each in init]
+    # Sidecars never terminate, but a pod is Running only after its other init containers have.
+    if not (pod.is_init_done or (any(keeps) and pod.phase == "Running")):
+        return granted
+    return (
+        tuple(granted[at] if keep else () for at, keep in enumerate(keeps)) + granted[len(init) :]
+    )

@@ -62,8 +62,8 @@ def _preemption(path: Path, args: arguments.DefaultPreemptionArgs) -> Faults:
         yield invalid(count_at, count, "not in valid range [0, inf)")
     if share == count == 0:
         both = "cannot be zero at the same time as"
-        yield invalid(share_at, share, f"{both} {shown(count_at)}")
-        yield invalid(count_at, count, f"{both} {shown(share_at)}")
+        yield invalid(share_at, share, f"{both} {count_at[-1]}")
+        yield invalid(count_at, count, f"{both} {share_at[-1]}")
 
 
 def _inter_pod_affinity(path: Path, args: arguments.InterPodAffinityArgs) -> Faults:

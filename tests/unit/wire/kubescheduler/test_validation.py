@@ -36,8 +36,8 @@ def test_both_limits_of_preemption_cannot_be_zero() -> None:
     )
 
     assert found == [
-        f"{at}Percentage: Invalid value: 0: cannot be zero at the same time as {at}Absolute",
-        f"{at}Absolute: Invalid value: 0: cannot be zero at the same time as {at}Percentage",
+        f"{at}Percentage: Invalid value: 0: cannot be zero at the same time as minCandidateNodesAbsolute",
+        f"{at}Absolute: Invalid value: 0: cannot be zero at the same time as minCandidateNodesPercentage",
     ]
 
 

@@ -1,0 +1,35 @@
+"""Recorded scenarios that depend on a HAMi defect which only strict mode reproduces."""
+
+import json
+from collections.abc import Callable
+
+from tools.replay.hami_kinds import Json
+from tools.replay.hami_report import Report
+
+
+def allowing_defects(replay: Callable[..., Report], scenario: Json, config: str) -> Report:
+    """Replay a scenario; if a fixed defect may explain a difference, it must pass in strict mode.
+
+    The first step that differed then counts as skipped.
+    """
+    report = replay(is_strict=False)
+    defect = _defect(scenario, config) if report.differences or report.skipped else ""
+    if not defect:
+        return report
+    strict = replay(is_strict=True)
+    if not report.differences and strict.equal <= report.equal:
+        return report
+    strict.unlike += report.unlike
+    if strict.equal > report.equal:
+        strict.equal -= 1
+        strict.skipped[defect] += 1
+    return strict
+
+
+def _defect(scenario: Json, config: str) -> str:
+    text = json.dumps(scenario)
+    if "Ascend910C" in text and "superPod: true" not in config:
+        return "910C pairs"
+    if "NetworkID" in text and '"spread"' in text:
+        return "spread and NPU networks"
+    return "native sidecars" if '"restartPolicy": "Always"' in text else ""
