@@ -112,7 +112,9 @@ def _add_pods(text: _Text, live: Live, uids: Iterable[str], pods: Mapping[str, P
         named = f'namespace="{held.namespace}",node="{held.node}",pod="{record.name}"'
         pod = f'{named},container_index="0"'
         for allocation in held.allocations:
-            for charge in collapse(allocation.containers, allocation.init_count):
+            for charge in collapse(
+                allocation.containers, allocation.init_count, allocation.sidecars
+            ):
                 labels = f'{pod},device_uuid="{_safe(charge.device_id)}",{_ZONE}'
                 text.add("hami_vgpu_memory_allocated_bytes", labels, charge.memory_mib * MIB)
                 text.add("hami_vgpu_core_allocated_ratio", labels, charge.cores)

@@ -41,7 +41,10 @@ FAMILIES: Mapping[str, Callable[[DeviceConfig, Policies], DeviceFamily]] = {
         is_strict=policies.is_strict,
     ),
     ascend.FAMILY.name: lambda config, policies: ascend.Ascend(
-        ascend.config_from(config), node_policy=policies.node, device_policy=policies.device
+        ascend.config_from(config),
+        node_policy=policies.node,
+        device_policy=policies.device,
+        is_strict=policies.is_strict,
     ),
 }
 

@@ -57,7 +57,7 @@ class Tracking:
         self._settings = settings
         self._holders = holders
         self._writing = Writing(families)
-        self._read: dict[str, tuple[Mapping[str, str], bool, str]] = {}
+        self._read: dict[str, tuple[Mapping[str, str], bool, str, str]] = {}
         self._dismissed: dict[str, int] = {}
         self._marked: set[str] = set()
         self._unseen: dict[str, float] = {}
@@ -101,7 +101,9 @@ class Tracking:
     def _see_bound(self, pod: Pod) -> None:
         uid, place = pod.uid, pod.annotations.get(NODE)
         self._settled(uid)
-        read = (pod.annotations, pod.is_init_done, pod.node_name)
+        # Next to a native sidecar, only the phase shows that init containers have ended.
+        phase = pod.phase if pod.spec.init_containers else ""
+        read = (pod.annotations, pod.is_init_done, phase, pod.node_name)
         if self._read.get(uid) == read:
             return
         self._drop(uid)
