@@ -46,9 +46,11 @@ def containers(draw: st.DrawFn) -> Wanted | None:
 @st.composite
 def asks(draw: st.DrawFn) -> AscendAsk:
     wanted = draw(st.lists(containers(), min_size=1, max_size=3).filter(any))
+    init_count = draw(st.integers(0, len(wanted)))
     return AscendAsk(
         requests=tuple(wanted),
-        init_count=draw(st.integers(0, len(wanted))),
+        init_count=init_count,
+        sidecars=tuple(at for at in range(init_count) if wanted[at] and draw(st.booleans())),
         node_policy=draw(st.sampled_from(["binpack", "spread"])),
         device_policy=draw(st.sampled_from(POLICIES)),
         weights=draw(st.sampled_from([Weights(), Weights(memory=3)])),

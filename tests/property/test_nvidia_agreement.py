@@ -55,9 +55,11 @@ ALLOWANCES = st.builds(
 def asks(draw: st.DrawFn) -> NvidiaAsk:
     containers = draw(st.lists(st.none() | requests, min_size=1, max_size=4).filter(any))
     ids = st.none() | st.lists(st.sampled_from("abcdef"), min_size=1, max_size=3).map(tuple)
+    init_count = draw(st.integers(0, len(containers)))
     return NvidiaAsk(
         requests=tuple(containers),
-        init_count=draw(st.integers(0, len(containers))),
+        init_count=init_count,
+        sidecars=tuple(at for at in range(init_count) if containers[at] and draw(st.booleans())),
         node_policy="binpack",
         device_policy=draw(st.sampled_from(POLICIES)),
         weights=draw(st.sampled_from([Weights(), Weights(memory=3)])),

@@ -5,6 +5,7 @@ nothing of columns, codes or caches.
 """
 
 from collections import Counter
+from copy import deepcopy
 from typing import Any
 
 import numpy as np
@@ -21,10 +22,10 @@ F = np.float32
 def verdict(ask: AscendAsk, view: DeviceView) -> str | list[Picks]:
     """Return each container's picks (chip id, MiB, cores), or the reason why the node is refused."""
     found: list[Picks] = []
-    trial = cards_of(view)
+    running = cards_of(view)
     for index, wanted in enumerate(ask.requests):
-        if index <= ask.init_count:
-            trial = cards_of(view)  # Init containers do not see each other.
+        ends = index < ask.init_count and index not in ask.sidecars
+        trial = deepcopy(running) if ends else running
         picks: Picks = []
         ordered = sorted_cards(ask, wanted or (), trial)
         for request in wanted or ():

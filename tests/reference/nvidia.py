@@ -6,6 +6,7 @@ nothing of columns, codes or caches. The policy `topology-aware` is left to its 
 
 from collections import Counter
 from collections.abc import Callable
+from copy import deepcopy
 from typing import Any
 
 import numpy as np
@@ -22,12 +23,10 @@ F = np.float32
 def verdict(ask: NvidiaAsk, view: DeviceView) -> str | list[Picks]:
     """Return each container's picks (card id, MiB, cores), or the reason why the node is refused."""
     found: list[Picks] = []
-    trial = cards_of(view)
+    running = cards_of(view)
     for index, request in enumerate(ask.requests):
-        if index < ask.init_count:
-            trial = cards_of(view)  # Init containers do not see each other.
-        elif index == ask.init_count:
-            trial = cards_of(view)
+        ends = index < ask.init_count and index not in ask.sidecars
+        trial = deepcopy(running) if ends else running
         if request is None:
             found.append([])
             continue
@@ -176,8 +175,8 @@ def beyond_quota(ask: NvidiaAsk, containers: list[Picks]) -> bool:
         app: dict[str, int] = {}
         for index, picks in enumerate(amounts):
             for name, amount in picks:
-                if index < ask.init_count:
-                    init[name] = max(init.get(name, 0), amount)
+                if index < ask.init_count and index not in ask.sidecars:
+                    init[name] = max(init.get(name, 0), app.get(name, 0) + amount)
                 else:
                     app[name] = app.get(name, 0) + amount
         total = sum(max(init.get(name, 0), app.get(name, 0)) for name in {*init, *app})

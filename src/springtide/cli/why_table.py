@@ -167,9 +167,9 @@ def _groups(item: PodWhy, style: Style) -> list[str]:
 
 
 def _messages(item: PodWhy, style: Style) -> list[str]:
-    told = [("The scheduler says", item.message)]
-    if item.last_message and (item.fits or style.is_wide):
-        told.append(("The cluster's scheduler said last", item.last_message))
+    told = [("The scheduler says", item.last_message)]
+    if not item.last_message or style.is_wide:
+        told.append(("Predicted scheduler message", item.message))
     return [
         line
         for what, text in told

@@ -219,7 +219,7 @@ def test_groups_that_do_not_help_say_why() -> None:
 def test_the_words_of_the_scheduler_follow() -> None:
     text = lines(answer(message="0/2 nodes are available.", last_message="older"))
 
-    assert "  The scheduler says: 0/2 nodes are available." in text
+    assert "  Predicted scheduler message: 0/2 nodes are available." in text
     assert not any("older" in line for line in text)
 
 

@@ -190,7 +190,9 @@ def _by_node(pod: Pod, found: Explained, tables: Tables) -> Iterator[Alike]:
         if refusal is None:
             yield Alike(rows=(row,), refusal=None)
         else:
-            own = sentence(pod, found.pod_class, refusal, [row], tables=tables)
+            own = sentence(
+                pod, found.pod_class, refusal, [row], tables=tables, residents=found.residents
+            )
             yield Alike(rows=(row,), refusal=refusal, sentence=own)
 
 

@@ -90,8 +90,8 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """One pod, or several that get the same answer.
 
     `answer` is the sentence, `chain` all of it in one paragraph: the answer, why, and the smallest
-    change. `message` is kube-scheduler's text about the nodes, and `last_message` what the cluster's
-    scheduler said last. `changes` come the smallest first. `remedy` says what to change where the
+    change. `message` is the predicted kube-scheduler message, and `last_message` the pod's real
+    PodScheduled condition. `changes` come the smallest first. `remedy` says what to change where the
     scheduler's configuration is in the way. Of a pod in a gang that is short, `fits` is false even if
     nodes would take it.
     """

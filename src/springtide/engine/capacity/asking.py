@@ -4,12 +4,13 @@ Answers are kept as long as nothing that is placed can change them.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.engine.capacity.batches import Batch
+from springtide.engine.capacity.causes import constraint_cause, holder_cause
 from springtide.engine.capacity.course import Course
 from springtide.engine.capacity.decision import skip_reason
 from springtide.engine.capacity.estimate import Estimate, estimate
@@ -153,13 +154,22 @@ class Asking:
         """Return why pods have no place on any node, there or new."""
         pod_class, evictable = batch.pod_class, self._situation.evictable
         there = Rows(overlay=self._overlay, below=self._existing, evictable=evictable)
-        return stuck(
+        found = stuck(
             batch,
             self.answers(pod_class, limits),
             self._tables.histogram(pod_class, below=self._existing),
             message=message(batch.first, pod_class, tables=self._tables, there=there),
             shortages=self._shortages(pod_class),
         )
+        return replace(found, causes=tuple(sorted(self._causes(pod_class))))
+
+    def _causes(self, pod_class: PodClass) -> Iterator[str]:
+        ledger, residents = self._overlay.ledger, self._situation.evictable.residents
+        for refusal, rows in self._tables.refusals(pod_class, below=self._existing).items():
+            cause = constraint_cause(pod_class.framework.spec, refusal, ledger, rows)
+            if cause := cause or holder_cause(refusal, ledger, rows, residents):
+                where = f"node {ledger.names[rows[0]]}" if len(rows) == 1 else f"{len(rows)} nodes"
+                yield f"On {where}: {cause}."
 
     def _shortages(self, pod_class: PodClass) -> tuple[Shortage, ...]:
         """Return what a quota lacks for pods that would fit a node that is there or may be added."""

@@ -38,6 +38,7 @@ class Stuck(msgspec.Struct, frozen=True, kw_only=True):
     `on_nodes` counts the refusals of existing nodes and `message` is what kube-scheduler says about
     these nodes, `on_groups` has each group's refusal, and `closest` names the group that comes
     nearest to taking them. `shortages` is what their namespace's quota lacks where nothing else is in the way.
+    `causes` names the taints, selectors and device holders on existing nodes.
     """
 
     pods: tuple[Pod, ...]
@@ -47,6 +48,7 @@ class Stuck(msgspec.Struct, frozen=True, kw_only=True):
     on_groups: tuple[tuple[str, Refusal], ...]
     closest: str
     shortages: tuple[Shortage, ...] = ()
+    causes: tuple[str, ...] = ()
 
 
 Objections = tuple[tuple[str, tuple[tuple[Refusal, int], ...]], ...]

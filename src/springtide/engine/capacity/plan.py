@@ -29,11 +29,14 @@ from springtide.engine.capacity.options import Expander
 from springtide.engine.capacity.quotas import tracked
 from springtide.engine.capacity.schedulable import fill
 from springtide.engine.capacity.situation import GangAnswer, Plan, Situation, SizedGroup, Step
+from springtide.engine.gang.bounds import upper_bounds
+from springtide.engine.gang.domains import Domain, list_domains
 from springtide.engine.gang.ground import likeness
 from springtide.engine.gang.settling import Settled, settle, settle_more
 from springtide.engine.gang.shortfall import Shortfall, explained
 from springtide.engine.gang.tally import tally
 from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.family import Rows
 from springtide.engine.simulation.templates import Template
 from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
@@ -95,11 +98,22 @@ class _Planner:
 
     # The ground that pods and gangs are placed on
 
-    def place(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
+        """Return at most how many of the pods fit each set of rows."""
+        return upper_bounds(pods, domains, self.tables, self.situation.classifier)
+
+    def domains(self, key: str) -> list[Domain]:
+        """Return the domains of a topology key, those of new nodes included."""
+        templates = {name: start.template.node for name, start in self.asking.starts.items()}
+        return list_domains(key, self.overlay.ledger, templates)
+
+    def place(self, pods: Sequence[Pod], domain: Domain | None = None) -> tuple[Pod, ...]:
         """Fill the nodes that are there by now, then grow groups round by round."""
         classifier = self.situation.classifier
         self.asking.forget()
-        left = self._fill(pods)
+        left = self._fill(pods, domain)
+        if domain is not None and not domain.groups:
+            return left
         self.asking.ask(left)
         if self.objected is None:
             asked = [
@@ -113,10 +127,10 @@ class _Planner:
             if round_number and self.is_moving:
                 # What the last round placed may repel or attract what is left, or even out how
                 # pods are spread, so that there is room again.
-                left = self._fill(left)
+                left = self._fill(left, domain)
             if round_number and (self.is_moving or self.asking.is_counted):
                 self.asking.ask(left)
-            done = self._grow(batches(left, classifier))
+            done = self._grow(batches(left, classifier), domain)
             if done is None:
                 return left
             left = tuple(pod for pod in left if pod.uid not in done)
@@ -141,9 +155,12 @@ class _Planner:
 
     # Growing
 
-    def _grow(self, remaining: Sequence[Batch]) -> set[str] | None:
+    def _grow(self, remaining: Sequence[Batch], domain: Domain | None) -> set[str] | None:
         """Grow what is best for the pods and return which of them it serves, or None."""
         scene = self.asking.scene(remaining)
+        if domain is not None:
+            inside = [each for each in scene.candidates if each.group.name in domain.groups]
+            scene = replace(scene, candidates=inside)
         decision = decide(scene, self.chain)
         choice = decision.choice
         if choice is None or choice.option is None or not decision.growths:
@@ -172,10 +189,11 @@ class _Planner:
                 self._record(growth, names, why=sharing)
         return self._note(carried)
 
-    def _fill(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    def _fill(self, pods: Sequence[Pod], domain: Domain | None) -> tuple[Pod, ...]:
         """Place pods wherever there is room by now, and return those without a node."""
         classifier, progress = self.situation.classifier, self.progress
-        filled = fill(pods, self.tables, self.overlay, classifier, progress=progress)
+        among = None if domain is None else domain.current_rows(self.overlay.ledger)
+        filled = fill(pods, self.tables, self.overlay, classifier, progress=progress, among=among)
         self.course.place(filled.placed)
         return filled.left
 

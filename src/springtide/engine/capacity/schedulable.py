@@ -40,8 +40,12 @@ def fill(
     *,
     first_row: int = 0,
     progress: Progress = _UNWATCHED,
+    among: Rows | None = None,
 ) -> Fill:
-    """Place what fits on the rows from `first_row` on, hold it in the overlay, and say what did."""
+    """Place what fits on the rows from `first_row` on, hold it in the overlay, and say what did.
+
+    `among` restricts the search to these rows.
+    """
     placed: list[tuple[Pod, str]] = []
     failed: set[tuple[PodClass, str]] = set()
     failed_at: dict[PodClass, int] = {}
@@ -53,7 +57,7 @@ def fill(
         likes = _likes(pod, pod_class)
         # Until something is placed, the answer to equal pods is the same.
         is_hopeless = likes in failed or failed_at.get(pod_class) == len(placed)
-        placement = None if is_hopeless else _best(pod_class, tables, last, first_row)
+        placement = None if is_hopeless else _best(pod_class, tables, last, first_row, among=among)
         if placement is None:
             failed.add(likes)
             failed_at[pod_class] = len(placed)
@@ -73,8 +77,12 @@ def _likes(pod: Pod, pod_class: PodClass) -> tuple[PodClass, str]:
     return pod_class, pod.uid if pod.owner is None else pod.owner.uid
 
 
-def _best(pod_class: PodClass, tables: Tables, last: int, first_row: int) -> Placement | None:
+def _best(
+    pod_class: PodClass, tables: Tables, last: int, first_row: int, *, among: Rows | None
+) -> Placement | None:
     rows = tables.candidates(pod_class)
+    if among is not None:
+        rows = np.intersect1d(rows, among, assume_unique=True)
     # A cordoned node is passed over even for pods that tolerate it.
     rows = rows[(rows >= first_row) & ~tables.ledger.unschedulable[rows]]
     return tables.first_fit(pod_class, _preferred(pod_class, tables, rows, last))

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from springtide.engine.capacity.causes import constraint_cause
 from springtide.engine.capacity.shortage import shortage
 from springtide.engine.capacity.states import DeviceStates
 from springtide.engine.dynamic_resources.copies import moved
@@ -150,12 +151,12 @@ def _verdict(start: Start, pod_class: PodClass, row: int) -> Refusal | None:
         return replace(answer, detail=shortage(answer, pod_class, free))
     if answer.rule == DynamicResources.name:
         return replace(answer, detail=start.tables.claims_shortfall(pod_class, row))
+    if cause := constraint_cause(pod_class.framework.spec, answer, start.overlay.ledger, [row]):
+        return replace(answer, detail=cause)
     inventory = dict(start.template.inventories).get(answer.rule)
-    if inventory is None:
-        return dict(start.template.refusals).get(answer.rule, answer)
     ask = next((ask for ask in pod_class.asks if ask.family == answer.rule), None)
-    if ask is None:
-        return answer
+    if inventory is None or ask is None:
+        return dict(start.template.refusals).get(answer.rule, answer)
     detail = start.tables.families[ask.family].detail(ask, inventory, answer)
     return replace(
         answer, detail=with_numbers(detail, answer, pod_class=pod_class, tables=start.tables)

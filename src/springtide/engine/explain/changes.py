@@ -3,7 +3,8 @@
 A change that only says where the pod may run is smaller than one that gives it less, that is smaller
 than a larger quota, that is smaller than one that costs other pods their place, and that is smaller than
 one more node. Giving up more
-than half of an amount makes another workload of it, so that comes last. Among equals the size
+than half of an amount makes another workload of it, so that comes next. Ending pods that
+preemption would not evict comes last. Among equals the size
 decides: how many terms, which part of the amount is given up, how many pods, how many nodes.
 """
 
@@ -29,6 +30,8 @@ class ChangeKind(StrEnum):
     RAISE_QUOTA = "RaiseQuota"
     FREE_PODS = "FreePods"
     ADD_NODE = "AddNode"
+    RAISE_MAX_SIZE = "RaiseMaxSize"
+    RELEASE_DEVICES = "ReleaseDevices"
 
 
 _WHERE: Final = 0
@@ -36,7 +39,9 @@ _LESS: Final = 1
 _QUOTA: Final = 2
 _OTHERS: Final = 3
 _NODES: Final = 4
-_ANOTHER: Final = 5
+_LIMIT: Final = 5
+_ANOTHER: Final = 6
+_PEERS: Final = 7
 HALF: Final = 0.5
 _TIERS: Final = {
     ChangeKind.LIFT_GATES: _WHERE,
@@ -50,6 +55,8 @@ _TIERS: Final = {
     ChangeKind.RAISE_QUOTA: _QUOTA,
     ChangeKind.FREE_PODS: _OTHERS,
     ChangeKind.ADD_NODE: _NODES,
+    ChangeKind.RAISE_MAX_SIZE: _LIMIT,
+    ChangeKind.RELEASE_DEVICES: _PEERS,
 }
 
 

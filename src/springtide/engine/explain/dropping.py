@@ -6,6 +6,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm
+from springtide.engine.capacity.causes import format_requirement, format_terms
 from springtide.engine.explain.changes import Change, ChangeKind
 from springtide.engine.explain.trial import Trial
 from springtide.engine.explain.words import joined
@@ -68,7 +69,7 @@ def _node_affinity(pod: Pod) -> Iterator[Dropped]:
                 f"drop {condition} from the required node affinity",
                 _with_spec(pod, replace(pod.spec, required_node_terms=others)),
             )
-    every = " or ".join(" and ".join(map(_condition, _all_of(term))) for term in terms)
+    every = format_terms(terms)
     yield (
         ChangeKind.DROP_AFFINITY,
         every or "no term",
@@ -83,19 +84,14 @@ def _with_one_less(term: NodeSelectorTerm) -> Iterator[tuple[str, NodeSelectorTe
         return
     for each in term.expressions:
         left = tuple(other for other in term.expressions if other is not each)
-        yield _condition(each), replace(term, expressions=left)
+        yield format_requirement(each), replace(term, expressions=left)
     for each in term.fields:
         left = tuple(other for other in term.fields if other is not each)
-        yield _condition(each), replace(term, fields=left)
+        yield format_requirement(each), replace(term, fields=left)
 
 
 def _all_of(term: NodeSelectorTerm) -> Sequence[NodeSelectorRequirement]:
     return (*term.expressions, *term.fields)
-
-
-def _condition(requirement: NodeSelectorRequirement) -> str:
-    values = f" ({', '.join(requirement.values)})" if requirement.values else ""
-    return f"{requirement.key} {requirement.operator}{values}"
 
 
 def _neighbours(pod: Pod) -> Iterator[Dropped]:

@@ -6,10 +6,11 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.clock import Clock
+from springtide.engine.capacity.causes import holder_cause
 from springtide.engine.capacity.situation import SizedGroup
 from springtide.engine.explain.changes import Change, ChangeKind, smallest_first
 from springtide.engine.explain.dropping import dropped
-from springtide.engine.explain.freeing import freed
+from springtide.engine.explain.freeing import freed, release_devices
 from springtide.engine.explain.growing import GroupAnswer, added, additions, grown
 from springtide.engine.explain.lessening import less
 from springtide.engine.explain.numbers import device_sentence
@@ -21,8 +22,10 @@ from springtide.engine.explain.verdicts import cells_of, settled
 from springtide.engine.framework.dynamic_resources import DynamicResources
 from springtide.engine.placement.beyond_quota import with_numbers
 from springtide.engine.placement.classes import Classifier, PodClass
+from springtide.engine.placement.reasons import Reason
 from springtide.engine.placement.tables import Tables
 from springtide.engine.preemption import Evictable
+from springtide.engine.preemption.residents import Residents
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal
@@ -54,6 +57,7 @@ class Explained(msgspec.Struct, frozen=True, kw_only=True):
     verdicts: tuple[Alike, ...]
     groups: tuple[GroupAnswer, ...] = ()
     changes: tuple[Change, ...] = ()
+    residents: Residents | None = None
 
     @property
     def fits(self) -> bool:
@@ -64,6 +68,7 @@ class Explained(msgspec.Struct, frozen=True, kw_only=True):
 def explain(pod: Pod, scene: Scene) -> Explained:
     """Return why the pod fits or does not; gates are not looked at but as what could be lifted."""
     tables, pod_class = scene.tables, scene.classifier.classify(pod)
+    residents = scene.evictable.residents
     fitting = settled(tables, pod_class).tolist()
     refused = tables.refusals(pod_class, below=tables.ledger.count)
     verdicts = [Alike(rows=tuple(fitting), refusal=None)] if fitting else []
@@ -71,11 +76,11 @@ def explain(pod: Pod, scene: Scene) -> Explained:
         Alike(
             rows=tuple(rows),
             refusal=refusal,
-            sentence=sentence(pod, pod_class, refusal, rows, tables=tables),
+            sentence=sentence(pod, pod_class, refusal, rows, tables=tables, residents=residents),
         )
         for refusal, rows in sorted(refused.items(), key=lambda item: -len(item[1]))
     ]
-    found = Explained(pod_class=pod_class, verdicts=tuple(verdicts))
+    found = Explained(pod_class=pod_class, verdicts=tuple(verdicts), residents=residents)
     if fitting:
         return replace(found, changes=tuple(_gates(pod, tables.ledger.names[fitting[0]])))
     if pod_class.refusal is not None:
@@ -93,9 +98,23 @@ def explain(pod: Pod, scene: Scene) -> Explained:
 
 
 def sentence(
+    pod: Pod,
+    pod_class: PodClass,
+    refusal: Refusal,
+    rows: Sequence[int],
+    *,
+    tables: Tables,
+    residents: Residents | None = None,
+) -> str:
+    """Return what these rows lack and, given `residents`, which pods hold their devices."""
+    lack = _lack(pod, pod_class, refusal, rows, tables=tables)
+    held = "" if residents is None else holder_cause(refusal, tables.ledger, rows, residents)
+    return f"{lack}; {held}" if lack and held else lack
+
+
+def _lack(
     pod: Pod, pod_class: PodClass, refusal: Refusal, rows: Sequence[int], *, tables: Tables
 ) -> str:
-    """Return what these rows, which refuse in the same words, lack."""
     if refusal == pod_class.refusal:
         return refusal.detail
     if refusal.rule == DynamicResources.name:
@@ -105,6 +124,13 @@ def sentence(
         return rule_sentence(pod_class, refusal, tables.ledger, rows) or refusal.detail
     cells = cells_of(tables, pod_class, refusal.rule, rows)
     told = device_sentence(refusal, cells, family.wishes(pod)) or refusal.detail
+    if Reason.CARD_MIG_TOPOLOGY_INFEASIBLE in refusal.text:
+        # Only the family knows whether the card is full or its geometries are not configured.
+        ask = next(each for each in pod_class.asks if each.family == refusal.rule)
+        inventory = tables.ledger.devices[refusal.rule].inventory_at(rows[0])
+        assert inventory is not None
+        only_mig = replace(refusal, reasons=(Reason.CARD_MIG_TOPOLOGY_INFEASIBLE,))
+        told = family.detail(ask, inventory, only_mig) or told
     return with_numbers(told, refusal, pod_class=pod_class, tables=tables)
 
 
@@ -125,7 +151,9 @@ def _changes(
     pod: Pod, pod_class: PodClass, answers: Sequence[GroupAnswer], scene: Scene
 ) -> Iterator[Change]:
     yield from _of_pod(pod, Trial(scene.tables, scene.classifier))
-    yield from freed(pod, pod_class, scene.tables, overlay=scene.overlay, evictable=scene.evictable)
+    tables, overlay, evictable = scene.tables, scene.overlay, scene.evictable
+    lower = list(freed(pod, pod_class, tables, overlay=overlay, evictable=evictable))
+    yield from lower or release_devices(pod_class, tables, overlay=overlay, evictable=evictable)
     yield from additions(answers)
     if all(each.refusal is not None for each in answers):
         yield from _on_new_nodes(pod, answers, scene)

@@ -1,4 +1,4 @@
-"""Which pods of lower priority would have to go: the preemption engine, with devices in sight.
+"""Which pods would have to go: the preemption engine, with devices in sight.
 
 kube-scheduler tries evictions by its own rules only, which know nothing of devices. Here every row
 is judged by all of the filter, so the answer also holds where devices are what is short. As there,
@@ -6,10 +6,12 @@ no more rows are tried than enough; none of a row's victims could stay.
 """
 
 from collections.abc import Iterator
+from itertools import islice
 from typing import Final
 
 import numpy as np
 
+from springtide.engine.capacity.causes import device_holders
 from springtide.engine.explain.changes import Change, ChangeKind
 from springtide.engine.explain.words import count, joined
 from springtide.engine.framework.framework import PASSES, Verdicts
@@ -34,14 +36,37 @@ def freed(
 ) -> Iterator[Change]:
     """Yield the fewest pods of lower priority whose node takes the pod without them."""
     rows = _worth_it(pod, pod_class, tables, evictable)
-    found = [
-        victims
-        for victims in _victims(pod, rows, _WholeFilter(tables, pod_class, overlay), evictable)
-        if isinstance(victims, Victims) and victims.pods
-    ]
-    if found:
-        best = min(found, key=_pain)
+    lower = [(row, evictable.residents.below(pod.spec.priority, row)) for row in rows]
+    best = _fewest(lower, _WholeFilter(tables, pod_class, overlay), evictable)
+    if best is not None:
         yield _change(pod, best, tables.ledger.names[best.row])
+
+
+def release_devices(
+    pod_class: PodClass, tables: Tables, *, overlay: Overlay, evictable: Evictable
+) -> Iterator[Change]:
+    """Yield the fewest device holders, of any priority, whose node takes the pod without them."""
+    ledger = tables.ledger
+    refusals = sorted(
+        tables.refusals(pod_class, below=ledger.count).items(), key=lambda item: item[0].text
+    )
+    holders = (
+        each
+        for refusal, rows in refusals
+        for each in device_holders(refusal, ledger, rows, evictable.residents)
+    )
+    judge = _WholeFilter(tables, pod_class, overlay)
+    best = _fewest(list(islice(holders, ROWS_SEEN_MAX)), judge, evictable)
+    if best is not None:
+        node = ledger.names[best.row]
+        budgets = f" (breaks {count(best.broken, 'budget')})" if best.broken else ""
+        yield Change(
+            kind=ChangeKind.RELEASE_DEVICES,
+            text=f"end {joined([each.key for each in best.pods])} first, to free devices{budgets}",
+            subject=node,
+            node=node,
+            pods=best.pods,
+        )
 
 
 def _worth_it(pod: Pod, pod_class: PodClass, tables: Tables, evictable: Evictable) -> list[int]:
@@ -53,14 +78,17 @@ def _worth_it(pod: Pod, pod_class: PodClass, tables: Tables, evictable: Evictabl
     return worth
 
 
-def _victims(
-    pod: Pod, rows: list[int], judge: "_WholeFilter", evictable: Evictable
-) -> Iterator[Victims | Refusal]:
-    lower = [(row, evictable.residents.below(pod.spec.priority, row)) for row in rows]
-    together = [lower] if judge.is_by_row else [[each] for each in lower]
-    for several in together:
-        if several:
-            yield from find_victims(judge, several, budgets=evictable.budgets)
+def _fewest(
+    removable: list[tuple[int, list[Pod]]], judge: "_WholeFilter", evictable: Evictable
+) -> Victims | None:
+    together = [removable] if judge.is_by_row else [[each] for each in removable]
+    found = [
+        victims
+        for several in filter(None, together)
+        for victims in find_victims(judge, several, budgets=evictable.budgets)
+        if isinstance(victims, Victims) and victims.pods
+    ]
+    return min(found, key=_pain, default=None)
 
 
 def _pain(victims: Victims) -> tuple[int, int, int]:

@@ -72,11 +72,11 @@ def _answer(
     refusal = start.verdicts[batch.pod_class]
     if refusal is not None:
         return refusal
-    if item.size >= item.group.max_size:
-        return LIMIT
     with overlay.trial():
         found = estimate([batch], start, Limiter([Threshold(nodes=1)], clock))
-    return None if found.placed else Refusal(rule="limit", reasons=("one node is not enough",))
+    if not found.placed:
+        return Refusal(rule="limit", reasons=("one node is not enough",))
+    return LIMIT if item.size >= item.group.max_size else None
 
 
 def name_of_new(group: str) -> str:
@@ -98,6 +98,22 @@ def additions(answers: Sequence[GroupAnswer]) -> Iterator[Change]:
     for answer in sorted(answers, key=_price):
         if answer.refusal is None:
             yield _addition(answer.group)
+    # A higher limit is worth proposing only if no group helps within its own.
+    if all(each.refusal is not None for each in answers):
+        full = (each for each in sorted(answers, key=_price) if each.refusal == LIMIT)
+        yield from (_higher_limit(each.group) for each in full)
+
+
+def _higher_limit(item: SizedGroup) -> Change:
+    group, after = item.group, item.size + 1
+    return Change(
+        kind=ChangeKind.RAISE_MAX_SIZE,
+        text=f"raise maxSize of group {group.name} from {group.max_size} to {after}",
+        subject=group.name,
+        before=str(group.max_size),
+        after=str(after),
+        node=name_of_new(group.name),
+    )
 
 
 def _price(answer: GroupAnswer) -> float:

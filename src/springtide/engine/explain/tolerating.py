@@ -4,13 +4,14 @@ The taints that Kubernetes puts on nodes in trouble are nothing to tolerate: the
 that has to change.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.taints import REPELLING_EFFECTS, Taint, Toleration, tolerates
+from springtide.base.taints import Taint, Toleration
+from springtide.engine.capacity.causes import untolerated, written
 from springtide.engine.explain.changes import Change, ChangeKind
 from springtide.engine.explain.trial import Trial
 from springtide.engine.framework.node_unschedulable import UNSCHEDULABLE
@@ -57,16 +58,6 @@ def _missing(pod: Pod, node: Node) -> Missing:
     return frozenset((*missing, *(untolerated(cordon, tolerations) if cordon else ())))
 
 
-def untolerated(node: Node, tolerations: Sequence[Toleration]) -> list[Taint]:
-    """Return the taints of a node that keep away whoever has these tolerations."""
-    return [
-        taint
-        for taint in node.taints
-        if taint.effect in REPELLING_EFFECTS
-        and not any(tolerates(toleration, taint) for toleration in tolerations)
-    ]
-
-
 def _is_trouble(missing: Missing) -> bool:
     return any(taint.key.startswith(TROUBLE) for taint in missing)
 
@@ -104,9 +95,3 @@ def _restoring(node: str, taints: list[Taint]) -> str:
 
 def _toleration(taint: Taint) -> Toleration:
     return Toleration(key=taint.key, operator="Equal", value=taint.value, effect=taint.effect)
-
-
-def written(taint: Taint) -> str:
-    """Return a taint as people write it."""
-    value = f"={taint.value}" if taint.value else ""
-    return f"{taint.key}{value}:{taint.effect}"

@@ -2,6 +2,10 @@
 
 from typing import Final
 
+from springtide.base.wording import joined
+
+__all__ = ["count", "joined", "memory"]
+
 _MIB_A_GIB: Final = 1024
 
 
@@ -15,9 +19,3 @@ def memory(mib: int) -> str:
 def count(number: int, noun: str) -> str:
     """Return a number with its noun."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
-
-
-def joined(parts: list[str], *, most: int = 3) -> str:
-    """Return the first of many parts, and how many more there are."""
-    more = len(parts) - most
-    return ", ".join(parts if more <= 0 else [*parts[:most], f"and {more} more"])

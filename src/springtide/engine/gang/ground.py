@@ -1,11 +1,14 @@
 """The ground that gangs are placed on: somewhere that pods are put, and taken away again."""
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Protocol
 
 from springtide.engine.capacity.schedulable import fill
+from springtide.engine.gang.bounds import upper_bounds
+from springtide.engine.gang.domains import Domain, DomainTarget, Placer, list_domains, placers
 from springtide.engine.placement.classes import Classifier
+from springtide.engine.placement.family import Rows
 from springtide.engine.placement.tables import Tables
 from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
@@ -47,6 +50,11 @@ def trial(ground: Ground) -> Iterator[None]:
         ground.revert()
 
 
+def alternatives(gang: Gang, ground: Ground) -> Iterable[Placer]:
+    """Return the ways to place a gang, the preferred one first."""
+    return placers(gang, ground) if isinstance(ground, DomainTarget) else (ground.place,)
+
+
 def likeness(gang: Gang, ground: Ground) -> Hashable:
     """Return what gangs have in common that fare alike on this ground."""
     tasks = {task.name for task in gang.tasks}
@@ -77,9 +85,18 @@ class StandingNodes:
         """Return the pod's class."""
         return self._classifier.classify(pod)
 
-    def place(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
+        """Return at most how many of the pods fit each set of rows."""
+        return upper_bounds(pods, domains, self._tables, self._classifier)
+
+    def domains(self, key: str) -> list[Domain]:
+        """Return the domains of a topology key."""
+        return list_domains(key, self._overlay.ledger, {})
+
+    def place(self, pods: Sequence[Pod], domain: Domain | None = None) -> tuple[Pod, ...]:
         """Place what fits, hold it, and return the pods that fit nowhere."""
-        return fill(pods, self._tables, self._overlay, self._classifier).left
+        among = None if domain is None else domain.rows
+        return fill(pods, self._tables, self._overlay, self._classifier, among=among).left
 
     def fork(self) -> None:
         """Open a level that can be reverted or committed."""

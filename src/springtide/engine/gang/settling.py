@@ -4,7 +4,8 @@ First all pods are placed as if there were no gangs. If every gang has its minim
 answer. If not, gangs that would not get theirs even with everything to themselves are left out, as if
 they were not there. The others that fell short take their turn by themselves, by priority and in
 input order, between the pods before and behind them: the pods that such a gang needs are placed all
-or not at all, and what it has beyond its minimum is placed with the pods behind it.
+or not at all, and what it has beyond its minimum is placed with the pods behind it. A gang that
+must share a topology domain always takes its own turn.
 """
 
 from collections.abc import Hashable, Iterable, Sequence
@@ -12,7 +13,8 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.gang.ground import Ground, likeness, trial
+from springtide.engine.gang.domains import colocated
+from springtide.engine.gang.ground import Ground, alternatives, likeness, trial
 from springtide.engine.gang.tally import first_needed, is_met, without
 from springtide.model.gang import Gang
 from springtide.model.pod import Pod
@@ -40,7 +42,9 @@ def settle(pods: Sequence[Pod], gangs: Sequence[Gang], ground: Ground) -> Settle
         return Settled(ground.place(pods))
     ground.fork()
     left = ground.place(pods)
-    unmet = _unmet(gangs, left)
+    uids = {pod.uid for pod in left}
+    # A colocated gang may have caused a scale-up in one domain although it fits another.
+    unmet = [gang for gang in gangs if not is_met(gang, uids) or colocated(gang)]
     if not unmet:
         ground.commit()
         return Settled(left)
@@ -175,15 +179,16 @@ class _Turns:
 def attempt(gang: Gang, ground: Ground) -> tuple[Pod, ...] | None:
     """Place what the gang needs; return its pods without a place, None if it got none at all."""
     needed = first_needed(gang)
-    others = without(gang.pods, needed)
-    ground.fork()
-    left = ground.place(needed)
-    if left and others:
-        # Others of its pods may do where those that come first do not fit.
-        others = ground.place(others)
-    left = (*left, *others)
-    if is_met(gang, {pod.uid for pod in left}):
-        ground.commit()
-        return left
-    ground.revert()
+    for place in alternatives(gang, ground):
+        others = without(gang.pods, needed)
+        ground.fork()
+        left = place(needed)
+        if left and others:
+            # Others of its pods may do where those that come first do not fit.
+            others = place(others)
+        left = (*left, *others)
+        if is_met(gang, {pod.uid for pod in left}):
+            ground.commit()
+            return left
+        ground.revert()
     return None

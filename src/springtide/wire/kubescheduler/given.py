@@ -4,6 +4,7 @@ from typing import NoReturn
 
 from springtide.wire.configurations import Given
 from springtide.wire.errors import InvalidDocument
+from springtide.wire.kubescheduler.conversion import convert_to_v1
 from springtide.wire.kubescheduler.decoding import from_json
 from springtide.wire.kubescheduler.faults import FieldFault
 from springtide.wire.kubescheduler.parsed import Complaint
@@ -14,7 +15,7 @@ from springtide.wire.origin import Origin
 def read(data: bytes, *, origin: Origin) -> Given:
     """Return the configuration that a document states, or raise InvalidDocument."""
     try:
-        configuration = from_json(data, is_yaml=origin.document is not None)
+        configuration = from_json(convert_to_v1(data), is_yaml=origin.document is not None)
     except Complaint as fault:
         raise origin.fault(fault.path, f"kube-scheduler refuses this: {fault.text}") from fault
     found = validation_faults(configuration)

@@ -1,0 +1,40 @@
+"""An upper bound on how many of a gang's pods fit some nodes, to skip hopeless domains cheaply."""
+
+from collections import Counter
+from collections.abc import Sequence
+
+import numpy as np
+from msgspec.structs import replace
+
+from springtide.engine.headroom.columns import filled
+from springtide.engine.headroom.room import stands_alone
+from springtide.engine.headroom.walking import Walks
+from springtide.engine.placement.classes import Classifier, without_quota
+from springtide.engine.placement.family import Rows
+from springtide.engine.placement.tables import Tables
+from springtide.model.columns import Int64
+from springtide.model.neighbours import ALONE
+from springtide.model.pod import Pod
+
+
+def upper_bounds(
+    pods: Sequence[Pod], domains: Sequence[Rows], tables: Tables, classifier: Classifier
+) -> list[int]:
+    """Return for each domain its headroom for the pods, ignoring affinity, claims and quotas."""
+    relaxed = (
+        replace(pod, spec=replace(pod.spec, neighbours=ALONE, volumes=(), device_claims=()))
+        for pod in pods
+    )
+    walks = Walks(tables)
+    # Classes with equal requests, such as a leader and its workers, compete for one headroom.
+    headroom: dict[object, Int64] = {}
+    wanted = Counter[object]()
+    for pod_class, count in Counter(map(classifier.found, relaxed)).items():
+        if not stands_alone(pod_class, tables):
+            return [len(pods)] * len(domains)
+        requests = (pod_class.amounts, pod_class.asks, pod_class.ports)
+        counts = filled(without_quota(pod_class), tables, walks).counts
+        headroom[requests] = np.maximum(counts, headroom.get(requests, 0))
+        wanted[requests] += count
+    limits = [(wanted[requests], counts) for requests, counts in headroom.items()]
+    return [sum(min(most, int(counts[rows].sum())) for most, counts in limits) for rows in domains]

@@ -1,0 +1,126 @@
+"""Topology domains for gangs whose pods require affinity to each other.
+
+The first pod of such a gang decides the zone, rack or node of all the others, so the gang is tried
+in each domain: first on existing nodes only, then with scale-up.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Protocol, runtime_checkable
+
+import msgspec
+import numpy as np
+
+from springtide.base.selectors import MalformedSelector, compile_selector
+from springtide.engine.placement.family import Rows
+from springtide.model.gang import Gang
+from springtide.model.ledger import Ledger
+from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.model.pod import Pod
+
+Placer = Callable[[Sequence[Pod]], tuple[Pod, ...]]
+"""Places pods and returns those that do not fit."""
+
+
+class Domain(msgspec.Struct, frozen=True):
+    """The existing nodes and the node groups that share one value of a topology key.
+
+    Nodes that the groups add get the rows from `first_new` on.
+    """
+
+    rows: Rows
+    groups: tuple[str, ...] = ()
+    first_new: int = 0
+
+    def current_rows(self, ledger: Ledger) -> Rows:
+        """Return the rows of the domain, with those added since it was listed."""
+        if not self.groups:
+            return self.rows
+        return np.concatenate([self.rows, np.arange(self.first_new, ledger.count)])
+
+
+@runtime_checkable
+class DomainTarget(Protocol):
+    """A placement target that can restrict pods to one topology domain."""
+
+    def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
+        """Return at most how many of the pods fit each set of rows."""
+
+    def domains(self, key: str) -> list[Domain]:
+        """Return the domains of a topology key."""
+
+    def place(self, pods: Sequence[Pod], domain: Domain | None = None) -> tuple[Pod, ...]:
+        """Place pods, inside the domain if one is given, and return those that do not fit."""
+
+
+def list_domains(key: str, ledger: Ledger, templates: Mapping[str, Node]) -> list[Domain]:
+    """Return the domains of a key, sorted by value; `templates` has a new node of each group."""
+    is_hostname = key == HOSTNAME_LABEL
+    members: dict[str | None, tuple[list[int], list[str]]] = {}
+    for row in range(ledger.count):
+        value = ledger.hostnames[row] if is_hostname else ledger.nodes[row].labels.get(key)
+        members.setdefault(value, ([], []))[0].append(row)
+    for group, node in templates.items():
+        value = node.name if is_hostname else node.labels.get(key)
+        members.setdefault(value, ([], []))[1].append(group)
+    members.pop(None, None)
+    return [
+        Domain(np.array(rows, np.intp), tuple(groups), ledger.count)
+        for _, (rows, groups) in sorted(members.items())
+    ]
+
+
+def colocated(gang: Gang) -> dict[str, set[str]]:
+    """Return, by topology key, the uids of the pods that required affinity ties to each other."""
+    pods = gang.pods
+    tied: dict[str, set[str]] = {}
+    for term in dict.fromkeys(term for pod in pods for term in pod.spec.neighbours.affinity):
+        with suppress(MalformedSelector):  # The filter reports it.
+            selector = compile_selector(term.selector)
+            selected = [pod.uid for pod in pods if selector.matches(pod.labels)]
+            owners = [pod.uid for pod in pods if term in pod.spec.neighbours.affinity]
+            if selected:
+                tied.setdefault(term.topology_key, set()).update(selected, owners)
+    return tied
+
+
+def placers(gang: Gang, target: DomainTarget) -> Iterator[Placer]:
+    """Yield the ways to place a gang, the preferred one first."""
+    scale_ups: list[Placer] = []
+    for key, uids in colocated(gang).items():
+        domains = target.domains(key)
+        within = partial(_place_within, target, uids)
+        tied = [pod for pod in gang.pods if pod.uid in uids]
+        needed = gang.minimum - gang.standing - (len(gang.waiting) - len(tied))
+        for rows in _existing(domains, tied, target, needed=needed):
+            yield partial(within, Domain(rows))
+        scale_ups += [partial(within, each) for each in domains if each.groups]
+    yield target.place
+    yield from scale_ups
+
+
+def _existing(
+    domains: Sequence[Domain], pods: Sequence[Pod], target: DomainTarget, *, needed: int
+) -> list[Rows]:
+    """Return the rows of the domains that may take enough pods, or else of the largest one."""
+    existing = [each.rows for each in domains if len(each.rows)]
+    if len(existing) <= 1:
+        return existing
+    capacities = target.capacities(pods, existing)
+    # Domains that may take the whole gang come before those that take only its minimum.
+    ranked = sorted(zip(capacities, existing, strict=True), key=lambda pair: -pair[0])
+    enough = [rows for capacity, rows in ranked if capacity >= needed] or [ranked[0][1]]
+    best = [rows for capacity, rows in ranked if capacity == ranked[0][0]]
+    # Node scores choose among the best domains first.
+    return [np.concatenate(best), *enough] if len(best) > 1 else enough
+
+
+def _place_within(
+    target: DomainTarget, uids: set[str], domain: Domain, pods: Sequence[Pod]
+) -> tuple[Pod, ...]:
+    # A pod without affinity of its own is one that the others follow, so it goes first.
+    tied = [pod for pod in pods if pod.uid in uids]
+    left = target.place(sorted(tied, key=lambda pod: bool(pod.spec.neighbours.affinity)), domain)
+    free = [pod for pod in pods if pod.uid not in uids]
+    return (*left, *target.place(free)) if free else left

@@ -1,0 +1,63 @@
+"""The extender with the device plugins of older HAMi releases, and with native sidecars."""
+
+from springtide.apps.planner.families import Policies, families
+from springtide.engine.live import Live, LiveSettings
+from springtide.vendors.nvidia.codec import REGISTER, TO_ALLOCATE
+from tests.memorycluster import MemoryCluster
+from tests.running import NODES, PODS, SCHEDULER, World, pod_object, run, running
+from tests.unit.vendors.nvidia.test_geometries import CONFIG
+
+T4 = "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"
+
+
+def bind_and_filter(registration, first, second):
+    """Bind one pod and restart; return its allocation, the metrics and the next pod's rejections."""
+    world = World()
+    world.add_node("n1")
+    world.store.merge(NODES, "", "n1", {"metadata": {"annotations": {REGISTER: registration}}})
+    first, second = (world.store.create(PODS, "team", each) for each in (first, second))
+
+    def started():
+        live = Live(families(CONFIG, Policies()), LiveSettings(scheduler_name=SCHEDULER))
+        return running(MemoryCluster(world.store), live=live)
+
+    async def scenario():
+        async with started() as extender:
+            assert (await extender.filter(first, "n1"))["NodeNames"] == ["n1"]
+            assert await extender.bind(first, "n1") == ""
+        world.allocate("n1")
+        async with started() as extender:
+            metrics = (await extender.get("/metrics")).body.decode().splitlines()
+            used = next(each for each in metrics if each.startswith("hami_gpu_memory_allocated"))
+            return float(used.split()[-1]) / 2**20, (await extender.filter(second, "n1"))[
+                "FailedNodes"
+            ]
+
+    used_mib, failed = run(scenario())
+    return world.annotations("a")[TO_ALLOCATE], used_mib, failed
+
+
+def test_a_text_registration_is_scheduled_on():
+    found = bind_and_filter(T4, pod_object("a", gpu=1, gpumem=9000), pod_object("b", gpu=1))
+
+    assert found == ("GPU-a,NVIDIA,9000,0:;", 9000, {"n1": "1/1 CardInsufficientMemory"})
+
+
+def test_a_mig_instance_is_named_by_a_suffix_and_counts_against_its_card():
+    card = "GPU-m,10,40960,100,NVIDIA-NVIDIA A100-PCIE-40GB,0,true,0,mig:"
+
+    found = bind_and_filter(
+        card, pod_object("a", gpu=1, gpumem=4000), pod_object("b", gpu=1, gpumem=8000)
+    )
+
+    assert found == ("GPU-m[0-0],NVIDIA,5120,14:;", 5120, {"n1": "1/1 CardMigTopologyInfeasible"})
+
+
+def test_a_native_sidecar_does_not_overcommit_a_card():
+    first = pod_object("a", gpu=1, gpumem=6000)
+    (main,) = first["spec"]["containers"]
+    first["spec"]["initContainers"] = [main | {"name": "sidecar", "restartPolicy": "Always"}]
+
+    found = bind_and_filter(T4, first, pod_object("b", gpu=1, gpumem=6000))
+
+    assert found == ("GPU-a,NVIDIA,6000,0:;" * 2, 12000, {"n1": "1/1 CardInsufficientMemory"})
