@@ -174,7 +174,8 @@ def _stuck_verdicts(item: StuckReport, report: PlanReport, style: Style) -> list
     lines = []
     if report.input.nodes:
         text = f"The nodes that are there: {item.message}"
-        lines += paragraph(text, width=style.width, indent=INDENT)
+        for each in (text, *item.causes[: style.rows_max]):
+            lines += paragraph(each, width=style.width, indent=INDENT)
     if style.is_wide:
         rows = [
             (verdict.group, _with_detail(verdict.reason, verdict.detail)) for verdict in item.groups

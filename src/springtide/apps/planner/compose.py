@@ -312,6 +312,7 @@ def _stuck(item: Stuck, remedy: str) -> StuckReport:
         groups=verdicts,
         remedy=remedy,
         quota=tuple(map(_quota, item.shortages)),
+        causes=item.causes,
     )
 
 

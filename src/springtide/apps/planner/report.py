@@ -82,6 +82,7 @@ class StuckReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     Autoscaler's about the groups (empty without groups), `closest` the group that comes nearest with
     its reason, `groups` all of them. `remedy` says what to change where no node could help; then
     there is no closest group. `quota` is what the quota of their namespace lacks, if it is that.
+    `causes` names the taints, selectors and device holders that keep them off existing nodes.
     """
 
     pods: tuple[str, ...]
@@ -91,6 +92,7 @@ class StuckReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     groups: tuple[GroupVerdict, ...]
     remedy: str = ""
     quota: tuple[QuotaReport, ...] = ()
+    causes: tuple[str, ...] = ()
 
 
 class TaskReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

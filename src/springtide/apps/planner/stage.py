@@ -11,6 +11,7 @@ from springtide.apps.planner.choosing import within
 from springtide.apps.planner.consulting import Consulted, consulted
 from springtide.apps.planner.families import Policies, policy_table
 from springtide.apps.planner.learning import learn
+from springtide.apps.planner.mig_geometries import missing_geometries
 from springtide.apps.planner.onlooker import NOBODY, Onlooker, looking_at
 from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.schedulers import Claimable, Schedulers, schedulers
@@ -97,6 +98,7 @@ def staged(
                 *found.problems,
                 *inspection.inspected(found),
                 *selector_faults(found, selectors),
+                *missing_geometries(found, picture.ledger),
                 *picture.problems,
                 *judges.problems,
                 *heard.problems,
