@@ -15,12 +15,13 @@ from springtide.cli import formats, plan_table
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
 from springtide.cli.terminal import Terminal, standard_output
-from springtide.cli.warning import warn
+from springtide.cli.warning import print_problems
 from springtide.cli.watching import watched
 from springtide.edge.machine import MachineClock, SeededRng
 from springtide.engine.capacity.quotas import Quota
 from springtide.engine.capacity.scene import Bounds, Manner
 from springtide.engine.capacity.similarity import Similarity
+from springtide.model.device_model import DeviceModelOption
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,6 +35,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     node_policy: str
     device_policy: str
     is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
     namespace: str = ""
     balances: bool = False
@@ -62,8 +64,7 @@ def answer(question: Question, view: View) -> PlanReport:
     clock = MachineClock()
     with watched(view.verbosity) as onlooker:
         report, times = _planned(question, clock, onlooker)
-    if view.has_warnings:
-        warn(report.problems)
+    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
     terminal = standard_output()
     text = _text(report, times, view, terminal)
     if text:
@@ -100,6 +101,7 @@ def _request(question: Question) -> Request:
             node=question.node_policy,
             device=question.device_policy,
             is_strict=question.is_strict,
+            device_model=question.device_model,
         ),
         bounds=Bounds(
             nodes_total_max=question.nodes_total_max,
