@@ -167,7 +167,8 @@ def _groups(item: PodWhy, style: Style) -> list[str]:
 
 
 def _messages(item: PodWhy, style: Style) -> list[str]:
-    told = [("The scheduler says", item.last_message)]
+    source = "The scheduler says" if item.message else "The cluster's scheduler said last"
+    told = [(source, item.last_message)]
     if not item.last_message or style.is_wide:
         told.append(("Predicted scheduler message", item.message))
     return [

@@ -91,6 +91,7 @@ stuck:
     detail: none of its 2 nodes has registered devices of NVIDIA
   remedy: ''
   quota: []
+  causes: []
 apart: []
 notEvaluated: []
 extenders: []

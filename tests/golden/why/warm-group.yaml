@@ -9,7 +9,7 @@ pods:
   fits: false
   node: ''
   answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB asked. On 2 nodes: no NVIDIA device is registered there; if it has some, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB asked. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then a new node of a100-80g takes it.'
+  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered there; if it has some, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB asked; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then a new node of a100-80g takes it.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -19,7 +19,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB asked'
+    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1'
     devices: []
   - nodes:
     - cpu-large-1
@@ -34,7 +34,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
-    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB asked'
+    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB asked; devices held by team-d/finetune-0'
     devices: []
   - nodes:
     - gpu-t4-1
@@ -65,6 +65,14 @@ pods:
     after: '15360'
     node: gpu-t4-1
     pods: []
+  - kind: ReleaseDevices
+    text: end team-d/finetune-0 first, to free devices
+    subject: gpu-h100-1
+    before: ''
+    after: ''
+    node: gpu-h100-1
+    pods:
+    - team-d/finetune-0
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory
@@ -144,7 +152,7 @@ pods:
   fits: false
   node: ''
   answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB asked. On 2 nodes: no NVIDIA device is registered there; if it has some, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB asked. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then a new node of a100-80g takes it.'
+  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered there; if it has some, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB asked; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then a new node of a100-80g takes it.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -154,7 +162,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB asked'
+    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1'
     devices: []
   - nodes:
     - cpu-large-1
@@ -169,7 +177,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
-    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB asked'
+    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB asked; devices held by team-d/finetune-0'
     devices: []
   - nodes:
     - gpu-t4-1
@@ -200,6 +208,14 @@ pods:
     after: '15360'
     node: gpu-t4-1
     pods: []
+  - kind: ReleaseDevices
+    text: end team-d/finetune-0 first, to free devices
+    subject: gpu-h100-1
+    before: ''
+    after: ''
+    node: gpu-h100-1
+    pods:
+    - team-d/finetune-0
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory

@@ -42,7 +42,8 @@ def test_a_slice_is_proposed_in_the_size_of_a_template() -> None:
     answer = why(pod(container(count=1)), on(chip("NPU-0")), busy)
 
     assert [each.text for each in answer.changes] == [
-        "ask huawei.com/Ascend910B3-memory: 32768 instead of 65536"
+        "ask huawei.com/Ascend910B3-memory: 32768 instead of 65536",
+        "end team-a/busy first, to free devices",
     ]
 
 

@@ -217,10 +217,10 @@ def test_groups_that_do_not_help_say_why() -> None:
 
 
 def test_the_words_of_the_scheduler_follow() -> None:
-    text = lines(answer(message="0/2 nodes are available.", last_message="older"))
+    text = lines(answer(message="0/2 nodes are available.", last_message="real"))
 
-    assert "  Predicted scheduler message: 0/2 nodes are available." in text
-    assert not any("older" in line for line in text)
+    assert "  The scheduler says: real" in text
+    assert not any("0/2 nodes" in line for line in text)
 
 
 def test_what_the_clusters_scheduler_said_is_told_where_nothing_is_in_the_way() -> None:

@@ -9,6 +9,8 @@ from springtide.model.pod import Pod
 from tests.builders import card, cards, node, pod, term
 from tests.explaining import Cluster, running
 
+HELD = "; devices held by default/r"
+
 
 def sentences(who: Pod, *nodes: Node, placed: tuple[Pod, ...] = ()) -> list[str]:
     """Return what is said of the nodes that refuse the pod."""
@@ -125,8 +127,11 @@ def test_part_of_a_device_is_told_in_percent() -> None:
     whole = said(pod(gpu=1), card("a"), placed=(taken,))
     part = said(pod(gpu=1, others={"nvidia.com/gpumem-percentage": 80}), card("a"), placed=(taken,))
 
-    assert whole == "the only device lacks memory: the freest has 75% free, a whole device asked"
-    assert part == "the only device lacks memory: the freest has 75% free, 80% asked"
+    assert (
+        whole
+        == "the only device lacks memory: the freest has 75% free, a whole device asked" + HELD
+    )
+    assert part == "the only device lacks memory: the freest has 75% free, 80% asked" + HELD
 
 
 def test_of_a_device_in_use_its_size_is_told_too() -> None:
@@ -135,7 +140,8 @@ def test_of_a_device_in_use_its_size_is_told_too() -> None:
     found = said(pod(gpu=1, gpumem=22_000), card("a"), placed=(taken,))
 
     assert (
-        found == "the only device lacks memory: largest free is 20 GiB of 24 GiB, 22000 MiB asked"
+        found
+        == "the only device lacks memory: largest free is 20 GiB of 24 GiB, 22000 MiB asked" + HELD
     )
 
 
@@ -164,13 +170,14 @@ def test_each_reason_of_devices_has_its_sentence() -> None:
         pod(gpu=1, gpumem=10), card("a", is_healthy=False), card("b", is_healthy=False)
     ) == ("both devices are unhealthy")
     assert said(pod(gpu=1, gpumem=10), card("a", slots=1), placed=(shared,)) == (
-        "the only device has as many containers as may share one (1)"
+        "the only device has as many containers as may share one (1)" + HELD
     )
     assert said(pod(gpu=1, gpumem=10, gpucores=100), card("a"), placed=(shared,)) == (
-        "the only device lacks cores: most free are 99, 100 asked"
+        "the only device lacks cores: most free are 99, 100 asked" + HELD
     )
     assert (
-        said(pod(gpu=1, gpumem=10), card("a"), placed=(full,)) == "the only device has no core left"
+        said(pod(gpu=1, gpumem=10), card("a"), placed=(full,))
+        == "the only device has no core left" + HELD
     )
     assert said(pod(gpu=2, gpumem=10), card("a"), card("b", is_healthy=False)) == (
         "1 of 2 devices would do, 2 asked; 1 of 2 devices is unhealthy"
@@ -187,7 +194,7 @@ def test_a_device_that_is_in_use_cannot_be_had_alone() -> None:
 
     found = said(pod(gpu=1, gpumem=10, annotations=alone), card("a"), placed=(shared,))
 
-    assert found == "the only device is in use, and the pod wants its devices for itself"
+    assert found == "the only device is in use, and the pod wants its devices for itself" + HELD
 
 
 def test_a_node_without_devices_is_told_as_such() -> None:
@@ -214,7 +221,7 @@ def test_each_rule_of_the_scheduler_has_its_sentence() -> None:
     ]
     assert sentences(pod(selector=wanted), node()) == ["the pod wants zone=a; here it is not set"]
     assert sentences(pod(terms=(term("zone", "Exists"),)), node()) == [
-        "the labels meet no term of the required node affinity"
+        "the labels meet no term of the required node affinity: zone Exists"
     ]
     assert sentences(pod(), node(is_unschedulable=True)) == [
         "the node is cordoned; kubectl uncordon undoes that"
