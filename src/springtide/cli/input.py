@@ -1,6 +1,7 @@
 """The input of a command: what files say, and the live cluster where that is asked for."""
 
 import sys
+from operator import attrgetter
 
 from msgspec.structs import replace
 
@@ -20,8 +21,12 @@ def read_input(
     clock: Clock,
     onlooker: Onlooker,
     keeps_raws: bool = False,
+    keeps_order: bool = False,
 ) -> Input:
-    """Return all that was found; raises what reading and decoding raise, and `Ended` for a cluster."""
+    """Return all that was found; raises what reading and decoding raise, and `Ended` for a cluster.
+
+    Nodes and pods are sorted as kubectl lists them, so that their order in files breaks no ties.
+    """
     started_s = clock.monotonic_s()
     found = _read(paths, cluster, onlooker=onlooker, keeps_raws=keeps_raws)
     onlooker.tell(
@@ -31,7 +36,13 @@ def read_input(
         problems=len(found.problems),
         seconds=round(clock.monotonic_s() - started_s, 3),
     )
-    return found
+    if keeps_order:
+        return found
+    return replace(
+        found,
+        nodes=tuple(sorted(found.nodes, key=attrgetter("name"))),
+        pods=tuple(sorted(found.pods, key=attrgetter("namespace", "name"))),
+    )
 
 
 def _read(

@@ -80,7 +80,9 @@ def answered(
 
 def _read(question: Question, clock: Clock, onlooker: Onlooker) -> tuple[Input, Mapping[str, Stay]]:
     if question.trace is None:
-        found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
+        found = read_input(
+            question.paths, question.cluster, clock=clock, onlooker=onlooker, keeps_order=True
+        )
         return found, {}
     onlooker.progress.begin(READING)
     nodes, pods = (read((path,), sys.stdin.buffer)[0] for path in question.trace)

@@ -44,6 +44,7 @@ def render(report: WhyReport, times: Times, style: Style) -> str:
     left_out = sum(len(each.pods) for each in asked[len(shown) :])
     more = f"{left_out} more pods; -o wide tells all of them." if left_out else ""
     sections = (
+        [] if report.pods else ["There is no pending pod to explain."],
         *(lines for each in shown for lines in _pod(each, style)),
         paragraph(more, width=style.width),
         _settled(settled, style),

@@ -77,7 +77,7 @@ def run(
         read=input_report(found, notes),
         problems=(
             *stage.problems,
-            *missing_objects(found, ()),
+            *missing_objects(found, (each.pod for each in asked.asks if each.source == "Given")),
             *device_problems(waiting, found, stage.device_models),
         ),
     )

@@ -1,13 +1,16 @@
-"""Finds the objects that the input lacks, so that a partial result is never an all-clear."""
+"""Finds what a command could not evaluate, so that a partial result is never an all-clear."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
+
+from msgspec.structs import replace
 
 from springtide.apps.planner.words import counted
 from springtide.model.pod import Pod
 from springtide.model.problem import Problem
 from springtide.wire.documents import Input
+from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.foreign import CLAIM_VOLUMES, RESOURCE_CLAIMS
 
 # Pod field -> its description, and the resources needed to evaluate it.
@@ -18,11 +21,38 @@ _NEEDED: Final = {
         "resourceclaims,resourceclaimtemplates,resourceslices,deviceclasses",
     ),
 }
+_WORKLOADS: Final = {"Deployment", "ReplicaSet", "StatefulSet", *(row.kind for row in TABLE)}
 
 
 def is_complete(problems: Iterable[Problem]) -> bool:
     """Return whether no problem makes the result incomplete."""
     return not any(problem.is_blocking for problem in problems)
+
+
+def scope_problems(problems: Iterable[Problem], covers: Callable[[str], bool]) -> Iterator[Problem]:
+    """Yield the problems; a dropped workload blocks only if the command `covers` its namespace."""
+    for problem in problems:
+        match problem.object.split("/"):
+            case [kind, namespace, _] if kind in _WORKLOADS and not covers(namespace):
+                yield replace(problem, is_blocking=False)
+            case _:
+                yield problem
+
+
+def unplanned_pods(apart: Iterable[tuple[Pod, str]]) -> Iterator[Problem]:
+    """Yield a blocking problem for the pods that will need a node once their gates or claims allow."""
+    held = [
+        (pod, reason)
+        for pod, reason in apart
+        if not (pod.is_terminating or pod.is_daemon or pod.nominated_node)
+    ]
+    for pod, reason in held[:1]:
+        others = f" The plan also omits {counted(len(held) - 1, 'such pod')}." if held[1:] else ""
+        message = (
+            f"it is not planned for, because it {reason}.{others} "
+            f"`springtide why {pod.key}` evaluates it."
+        )
+        yield Problem(source="", object=f"Pod/{pod.key}", message=message, is_blocking=True)
 
 
 def missing_objects(found: Input, pods: Iterable[Pod]) -> Iterator[Problem]:

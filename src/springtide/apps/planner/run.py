@@ -3,7 +3,7 @@
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.planner.completeness import missing_objects
+from springtide.apps.planner.completeness import missing_objects, scope_problems, unplanned_pods
 from springtide.apps.planner.compose import compose
 from springtide.apps.planner.decisions import told_of
 from springtide.apps.planner.device_problems import device_problems, webhook_remedies
@@ -78,7 +78,8 @@ def run(
         picture,
         read=input_report(found, notes),
         problems=(
-            *stage.problems,
+            *scope_problems(stage.problems, lambda each: request.namespace in {"", each}),
+            *unplanned_pods(picture.apart),
             *missing_objects(found, picture.waiting),
             *device_problems(picture.waiting, found, stage.device_models),
         ),

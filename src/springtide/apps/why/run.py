@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.planner.completeness import is_complete, missing_objects
+from springtide.apps.planner.completeness import is_complete, missing_objects, scope_problems
 from springtide.apps.planner.compose import not_evaluated, problem_reports
 from springtide.apps.planner.device_problems import device_problems, webhook_remedy
 from springtide.apps.planner.families import Policies
@@ -48,9 +48,9 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
     Raises `UnknownPod` for names that nobody has, and what `staged` raises. Scheduler extenders are
     taken to agree.
     """
-    policies = request.policies
+    policies, names = request.policies, request.names
     with staged(found, policies=policies, calls=None, clock=clock, onlooker=onlooker) as stage:
-        pods = asked(found, stage.picture, request.names)
+        pods = asked(found, stage.picture, names)
         asker = _Asker(stage, request, clock)
         answers = _merged(map(asker.answer, _watched(pods, onlooker.progress)))
     _tell(answers, onlooker.tell)
@@ -61,7 +61,9 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
         *_first_come(answers, others=len(stage.picture.waiting) - 1),
     )
     problems = (
-        *stage.problems,
+        *scope_problems(
+            stage.problems, lambda each: not names.pods and names.namespace in {"", each}
+        ),
         *missing_objects(found, looked_at),
         *device_problems(looked_at, found, stage.device_models),
     )
