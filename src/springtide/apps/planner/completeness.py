@@ -57,8 +57,10 @@ def unplanned_pods(apart: Iterable[tuple[Pod, str]]) -> Iterator[Problem]:
 
 def missing_objects(found: Input, pods: Iterable[Pod]) -> Iterator[Problem]:
     """Yield a blocking problem for each set of objects that is needed to evaluate `pods`."""
-    if not found.nodes and not found.groups:
-        what = "node" if found.pods or found.manifests else "node and no pod"
+    has_pods = bool(found.pods or found.manifests)
+    starts_from_zero = found.groups and has_pods and not any(pod.node_name for pod in found.pods)
+    if not found.nodes and not starts_from_zero:
+        what = "node" if has_pods else "node and no pod"
         yield _missing("", f"No {what} was read.", "nodes,pods")
     affected: dict[str, list[Pod]] = defaultdict(list)
     # Claims from a manifest's templates do not exist yet, so no input could contain them.
