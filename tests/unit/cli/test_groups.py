@@ -494,3 +494,17 @@ def test_live_cluster_has_the_groups_of_its_dump(report, tmp_path):
     with api_server(LIMITED) as server:
         live = report("plan", [], "--kubeconfig", kubeconfig(tmp_path / "config", server.url))
     assert live["groups"] == report("plan", LIMITED)["groups"]
+
+
+def test_snapshot_omits_bootstrap_scripts(cli, report):
+    config = eksctl(instanceType="g5.xlarge", maxSize=3, preBootstrapCommands=["login s3cret"])
+    _, text = cli("snapshot", [config, *pods(5)])
+    assert "s3cret" not in text
+    assert added(report("plan", json.loads(text)["items"])) == {"gpu": 3}
+
+
+def test_anonymized_snapshot_keeps_the_instance_type(cli, report):
+    groups = node_groups({"name": "a10", "maxSize": 9, "instanceType": "g5.12xlarge"})
+    wanted = pods(5, nodeSelector={INSTANCE_TYPE: "g5.12xlarge"})
+    _, text = cli("snapshot", [groups, *wanted], "--anonymise")
+    assert [*added(report("plan", json.loads(text)["items"])).values()] == [2]

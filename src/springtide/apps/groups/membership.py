@@ -13,6 +13,7 @@ from springtide.wire.crd.selector import Expression, NodeSelector
 from springtide.wire.pools.spec import PoolSpec
 
 _CLUSTER_API: Final = "cluster.x-k8s.io/"
+OWNER_ANNOTATION: Final = f"{_CLUSTER_API}owner-name"
 _DISTINGUISHING_LABELS: Final = (
     *node_labels.POOL_LABELS,
     *node_labels.CONTROL_PLANE_LABELS,

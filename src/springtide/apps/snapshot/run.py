@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.apps.snapshot.pools import replace_pool_definitions
 from springtide.wire.snapshot import Names, anonymised, found, trimmed
 from springtide.wire.source import Source
 
@@ -35,7 +36,8 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
 def run(sources: Sequence[Source], choices: Choices) -> Snapshot:
     """Return the snapshot of all that the sources say, or raise MalformedDocument."""
     read = found(sources)
-    objects = [trimmed(each, keeps_arguments=choices.keeps_arguments) for each in read.objects]
+    kept = replace_pool_definitions(read.objects, sources, anonymizes=choices.key is not None)
+    objects = [trimmed(each, keeps_arguments=choices.keeps_arguments) for each in kept]
     if choices.key is not None:
         objects = anonymised(objects, Names(choices.key))
     return Snapshot(data=_document(objects), objects=len(objects), left_out=read.left_out)

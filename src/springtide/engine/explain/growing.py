@@ -64,8 +64,8 @@ def grown(
             assert isinstance(each.template, Refusal)
             answers.append(GroupAnswer(group=each, refusal=each.template))
         elif not (allowance := tracker.allowed(start.template, 1)).count:
-            refusal = start.verdicts[pod_class] or allowance.refusal
-            answers.append(GroupAnswer(group=each, refusal=refusal))
+            reason = start.verdicts[pod_class] or allowance.refusal
+            answers.append(GroupAnswer(group=each, refusal=reason))
         else:
             refusal = _answer(each, start, batch, overlay=overlay, clock=clock)
             answers.append(GroupAnswer(group=each, refusal=refusal, start=start))
