@@ -4,6 +4,7 @@ Also installed as `kubectl-springtide`, which kubectl finds as `kubectl springti
 """
 
 import errno
+import io
 import os
 import sys
 from collections.abc import Sequence
@@ -26,6 +27,7 @@ from springtide.cli.profile import profile
 from springtide.cli.replay import replay
 from springtide.cli.replicas import replicas
 from springtide.cli.snapshot import snapshot
+from springtide.cli.stderr import write_error
 from springtide.cli.why import why
 
 _PLUGIN: Final = "kubectl-springtide"
@@ -95,13 +97,12 @@ def _report_internal_error(error: Exception) -> None:
     import traceback  # noqa: PLC0415 - not needed at start-up
 
     if os.environ.get(_TRACEBACK):
-        traceback.print_exception(error)
+        write_error("".join(traceback.format_exception(error)).rstrip())
     frame = traceback.extract_tb(error.__traceback__)[-1]
     where = f"{frame.filename.rpartition('/springtide/')[2]}:{frame.lineno}"
-    click.echo(
+    write_error(
         f"Internal error: {error!r:.200} at {where}. This is a bug in Springtide {__version__}. "
         f"Run the command with {_TRACEBACK}=1 and report the output.",
-        err=True,
     )
 
 
@@ -122,10 +123,12 @@ def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
     except click.Abort:
         return INTERRUPTED
     except click.ClickException as fault:
-        fault.show()
+        message = io.StringIO()
+        fault.show(message)
+        write_error(message.getvalue().removesuffix("\n"))
         return USAGE
     except SpringtideError as fault:
-        click.echo(f"Error: {fault}", err=True)
+        write_error(f"Error: {fault}")
         return fault.code if isinstance(fault, Ended) else USAGE
     except (BrokenPipeError, SystemExit):
         # The latter is how click ends where whoever read the answer is gone.
@@ -145,7 +148,7 @@ def _unread() -> int:
 
 def _unwritten(fault: OSError) -> int:
     _forget(sys.stdout)
-    click.echo(f"Error: standard output cannot be written: {fault.strerror}. Make room.", err=True)
+    write_error(f"Error: standard output cannot be written: {fault.strerror}. Make room.")
     return USAGE
 
 
