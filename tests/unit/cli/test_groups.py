@@ -459,6 +459,12 @@ def test_instance_type_alone_describes_a_group(report, amounts, nodes):
     assert added(report("plan", [groups, *pods(4, amounts)])).get("a10", 0) == nodes
 
 
+def test_misspelt_pool_kind_is_named(cli):
+    code, text = cli("plan", [*ZONAL, eksctl() | {"kind": "clusterconfig"}, *pods(4)])
+    assert code == 1
+    assert 'write "ClusterConfig"' in text
+
+
 def test_unknown_instance_type_suggests_the_nearest(cli):
     code, text = cli("plan", [node_groups({"name": "a", "maxSize": 1, "instanceType": "g5.xlarg"})])
     assert code == 2

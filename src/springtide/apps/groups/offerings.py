@@ -72,29 +72,21 @@ class Offerings:
         is_listed = any(
             each.key == INSTANCE_TYPE and each.operator is Operator.IN for each in requirements
         )
-        distinct: dict[Hashable, catalog.InstanceType] = {}
-        allowed = []
+        classes: defaultdict[Hashable, list[catalog.InstanceType]] = defaultdict(list)
         for each in sorted(catalog.instance_types().values(), key=_preference):
             labels = each.labels(spec.template.labels)
             if all(requirement.matches(labels) for requirement in requirements):
-                allowed.append(each)
                 selected = [
                     (key, labels[key])
                     for key, values in self._selected.items()
                     if labels.get(key) in values
                 ]
-                has_high_memory = each.memory_mib >= 2 * _GENERAL_PURPOSE_MIB_PER_CPU * each.cpus
-                size = (
-                    each.arch,
-                    each.cpus,
-                    has_high_memory,
-                    each.gpus,
-                    each.gpu_memory_mib,
-                    *selected,
-                )
-                distinct.setdefault(each.name if is_listed else size, each)
-        most_memory = sorted(allowed, key=lambda each: each.memory_mib)[-1:]
-        return list(dict.fromkeys([*distinct.values(), *most_memory]))
+                classes[each.arch, each.gpus, each.gpu_memory_mib, *selected].append(each)
+        return [
+            each
+            for alike in classes.values()
+            for each in (alike if is_listed else _representatives(alike))
+        ]
 
     def _type_requirements(self, spec: PoolSpec) -> Iterator[Requirement]:
         types = catalog.instance_types()
@@ -141,6 +133,16 @@ class Offerings:
 
 def _depends_on_type(key: str) -> bool:
     return key in {INSTANCE_TYPE, ARCH} or key.startswith(_TYPE_PREFIXES)
+
+
+def _representatives(types: Sequence[catalog.InstanceType]) -> list[catalog.InstanceType]:
+    """Return the first type for each doubling of CPUs, and those with the most CPUs and memory."""
+    by_size: dict[tuple[int, bool], catalog.InstanceType] = {}
+    for each in types:
+        has_high_memory = each.memory_mib >= 2 * _GENERAL_PURPOSE_MIB_PER_CPU * each.cpus
+        by_size.setdefault((each.cpus.bit_length(), has_high_memory), each)
+    largest = (max(types, key=lambda each: each.cpus), max(types, key=lambda each: each.memory_mib))
+    return list(dict.fromkeys([*by_size.values(), *largest]))
 
 
 def _preference(each: catalog.InstanceType) -> tuple[object, ...]:

@@ -133,27 +133,9 @@ RESOURCES: Final = (
     Resource(
         kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={STATUS_CONFIG_MAP}"
     ),
-    Resource(
-        kind="NodePool",
-        plural="nodepools",
-        group="karpenter.sh",
-        versions=("v1", "v1beta1"),
-        is_optional=True,
-    ),
-    Resource(
-        kind="MachineDeployment",
-        plural="machinedeployments",
-        group="cluster.x-k8s.io",
-        versions=("v1beta2", "v1beta1"),
-        is_optional=True,
-    ),
-    Resource(
-        kind="MachinePool",
-        plural="machinepools",
-        group="cluster.x-k8s.io",
-        versions=("v1beta2", "v1beta1"),
-        is_optional=True,
-    ),
+    _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
+    _custom("cluster.x-k8s.io", "MachineDeployment", ("v1beta2", "v1beta1")),
+    _custom("cluster.x-k8s.io", "MachinePool", ("v1beta2", "v1beta1")),
     Resource(
         kind="NodeGroups",
         plural="nodegroups",

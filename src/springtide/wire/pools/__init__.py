@@ -9,7 +9,7 @@ from typing import Any, Final
 from springtide.wire.origin import Origin
 
 STATUS_CONFIG_MAP: Final = "cluster-autoscaler-status"
-_KINDS: Final = {
+POOL_KINDS: Final = {
     ("eksctl.io", "ClusterConfig"),
     ("karpenter.sh", "NodePool"),
     ("cluster.x-k8s.io", "MachineDeployment"),
@@ -23,7 +23,7 @@ PoolObject = tuple[str, Mapping[str, Any], Origin]
 def is_pool_kind(group: str, kind: str) -> bool:
     """Return whether objects of this API group and kind describe node pools."""
     is_template = group == "infrastructure.cluster.x-k8s.io" and kind.endswith("MachineTemplate")
-    return is_template or (group, kind) in _KINDS
+    return is_template or (group, kind) in POOL_KINDS
 
 
 def is_autoscaler_status(config_map: Mapping[str, object]) -> bool:

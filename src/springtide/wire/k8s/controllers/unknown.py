@@ -6,6 +6,7 @@ from typing import Final
 
 from springtide.wire.errors import MalformedObject
 from springtide.wire.k8s.kinds import kinds_read
+from springtide.wire.pools import POOL_KINDS
 
 _SIMILAR: Final = 0.85
 _TYPOS_MAX: Final = 2
@@ -19,7 +20,9 @@ _RUN_PODS: Final = frozenset({"SparkApplication", "LLMInferenceService", "Deploy
 def misspelling(group: str, kind: str) -> MalformedObject | None:
     """Return the error if this is nearly a supported kind, or one in the wrong built-in group."""
     lower = kind.lower()
-    for known_group, known in sorted(kinds_read(), key=lambda each: (each[0] != group, each)):
+    for known_group, known in sorted(
+        kinds_read() | POOL_KINDS, key=lambda each: (each[0] != group, each)
+    ):
         if ("." in group and group != known_group) or abs(len(kind) - len(known)) > _TYPOS_MAX:
             continue
         if kind == known:
