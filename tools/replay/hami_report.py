@@ -55,6 +55,11 @@ class Report(msgspec.Struct):
     judged: int = 0
     unlike: list[str] = []
 
+    @property
+    def reproduced(self) -> int:
+        """Return how many steps are equal, those that need strict mode included."""
+        return self.equal + sum(self.skipped[each.name] for each in FIXED_DEFECTS)
+
 
 class Skip(Exception):
     """This step cannot be compared, by a listed rule."""

@@ -21,4 +21,4 @@ def test_we_answer_as_hami_did() -> None:
     assert [text for report in reports for text in report.unlike] == []
     skipped = sum((report.skipped for report in reports), Counter[str]())
     assert set(skipped) <= {difference.name for difference in DIFFERENCES}
-    assert sum(report.equal for report in reports) > EQUAL_LEAST
+    assert sum(report.reproduced for report in reports) > EQUAL_LEAST

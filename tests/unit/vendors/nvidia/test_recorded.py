@@ -37,7 +37,7 @@ def hold(reports: list[Report], *, least: int) -> None:
     skipped = sum((report.skipped for report in reports), Counter[str]())
     assert set(skipped) <= {difference.name for difference in DIFFERENCES}
     assert "after a skip" not in skipped
-    assert sum(report.equal for report in reports) >= least
+    assert sum(report.reproduced for report in reports) >= least
 
 
 @pytest.mark.parametrize("share", range(SHARES))
