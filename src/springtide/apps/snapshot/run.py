@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.apps.snapshot.node_groups import replace_pool_definitions
 from springtide.wire.snapshot import Names, anonymised, found, trimmed
 from springtide.wire.source import Source
 
@@ -22,6 +23,7 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
 
     keeps_arguments: bool = False
     key: bytes | None = None
+    keeps_order: bool = False
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,15 +32,21 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     data: bytes
     objects: int
     left_out: Mapping[str, int]
+    notes: tuple[str, ...] = ()
 
 
 def run(sources: Sequence[Source], choices: Choices) -> Snapshot:
     """Return the snapshot of all that the sources say, or raise MalformedDocument."""
     read = found(sources)
     objects = [trimmed(each, keeps_arguments=choices.keeps_arguments) for each in read.objects]
+    notes = read.notes
     if choices.key is not None:
-        objects = anonymised(objects, Names(choices.key))
-    return Snapshot(data=_document(objects), objects=len(objects), left_out=read.left_out)
+        objects, assumptions = replace_pool_definitions(objects)
+        notes += assumptions
+        objects = anonymised(objects, Names(choices.key, keeps_order=choices.keeps_order))
+    return Snapshot(
+        data=_document(objects), objects=len(objects), left_out=read.left_out, notes=notes
+    )
 
 
 def _document(objects: Iterable[Mapping[str, object]]) -> bytes:
