@@ -5,13 +5,20 @@ import sys
 from typing import Final, NoReturn
 
 INTERRUPTED: Final = 130
+SHORT_LIVED: Final = frozenset({
+    "plan", "why", "headroom", "replay", "groups", "profile", "snapshot", "completion", "version",
+    "--version", "--help", "-h",
+})  # fmt: skip
+"""Commands that keep their input until they exit, so garbage collection would only slow them down.
+
+Every other command needs it: each connection to a server leaves reference cycles behind.
+"""
 
 
 def main() -> NoReturn:
     """Run the command line of this process and exit with its code."""
-    # One answer and out: what is loaded and read lives to the end, and looking for garbage in it
-    # takes long, from the first import on.
-    gc.disable()
+    if SHORT_LIVED.issuperset(sys.argv[1:2]):
+        gc.disable()
     try:
         from springtide.cli.main import main as run  # noqa: PLC0415
 
