@@ -2,6 +2,7 @@
 
 import logging
 import sys
+import traceback
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, Protocol, TextIO
@@ -19,6 +20,15 @@ class Log(Protocol):
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
         """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets."""
         ...
+
+
+def log_exception(log: Log, where: str, error: BaseException, /, **facts: object) -> None:
+    """Log an unexpected exception with its traceback."""
+    log("bug", is_fault=True, where=where, **facts, message=repr(error), **_traceback(error))
+
+
+def _traceback(error: BaseException | None) -> dict[str, str]:
+    return {} if error is None else {"traceback": "".join(traceback.format_exception(error))}
 
 
 class JsonLines:
@@ -62,4 +72,5 @@ class Forwarding(logging.Handler):
             is_fault=record.levelno >= logging.ERROR,
             logger=record.name,
             message=record.getMessage(),
+            **_traceback(record.exc_info[1] if record.exc_info else None),
         )

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, Never
 
+from springtide.edge.lines import log_exception
 from springtide.model.replicas.knobs import ElectionMode
 from springtide.replicas.context import Context
 from springtide.replicas.discoveries import Discoveries
@@ -86,6 +87,6 @@ class Parts:
             try:
                 await work()
             except Exception as bug:  # noqa: BLE001 - the other parts still protect what is held
-                self._context.log("bug", is_fault=True, where=name, message=repr(bug))
+                log_exception(self._context.log, name, bug)
             await asyncio.sleep(wait_s)
             wait_s = min(2 * wait_s, AGAIN_S_MAX)

@@ -23,7 +23,7 @@ from springtide.apps.adapter.values import Values
 from springtide.apps.adapter.workloads import Workloads
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.kube.transport import Transport
-from springtide.edge.lines import Log
+from springtide.edge.lines import Log, log_exception
 from springtide.edge.prometheus import Prometheus
 from springtide.edge.serving import (
     Application,
@@ -151,4 +151,4 @@ class Process:
         return server_for(application, drain_s=1.0)
 
     def _tell_bug(self, path: str, bug: Exception) -> None:
-        self._log("bug", is_fault=True, where=path, message=repr(bug))
+        log_exception(self._log, path, bug)

@@ -14,7 +14,7 @@ from springtide.apps.executor.surface import Surface
 from springtide.apps.executor.wishes import Wishes
 from springtide.base.clock import Clock
 from springtide.edge.executors import Executor
-from springtide.edge.lines import Log
+from springtide.edge.lines import Log, log_exception
 from springtide.edge.serving import Application, Budget, Listener, Routes, server_for
 from springtide.engine.replicas.executing import ExecutionRules
 
@@ -79,4 +79,4 @@ class Process:
         self._log("stopped")
 
     def _tell_bug(self, path: str, bug: Exception) -> None:
-        self._log("bug", is_fault=True, where=path, message=repr(bug))
+        log_exception(self._log, path, bug)

@@ -29,6 +29,7 @@ from springtide.edge.cluster import (
     Synced,
     Updated,
 )
+from springtide.edge.lines import log_exception
 from springtide.engine.live import Commands
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -145,9 +146,7 @@ class Following:
                     case _:
                         assert_never(change)
             except Exception as bug:  # noqa: BLE001 - one object is no reason to stop
-                self._log(
-                    "bug", is_fault=True, where=name, change=repr(change)[:256], message=repr(bug)
-                )
+                log_exception(self._log, name, bug, change=repr(change)[:256])
 
         await self._cluster.follow(kind, deliver)
 

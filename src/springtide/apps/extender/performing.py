@@ -30,6 +30,7 @@ from springtide.edge.cluster import (
     node,
     pod,
 )
+from springtide.edge.lines import log_exception
 from springtide.engine.live import (
     AnswerBind,
     Command,
@@ -218,7 +219,7 @@ class Performer:
         except (ClusterFault, msgspec.MsgspecError) as fault:
             return Failed(fault=Fault.OTHER, message=str(fault))
         except Exception as bug:  # noqa: BLE001 - the top of a command's task
-            self._log("bug", is_fault=True, where=type(command).__name__, message=repr(bug))
+            log_exception(self._log, type(command).__name__, bug)
             return Failed(fault=Fault.OTHER, message="an internal error; see the log")
 
     async def _done(self, command: Command) -> Outcome:

@@ -28,6 +28,7 @@ from springtide.apps.profiles.controller import Controller
 from springtide.apps.profiles.figures import Figures as ProfileFigures
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.cluster import Cluster, Scope
+from springtide.edge.lines import log_exception
 from springtide.edge.serving import (
     Application,
     Budget,
@@ -240,4 +241,4 @@ class Process:
         return server_for(application, drain_s=1.0)
 
     def _tell_bug(self, path: str, bug: Exception) -> None:
-        self._log("bug", is_fault=True, where=path, message=repr(bug))
+        log_exception(self._log, path, bug)

@@ -20,7 +20,7 @@ from springtide.apps.guard.reviewing import Reviewing
 from springtide.apps.guard.settings import Settings
 from springtide.apps.guard.surface import REVIEW_BYTES_MAX, Surface
 from springtide.edge.kube.transport import Transport
-from springtide.edge.lines import Log
+from springtide.edge.lines import Log, log_exception
 from springtide.edge.prometheus import Prometheus
 from springtide.edge.serving import (
     RENEWAL_S,
@@ -121,4 +121,4 @@ class Process:
         )
 
     def _tell_bug(self, path: str, bug: Exception) -> None:
-        self._log("bug", is_fault=True, where=path, message=repr(bug))
+        log_exception(self._log, path, bug)

@@ -22,7 +22,7 @@ from springtide.edge.cluster import (
     Synced,
     Updated,
 )
-from springtide.edge.lines import Log
+from springtide.edge.lines import Log, log_exception
 from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.profiles.verification import Verification
 from springtide.model.node import Node
@@ -72,7 +72,7 @@ class Controller:
         try:
             self.verification.roster.node_seen(node)
         except Exception as bug:  # noqa: BLE001 - one node is no reason to stop
-            self._log("bug", is_fault=True, where="profiles", node=node.name, message=repr(bug))
+            log_exception(self._log, "profiles", bug, node=node.name)
 
     def node_gone(self, name: str) -> None:
         """Forget a node that is gone."""
@@ -101,7 +101,7 @@ class Controller:
             try:
                 await self.turn()
             except Exception as bug:  # noqa: BLE001 - the next turn may be better
-                self._log("bug", is_fault=True, where="profiles", message=repr(bug))
+                log_exception(self._log, "profiles", bug)
 
     async def turn(self) -> None:
         """Judge what has changed, and tell the cluster; the next turn comes when that is done."""

@@ -8,7 +8,7 @@ import uvicorn
 
 from springtide.apps.replicas.application import Application as Applied
 from springtide.apps.replicas.surface import Surface
-from springtide.edge.lines import Log
+from springtide.edge.lines import Log, log_exception
 from springtide.edge.serving import (
     Application,
     Budget,
@@ -80,4 +80,4 @@ class Process:
         return server_for(application, drain_s=1.0)
 
     def _tell_bug(self, path: str, bug: Exception) -> None:
-        self._log("bug", is_fault=True, where=path, message=repr(bug))
+        log_exception(self._log, path, bug)

@@ -19,7 +19,7 @@ from springtide.apps.simulation.learning import Follow, Learning
 from springtide.apps.simulation.service import Lanes, MakeRules
 from springtide.apps.simulation.settings import Settings
 from springtide.apps.simulation.surface import MakeName, Surface
-from springtide.edge.lines import Log
+from springtide.edge.lines import Log, log_exception
 from springtide.edge.serving import (
     Application,
     Budget,
@@ -160,7 +160,7 @@ class Process:
         return server_for(application, drain_s=1.0)
 
     def _tell_bug(self, path: str, bug: Exception) -> None:
-        self._log("bug", is_fault=True, where=path, message=repr(bug))
+        log_exception(self._log, path, bug)
 
     async def _expire(self) -> Never:
         while True:
