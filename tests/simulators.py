@@ -15,11 +15,13 @@ import trustme
 from springtide.apps import simulation
 from springtide.apps.planner.families import Policies
 from springtide.apps.simulation import Access, Limits, Settings
+from springtide.apps.simulation.live_nodes import Watcher
 from springtide.edge.machine import MachineCalendar, MachineClock
 from springtide.edge.serving import CertificateFiles, Certificates, Listener, listening
 from springtide.engine.simulation.bounds import Bounds
 from springtide.model.profile import DeviceProfile
 from tests.loopback import Answer, Told, call
+from tests.running import live_of
 
 Json = dict[str, Any]
 
@@ -145,6 +147,7 @@ async def simulator(
     review: simulation.Review | None = None,
     papers: Papers | None = None,
     pages: bool = False,
+    cluster: Watcher | None = None,
 ) -> AsyncIterator[Simulator]:
     """Run a server while the block is entered."""
     papers = papers or Papers(folder)
@@ -154,6 +157,11 @@ async def simulator(
         certificates=Certificates(papers.files),
         pages=listening("127.0.0.1:0") if pages else None,
     )
+    live_nodes = None
+    if cluster is not None:
+        live_nodes = simulation.LiveNodeCache(
+            live_of(), cluster, calendar=MachineCalendar(), log=log
+        )
     process = simulation.Process(
         simulation.rule_maker(None, Policies(), node_selector={}, bounds=settings.bounds),
         settings=settings,
@@ -161,10 +169,11 @@ async def simulator(
         make_name=lambda: f"session-{next(numbers)}",
         log=log,
         review=review,
+        live_nodes=live_nodes,
     )
     running = asyncio.create_task(process.run(where, stop, profiles=profiles, follow=follow))
     try:
-        if follow is None:
+        if follow is None and cluster is None:
             await process.ready.wait()
         yield Simulator(process, where, papers, log)
     finally:

@@ -19,6 +19,8 @@ data:
       identities:
         - cluster-autoscaler
         - system:serviceaccount:kube-system:cluster-autoscaler
+      # Autoscalers send existing nodes without their pods; look up what is allocated on them.
+      liveNodes: true
       tokenReview:
         enabled: true
         audiences: [springtide-simulation]

@@ -1,4 +1,4 @@
-# All that the simulation may do: read device profiles, and ask whose a token is. Nothing of it writes.
+# All that the simulation may do: read device profiles, nodes and pods, and review tokens. It writes nothing.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -12,6 +12,10 @@ metadata:
 rules:
   - apiGroups: [springtide.io]
     resources: [deviceprofiles]
+    verbs: [list, watch]
+  # Only with liveNodes.
+  - apiGroups: [""]
+    resources: [nodes, pods]
     verbs: [list, watch]
   # Only with tokenReview; nothing is stored of a review.
   - apiGroups: [authentication.k8s.io]

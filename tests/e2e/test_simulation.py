@@ -220,7 +220,7 @@ def grant(plane: ControlPlane) -> None:
 
 
 @contextmanager
-def alone(plane: ControlPlane, papers: Papers, port: int) -> Iterator[None]:
+def alone(plane: ControlPlane, papers: Papers, port: int, *options: str) -> Iterator[None]:
     """Run a simulation with these rights while the block is entered."""
     files = papers.files
     said = {
@@ -238,7 +238,7 @@ def alone(plane: ControlPlane, papers: Papers, port: int) -> Iterator[None]:
     config.write_text(json.dumps(said))
     command = [
         sys.executable, "-m", "springtide", "extender", "--simulation-only",
-        f"--config={config}", f"--kubeconfig={plane.kubeconfig(ROBOT)}",
+        f"--config={config}", f"--kubeconfig={plane.kubeconfig(ROBOT)}", *options,
     ]  # fmt: skip
     with (papers.folder / "simulation.log").open("wb") as log:
         process = subprocess.Popen(command, stderr=log)
@@ -290,3 +290,42 @@ def test_tokens_are_reviewed_and_profiles_followed_with_the_rights_of_the_exampl
     told = (tmp_path / "simulation.log").read_text()
     assert '"level":"error"' not in told
     assert "-token" not in told
+
+
+def test_the_extender_client_of_kube_scheduler_sees_a_full_node_as_full(
+    planes: Planes, tmp_path: Path
+) -> None:
+    papers, live_port, port = Papers(tmp_path), free_port(), free_port()
+    certificate, key, authority = papers.written(CALLER)
+    # kube-scheduler calls the live extender only for nodes that the simulation has let through.
+    simulated = {
+        **configured(port),
+        "urlPrefix": f"https://127.0.0.1:{port}",
+        "filterVerb": "filter-simulation",
+        "bindVerb": "",
+        "managedResources": [],
+        "nodeCacheCapable": False,
+        "enableHTTPS": True,
+        "tlsConfig": {"caFile": authority, "certFile": certificate, "keyFile": key},
+    }
+    users = {ROBOT: f"{ROBOT}-token,{ROBOT},9"}
+    plane = planes(
+        Setup(has_controllers=True, extenders=(simulated, configured(live_port)), users=users)
+    )
+    grant(plane)
+    options = ("--simulation-live-nodes", f"--simulation-client-ca-file={authority}")
+
+    with (
+        running_fleet(plane, [a_node("gpu", "warm", cards("gpu", 1, memory_mib=MEMORY))]),
+        extender(plane, live_port, tmp_path / "extender.log"),
+        alone(plane, papers, port, *options),
+    ):
+        plane.create(PODS, share_of_a_card("first", memory_mib=20_000, cores=10))
+        eventually(lambda: phases(plane), lambda seen: seen == {"first": "Running"})
+        plane.create(PODS, share_of_a_card("second", memory_mib=20_000, cores=10))
+        rejection = eventually(lambda: why(plane, "second"), bool)
+        plane.create(PODS, share_of_a_card("small", memory_mib=4000, cores=10))
+        eventually(lambda: place(plane, "small"), bool)
+
+    assert "1/1 CardInsufficientMemory" in rejection
+    assert "default/second" not in (tmp_path / "extender.log").read_text()

@@ -63,6 +63,7 @@ def granted() -> set[tuple[str, str, str]]:
 def test_the_configuration_is_one() -> None:
     check_simulation(section(), origin=Origin(source="simulation.yaml"))
 
+    assert section().live_nodes
     assert configured().device_config is not None
 
 
@@ -80,6 +81,7 @@ def test_what_is_granted_is_what_is_used(tmp_path: Path) -> None:
                 folder,
                 settings=limited(access=Access(identities=frozenset(section().identities))),
                 follow=Follower(connection, waiting=waiting).follow,
+                cluster=Follower(connection, waiting=waiting),
                 review=TokenReviews(connection, audiences=["us"]).user,
             ) as server,
         ):
@@ -88,13 +90,13 @@ def test_what_is_granted_is_what_is_used(tmp_path: Path) -> None:
                 "GET", "/readyz", tls=server.papers.anonymous(), extra="Authorization: Bearer t\r\n"
             )
             assert answer.body == b"ok"
-            await until(lambda: any("watch" in each.query for each in api.asked))
+            await until(lambda: sum("watch" in each.query for each in api.asked) == 3)
 
     run(work(tmp_path))
     used = {
         (
-            each.path.split("/")[2],
-            each.path.split("/")[4],
+            each.path.split("/")[2] if each.path.startswith("/apis/") else "",
+            each.path.split("/")[-1],
             "create" if each.method == "POST" else "watch" if "watch" in each.query else "list",
         )
         for each in api.asked

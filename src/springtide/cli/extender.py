@@ -111,6 +111,10 @@ SIMULATION: Final = (
     _text("--simulation-key-file", "Its key.", metavar="FILE"),
     _text("--simulation-client-ca-file", "The authorities of their callers.", metavar="FILE"),
     _several("--simulation-identity", "Who may simulate: a common name, a SAN or a user."),
+    _switch(
+        "--simulation-live-nodes",
+        "Evaluate existing nodes with their current allocations in /filter-simulation.",
+    ),
     _several("--profile-file", "DeviceProfiles, in the place of the cluster's.", metavar="FILE"),
     click.option(
         "--simulation-parent",

@@ -8,7 +8,6 @@ too few cores, and ends when the one that started it is gone.
 import asyncio
 import logging
 import os
-import signal
 import sys
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
@@ -21,6 +20,7 @@ from springtide.apps import simulation
 from springtide.apps.extender import setup
 from springtide.apps.simulation.service import MakeRules
 from springtide.cli.endings import UNREACHABLE, USAGE, Ended
+from springtide.cli.serving import told_to_stop
 from springtide.edge import children, files, kube
 from springtide.edge.lines import Forwarding, JsonLines, Log
 from springtide.edge.machine import (
@@ -30,8 +30,10 @@ from springtide.edge.machine import (
     allow_open_files,
     noise,
     secret,
+    utc_offset_s,
 )
 from springtide.edge.serving import CertificateFiles, Certificates, Listener, listening
+from springtide.engine.live import Live
 from springtide.engine.placement.configured import InvalidConfig
 from springtide.model.profile import DeviceProfile
 from springtide.wire import documents
@@ -55,6 +57,7 @@ _TLS: Final = {
 _FIELDS: Final = {
     "simulation_bind_address": "bind_address",
     "simulation_identity": "identities",
+    "simulation_live_nodes": "live_nodes",
     "profile_file": "profile_files",
 }
 DeviceConfig = Mapping[str, object] | None
@@ -69,6 +72,7 @@ class Plan(NamedTuple):
     profiles: tuple[DeviceProfile, ...]
     certificates: Certificates
     access: kube.Access | None
+    live: Live | None = None
 
 
 def section(
@@ -108,13 +112,19 @@ def planned(
     )
     _try(make, profiles, config[1])
     access = None
-    if _watches(entry) or entry.token_review.enabled:
+    if _watches(entry) or entry.token_review.enabled or entry.live_nodes:
         access = kube.Access(
             kubeconfig=options.get("kubeconfig", ""),
             context=options.get("context", ""),
             timeout_s=times.request_s,
         )
-    return Plan(entry, settings, make, profiles, _certificates(entry.tls), access)
+    live = None
+    if entry.live_nodes:
+        here = setup.Whereabouts(utc_offset_s=utc_offset_s())
+        live = setup.live(
+            document, config[0], origin=origin, config_source=config[1], whereabouts=here
+        )
+    return Plan(entry, settings, make, profiles, _certificates(entry.tls), access, live)
 
 
 def _try(make: MakeRules, profiles: tuple[DeviceProfile, ...], config_source: str) -> None:
@@ -154,9 +164,7 @@ def serve(plan: Plan, *, parent: int | None) -> None:
 
 
 async def _serve(plan: Plan, parent: int | None) -> None:
-    stop = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    stop = told_to_stop()
     clock, calendar = MachineClock(), MachineCalendar()
     lines = JsonLines(calendar)
     logging.getLogger().addHandler(Forwarding(lines))
@@ -168,9 +176,16 @@ async def _serve(plan: Plan, parent: int | None) -> None:
             if plan.entry.metrics_bind_address
             else None,
         )
-        connection = None
+        connection = follow = live_nodes = None
         if plan.access is not None:
             connection = await stack.enter_async_context(await kube.connect(plan.access))
+            waiting = kube.Waiting(clock=clock, rng=SeededRng(noise()), pause=asyncio.sleep)
+            watcher = kube.Follower(connection, waiting=waiting)
+            follow = watcher.follow if _watches(plan.entry) else None
+            if plan.live is not None:
+                live_nodes = simulation.LiveNodeCache(
+                    plan.live, watcher, calendar=calendar, log=lines
+                )
         process = simulation.Process(
             plan.make,
             settings=plan.settings,
@@ -178,12 +193,9 @@ async def _serve(plan: Plan, parent: int | None) -> None:
             make_name=lambda: secret(NAME_BYTES).hex(),
             log=lines,
             review=_review(plan.entry, connection),
+            live_nodes=live_nodes,
         )
         watching = asyncio.create_task(_watch_parent(parent, stop))
-        follow = None
-        if connection is not None and _watches(plan.entry):
-            waiting = kube.Waiting(clock=clock, rng=SeededRng(noise()), pause=asyncio.sleep)
-            follow = kube.Follower(connection, waiting=waiting).follow
         await process.run(where, stop, profiles=plan.profiles, follow=follow)
         watching.cancel()
 

@@ -6,7 +6,7 @@ import msgspec
 
 from springtide.apps.sessions.replies import ANSWERED, NOTHING, Tally
 from springtide.apps.sessions.rules import Rules
-from springtide.engine.simulation.filtering import Group, filtered, id_name
+from springtide.engine.simulation.filtering import Group, LiveUsage, filtered, id_name
 from springtide.engine.simulation.supply import ANY_NODE
 from springtide.wire.extender.walking import Buffer
 from springtide.wire.k8s import Parts
@@ -39,7 +39,9 @@ class FilterAnswer(msgspec.Struct, frozen=True, kw_only=True):
         return b"".join(self.pieces)
 
 
-def filter_simulation(body: Buffer, rules: Rules, *, keeps_dynamic: bool = False) -> FilterAnswer:
+def filter_simulation(
+    body: Buffer, rules: Rules, *, keeps_dynamic: bool = False, live: LiveUsage | None = None
+) -> FilterAnswer:
     """Return which of the nodes in the body take its pod."""
     try:
         call = read_call(body, Parts(), nodes_max=rules.bounds.nodes_max)
@@ -49,7 +51,7 @@ def filter_simulation(body: Buffer, rules: Rules, *, keeps_dynamic: bool = False
         return failed(ErrorClass.INVALID, str(fault))
     sight = rules.sight(keeps_dynamic=keeps_dynamic)
     misses, replays = sight.memo.misses, sight.replays
-    groups = filtered(call.pod, call.nodes, sight)
+    groups = filtered(call.pod, call.nodes, sight, live=live)
     fitting = sorted(place for group in groups if not group.refusal for place in group.positions)
     names = [node.name for node in call.nodes]
     return FilterAnswer(

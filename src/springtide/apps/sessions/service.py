@@ -27,6 +27,7 @@ from springtide.apps.sessions.replies import (
 from springtide.apps.sessions.rules import Rules
 from springtide.base.clock import Clock
 from springtide.engine.simulation.errors import SimulationFault
+from springtide.engine.simulation.filtering import LiveUsage
 from springtide.engine.simulation.sessions import Change, Lease, Sessions
 from springtide.wire.errors import DocumentFault
 from springtide.wire.extender.walking import Buffer
@@ -54,9 +55,11 @@ class Service:
         self._clock = clock
         self._reading = Reading(rules.bounds)
 
-    def filter(self, body: Buffer, *, keeps_dynamic: bool = False) -> FilterAnswer:
+    def filter(
+        self, body: Buffer, *, keeps_dynamic: bool = False, live: LiveUsage | None = None
+    ) -> FilterAnswer:
         """Answer `/filter-simulation`."""
-        return filter_simulation(body, self.rules, keeps_dynamic=keeps_dynamic)
+        return filter_simulation(body, self.rules, keeps_dynamic=keeps_dynamic, live=live)
 
     def open(self, client: str, name: str, body: Buffer, at: Moment) -> Reply:
         """Answer `POST /v1/sessions`; `name` is the session's, should it be opened."""

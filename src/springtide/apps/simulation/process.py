@@ -1,7 +1,7 @@
 """The server of the simulation: what it learns, whom it lets in, and how it ends.
 
-It is ready as soon as it knows the profiles; nobody leads, and every replica answers. It is given nothing
-that could write to a cluster: what follows profiles, and what asks whose a token is, and no more.
+It is ready once its caches are synced; there is no leader, and every replica answers. It has no client that
+could write to a cluster: it only watches objects and reviews tokens.
 """
 
 import asyncio
@@ -16,6 +16,7 @@ from springtide.apps.simulation.access import Doorkeeper, Review, Times
 from springtide.apps.simulation.answering import Readiness
 from springtide.apps.simulation.figures import Standing
 from springtide.apps.simulation.learning import Follow, Learning
+from springtide.apps.simulation.live_nodes import LiveNodeCache
 from springtide.apps.simulation.service import Lanes, MakeRules
 from springtide.apps.simulation.settings import Settings
 from springtide.apps.simulation.surface import MakeName, Surface
@@ -56,14 +57,22 @@ class Process:
         make_name: MakeName,
         log: Log,
         review: Review | None = None,
+        live_nodes: LiveNodeCache | None = None,
     ) -> None:
+        self._live_nodes = live_nodes
         self._settings = settings
         self._times = times
         self._log = log
         self.registry = CollectorRegistry()
         self.ready = asyncio.Event()
         self._is_leaving = False
-        self.lanes = Lanes(make, times.clock, waiting_max=settings.limits.waiting)
+        self._has_profiles = False
+        self.lanes = Lanes(
+            make,
+            times.clock,
+            waiting_max=settings.limits.waiting,
+            live=None if live_nodes is None else live_nodes.usage,
+        )
         self.learning = Learning(self._learn, log=log)
         self.surface = Surface(
             self.lanes,
@@ -126,20 +135,25 @@ class Process:
         follow: Follow | None,
     ) -> list[Coroutine[Any, Any, None] | Coroutine[Any, Any, Never]]:
         learning = self._learn(profiles) if follow is None else self.learning.run(follow)
-        return [learning, keep_renewed(certificates, self._log), self._expire()]
+        watching = () if self._live_nodes is None else (self._live_nodes.run(),)
+        return [learning, *watching, keep_renewed(certificates, self._log), self._expire()]
 
     async def _learn(self, profiles: tuple[DeviceProfile, ...]) -> None:
         await self.lanes.learn(profiles)
         used = self.lanes.profiles
         left_out = sorted(each.name for each in profiles if each not in used)
         self._log("profiles", count=len(used), left_out=left_out)
+        self._has_profiles = True
+        if self._live_nodes is not None:
+            await self._live_nodes.synced.wait()
         self.ready.set()
 
     def _checks(self) -> tuple[Check, ...]:
         unknown = self.learning.fault or "the device profiles have not been read yet"
         return (
             Check(name="ping"),
-            Check(name="profiles", why="" if self.ready.is_set() else unknown),
+            Check(name="profiles", why="" if self._has_profiles else unknown),
+            *(() if self._live_nodes is None else self._live_nodes.checks()),
             Check(name="shutdown", why="the process is shutting down" if self._is_leaving else ""),
         )
 

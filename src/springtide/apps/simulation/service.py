@@ -14,6 +14,7 @@ from springtide.apps.sessions import Reply, Rules, Service, rules
 from springtide.apps.simulation.lanes import Lane
 from springtide.base.clock import Clock
 from springtide.engine.simulation.bounds import Bounds
+from springtide.engine.simulation.filtering import LiveUsage
 from springtide.model.profile import DeviceProfile
 from springtide.wire.extender.walking import Buffer
 
@@ -55,7 +56,10 @@ class _Served:
 class Lanes:
     """The three lanes."""
 
-    def __init__(self, make: MakeRules, clock: Clock, *, waiting_max: int) -> None:
+    def __init__(
+        self, make: MakeRules, clock: Clock, *, waiting_max: int, live: LiveUsage | None = None
+    ) -> None:
+        self._live = live
         self._make = make
         self._filter = _Served("filter", make, clock, waiting_max)
         self._sessions = _Served("sessions", make, clock, waiting_max)
@@ -68,7 +72,7 @@ class Lanes:
         service = self._filter.service
 
         def answered() -> Reply:
-            answer = service.filter(body, keeps_dynamic=keeps_dynamic)
+            answer = service.filter(body, keeps_dynamic=keeps_dynamic, live=self._live)
             return Reply(body=answer.body, outcome=answer.outcome, tally=answer.tally)
 
         return await self._filter.lane.run(answered)

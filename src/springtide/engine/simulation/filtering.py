@@ -5,7 +5,7 @@ what was worked out of equal annotations before is remembered.
 """
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -40,6 +40,10 @@ class Place(msgspec.Struct, frozen=True, cache_hash=True):
     """A node as far as devices go: nodes with equal ones give equal answers."""
 
     devices: tuple[tuple[str, DeviceView | Refusal], ...]
+
+
+LiveUsage = Callable[[Pod, Iterable[str]], Mapping[str, Place]]
+"""Returns the current devices of those named nodes that exist, as available to the pod."""
 
 
 class Seen(msgspec.Struct, frozen=True, kw_only=True):
@@ -122,14 +126,19 @@ class Sight:
         return replayed(pods, supply, self.judge)
 
 
-def filtered(pod: Pod, nodes: Sequence[Node], sight: Sight) -> tuple[Group, ...]:
+def filtered(
+    pod: Pod, nodes: Sequence[Node], sight: Sight, *, live: LiveUsage | None = None
+) -> tuple[Group, ...]:
     """Return every node exactly once, with what it says to the pod; each group in the order given."""
     pod_class = sight.judge.class_of(pod)
     if not pod_class.asks and pod_class.refusal is None:
         return (Group(positions=list(range(len(nodes)))),)
+    # A caller that lists a node's pods has its own view of that node, which takes precedence.
+    bare = (node.name for node in nodes if PODS_ANNOTATION not in node.annotations)
+    existing = {} if live is None else live(pod, bare)
     alike: dict[Place, list[int]] = {}
     for position, node in enumerate(nodes):
-        place = sight.seen(node).place
+        place = existing.get(node.name) or sight.seen(node).place
         known = alike.get(place)
         if known is None:
             alike[place] = [position]

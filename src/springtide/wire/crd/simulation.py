@@ -56,7 +56,8 @@ class SimulationEntry(_Strict, frozen=True, kw_only=True):
     """The section as written; without it nothing is simulated.
 
     `identities` are the common names, SANs and user names that may call. DeviceProfiles are those of the
-    cluster, unless `profileFiles` take their place or `watchProfiles` is false.
+    cluster, unless `profileFiles` take their place or `watchProfiles` is false. With `liveNodes`, filter
+    requests evaluate nodes that exist in the cluster with their current allocations.
     """
 
     bind_address: str = "0.0.0.0:9444"
@@ -64,6 +65,7 @@ class SimulationEntry(_Strict, frozen=True, kw_only=True):
     tls: SimulationTls = SimulationTls()
     identities: tuple[str, ...] = ()
     token_review: TokenReviewEntry = TokenReviewEntry()
+    live_nodes: bool = False
     watch_profiles: bool = True
     profile_files: tuple[str, ...] = ()
     request_timeout: str = "10s"

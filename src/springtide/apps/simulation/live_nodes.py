@@ -1,0 +1,148 @@
+"""A read-only cache of the cluster's nodes and the device allocations on them.
+
+Standard extender clients send existing nodes without their pods. This cache supplies the usage. It runs
+the live scheduler's own bookkeeping as a follower, so both agree on device health and allocations.
+"""
+
+import asyncio
+import threading
+from collections.abc import Callable, Iterable
+from typing import Final, Never, Protocol, TypeVar
+
+from springtide.base.clock import Calendar
+from springtide.edge.cluster import (
+    NODES,
+    PODS,
+    Added,
+    Change,
+    Deleted,
+    Interrupted,
+    Kind,
+    Resumed,
+    Skipped,
+    Synced,
+    Updated,
+)
+from springtide.edge.cluster.port import Deliver
+from springtide.edge.lines import Log, log_exception
+from springtide.edge.serving import Check
+from springtide.engine.live import Live
+from springtide.engine.placement.unregistered import unregistered
+from springtide.engine.simulation.filtering import Place
+from springtide.model.device import DeviceView
+from springtide.model.node import Node
+from springtide.model.pod import Pod
+from springtide.model.refusal import Refusal
+from springtide.wire.k8s import Parts, decode_node, decode_pod
+
+T = TypeVar("T")
+
+TICK_S: Final = 1.0
+
+
+class Watcher(Protocol):
+    """The read-only part of a cluster client."""
+
+    async def follow(self, kind: Kind[T], deliver: Deliver[T]) -> Never:
+        """List and watch one kind until cancelled."""
+        ...
+
+
+class LiveNodeCache:
+    """Updated on the event loop and read by the thread that serves filter requests."""
+
+    def __init__(self, live: Live, watcher: Watcher, *, calendar: Calendar, log: Log) -> None:
+        live.is_leading = False
+        self._live = live
+        self._watcher = watcher
+        self._now_s = calendar.unix_s
+        self._log = log
+        self._lock = threading.Lock()
+        self._unsynced = dict.fromkeys((NODES.plural, PODS.plural), "the list is not complete yet")
+        self.synced = asyncio.Event()
+
+    def checks(self) -> tuple[Check, ...]:
+        """Return the readiness checks."""
+        kinds = (NODES.plural, PODS.plural)
+        return tuple(
+            Check(name=f"{each}-synced", why=self._unsynced.get(each, "")) for each in kinds
+        )
+
+    def usage(self, pod: Pod, names: Iterable[str]) -> dict[str, Place]:
+        """Return the devices of the named nodes that exist, without the pod's own allocation."""
+        live = self._live
+        with self._lock:
+            own = live.holders.release(pod.uid)
+            try:
+                return {
+                    name: Place(tuple((each, self._devices(name, each)) for each in live.families))
+                    for name in names
+                    if name in live.stock
+                }
+            finally:
+                if own is not None:
+                    live.holders.hold(own)
+
+    def _devices(self, node: str, family: str) -> DeviceView | Refusal:
+        ledger = self._live.ledger
+        row, columns = ledger.rows.get(node), ledger.devices.get(family)
+        if row is None or columns is None:
+            return unregistered(family)
+        if row in columns.closed:
+            return Refusal(rule=family, reasons=tuple(sorted(set(columns.closed[row].values()))))
+        return columns.view(row) or unregistered(family)
+
+    async def run(self) -> None:
+        """Watch nodes and pods until cancelled."""
+        parts = Parts()
+        nodes = Kind(NODES, lambda raw: decode_node(raw, parts))
+        pods = Kind(PODS, lambda raw: decode_pod(raw, parts))
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._watch(nodes, self._apply_node))
+            group.create_task(self._watch(pods, self._apply_pod))
+            while True:
+                await asyncio.sleep(TICK_S)
+                with self._lock:
+                    self._live.tick(now_s=self._now_s())
+
+    def _apply_node(self, change: Change[Node]) -> None:
+        if isinstance(change, Added | Updated):
+            self._live.node_seen(change.record, now_s=self._now_s(), version=change.version)
+        elif isinstance(change, Deleted):
+            self._live.node_gone(change.key, now_s=self._now_s())
+
+    def _apply_pod(self, change: Change[Pod]) -> None:
+        if isinstance(change, Added | Updated):
+            self._live.pod_seen(change.record, now_s=self._now_s())
+        elif isinstance(change, Deleted):
+            self._live.pod_gone(change.uid, now_s=self._now_s())
+
+    async def _watch(self, kind: Kind[T], apply: Callable[[Change[T]], None]) -> Never:
+        name = kind.resource.plural
+
+        async def deliver(change: Change[T]) -> None:
+            self._track_status(name, change)
+            try:
+                with self._lock:
+                    apply(change)
+            except Exception as error:  # noqa: BLE001 - one object must not stop the watch
+                log_exception(self._log, name, error)
+
+        await self._watcher.follow(kind, deliver)
+
+    def _track_status(self, kind: str, change: Change[T]) -> None:
+        match change:
+            case Synced():
+                self._unsynced.pop(kind, None)
+                if not self._unsynced:
+                    self.synced.set()
+            case Interrupted(fault=error):
+                self._log("interrupted", is_fault=True, kind=kind, message=str(error))
+                if kind in self._unsynced:
+                    self._unsynced[kind] = str(error)
+            case Resumed():
+                self._log("resumed", kind=kind)
+            case Skipped(key=key, why=why):
+                self._log("skipped", is_fault=True, kind=kind, object=key, message=why)
+            case _:
+                pass
