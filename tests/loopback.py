@@ -54,11 +54,15 @@ def head(method: str, path: str, *, length: int | None = None, extra: str = "") 
 
 @asynccontextmanager
 async def connected(
-    listener: Listener, *, tls: ssl.SSLContext | None = None
+    listener: Listener, *, tls: ssl.SSLContext | None = None, source: str = ""
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
     """Open a connection while the block is entered."""
     reader, writer = await asyncio.open_connection(
-        listener.host, listener.port, ssl=tls, server_hostname="localhost" if tls else None
+        listener.host,
+        listener.port,
+        ssl=tls,
+        server_hostname="localhost" if tls else None,
+        local_addr=(source, 0) if source else None,
     )
     try:
         yield reader, writer
@@ -76,9 +80,10 @@ async def call(
     *,
     extra: str = "",
     tls: ssl.SSLContext | None = None,
+    source: str = "",
 ) -> Answer:
     """Make one call on a connection of its own."""
-    async with connected(listener, tls=tls) as (reader, writer):
+    async with connected(listener, tls=tls, source=source) as (reader, writer):
         length = None if body is None else len(body)
         writer.write(head(method, path, length=length, extra=extra) + (body or b""))
         return await answer(reader)

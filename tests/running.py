@@ -12,7 +12,7 @@ from springtide.apps.extender import Candidacy, Deadlines, Endpoints, Process, S
 from springtide.apps.planner.families import Policies, families
 from springtide.edge.cluster import Cluster, ClusterFault, Metadata, Target
 from springtide.edge.machine import MachineCalendar, MachineClock
-from springtide.edge.serving import Certificates, Listener, listening
+from springtide.edge.serving import Certificates, Guard, Listener, listening
 from springtide.engine.live import Live, LiveSettings
 from springtide.model.device import Device
 from springtide.wire.hami import register
@@ -193,6 +193,7 @@ async def running(
     candidacy: Candidacy | None = None,
     certificates: Certificates | None = None,
     waits: bool = True,
+    guard: Guard | None = None,
 ) -> AsyncIterator[Standing]:
     """Run an extender while the block is entered, once it is ready unless told not to wait."""
     log = Told()
@@ -206,7 +207,7 @@ async def running(
     )
     calls, pages = listening("127.0.0.1:0"), listening("127.0.0.1:0")
     stop = asyncio.Event()
-    endpoints = Endpoints(calls=calls, certificates=certificates, pages=pages)
+    endpoints = Endpoints(calls=calls, certificates=certificates, pages=pages, guard=guard)
     task = asyncio.create_task(process.run(endpoints, stop))
     try:
         if waits:

@@ -12,6 +12,8 @@ data:
       leaderElect: true
       resourceName: hami-scheduler
       resourceNamespace: kube-system
+    # Otherwise, above 100 nodes, the only node with free devices may never reach the extender.
+    percentageOfNodesToScore: 100
     profiles:
       - schedulerName: hami-scheduler
     extenders:
@@ -37,6 +39,12 @@ data:
     tls:
       certFile: /tls/tls.crt
       keyFile: /tls/tls.key
+    # Only the kube-scheduler in this pod may schedule.
+    access:
+      mode: restricted
+      whyIdentities: ["system:serviceaccount:kube-system:springtide-why"]
+    # To schedule Ascend devices, also add their chips to deviceConfig and managedResources.
+    enableAscend: false
     schedulerName: hami-scheduler
     leaderElection:
       enabled: true

@@ -32,6 +32,10 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
+  # Only with access.whyIdentities: authenticates clients of /v1/why.
+  - apiGroups: [authentication.k8s.io]
+    resources: [tokenreviews]
+    verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -56,7 +60,7 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [hami-scheduler]
-    verbs: [list, watch]
+    verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -141,6 +145,14 @@ subjects:
     name: springtide-extender
     namespace: kube-system
 ---
+# The identity of 'springtide why' towards the extender. It has no permissions in the cluster.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: springtide-why
+  namespace: kube-system
+automountServiceAccountToken: false
+---
 # For people, to be bound to whoever may ask the extender why a pod has no node ('springtide why'): they find
 # its Service, and are let through to it by the API server.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -155,3 +167,7 @@ rules:
     resources: [services/proxy]
     resourceNames: ["https:springtide-extender:443"]
     verbs: [get]
+  - apiGroups: [""]
+    resources: [serviceaccounts/token]
+    resourceNames: [springtide-why]
+    verbs: [create]

@@ -14,6 +14,7 @@ from tests.e2e.controlplane import ControlPlane
 from tests.e2e.fleets import running_fleet
 from tests.e2e.objects import PODS, a_pod
 from tests.e2e.ours import extender, free_port, share_of_a_card
+from tests.e2e.rights import grant
 from tests.e2e.waiting import eventually
 from tests.standin.live import gpu_node
 
@@ -40,17 +41,19 @@ def own_address() -> str:
 def serve(plane: ControlPlane, address: str, port: int) -> None:
     """Create the extender's Service, as the chart has it, with the one pod behind it."""
     replica = a_pod("extender-0", nodeName="elsewhere")
-    plane.create(PODS, replica)
+    pods = "/api/v1/namespaces/kube-system/pods"
+    replica["metadata"]["namespace"] = "kube-system"
+    plane.create(pods, replica)
     addresses = {"podIP": address, "podIPs": [{"ip": address}]}
-    plane.ask("PATCH", f"{PODS}/extender-0/status", {"status": addresses}, content_type=MERGE)
+    plane.ask("PATCH", f"{pods}/extender-0/status", {"status": addresses}, content_type=MERGE)
     labels = {"app.kubernetes.io/component": "hami-scheduler"}
     ports = [{"name": "http", "port": port}]
     plane.create(
-        "/api/v1/namespaces/default/services",
+        "/api/v1/namespaces/kube-system/services",
         {"metadata": {"name": NAME, "labels": labels}, "spec": {"ports": ports}},
     )
     plane.create(
-        "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices",
+        "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices",
         {
             "metadata": {"name": NAME, "labels": {"kubernetes.io/service-name": NAME}},
             "addressType": "IPv4",
@@ -58,7 +61,7 @@ def serve(plane: ControlPlane, address: str, port: int) -> None:
                 {
                     "addresses": [address],
                     "conditions": {"ready": True},
-                    "targetRef": {"kind": "Pod", "name": "extender-0", "namespace": "default"},
+                    "targetRef": {"kind": "Pod", "name": "extender-0", "namespace": "kube-system"},
                 }
             ],
             "ports": ports,
@@ -72,8 +75,15 @@ def asked(plane: ControlPlane, capsys: Captured, *arguments: str) -> Any:
     return json.loads(capsys.readouterr().out)
 
 
+RESTRICTED: Final = {
+    "mode": "restricted",
+    "whyIdentities": ["system:serviceaccount:kube-system:springtide-why"],
+}
+
+
+@pytest.mark.parametrize("access", [{}, RESTRICTED], ids=["open", "restricted"])
 def test_the_extender_answers_through_the_api_server_and_the_cluster_without_it(
-    planes: Planes, tmp_path: Path, capsys: Captured
+    planes: Planes, tmp_path: Path, capsys: Captured, access: dict[str, Any]
 ) -> None:
     address, port = own_address(), free_port()
     if not address:
@@ -81,8 +91,11 @@ def test_the_extender_answers_through_the_api_server_and_the_cluster_without_it(
     plane = planes(Setup())
     pod = share_of_a_card("big", memory_mib=900_000, cores=10)
     plane.create(PODS, pod)
+    grant(plane)
     serve(plane, address, port)
-    options = (f"--http_bind=0.0.0.0:{port}",)
+    config = tmp_path / "extender.json"
+    config.write_text(json.dumps({"kind": "ExtenderConfiguration", "access": access}))
+    options = (f"--http_bind=0.0.0.0:{port}", f"--config={config}")
 
     with (
         running_fleet(plane, [gpu_node("gpu-1", cards=2)]),

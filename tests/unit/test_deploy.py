@@ -30,6 +30,11 @@ HOST = "springtide-extender-1"
 WRITES = {"POST": "create", "PATCH": "patch", "PUT": "update", "DELETE": "delete"}
 SELDOM = {("", "nodes", "get"), ("", "pods", "get"), ("", "events", "patch")}
 """What is used only after a conflict, for a lock of somebody else, or when an event happens again."""
+ON_DEMAND = {
+    ("authentication.k8s.io", "tokenreviews", "create"),
+    ("coordination.k8s.io", "leases", "get"),
+}
+"""Used only for token clients of /v1/why, and when the lease watch stalls."""
 
 Right = tuple[str, str, str]
 
@@ -129,7 +134,7 @@ def test_the_rights_are_enough_and_no_more(tmp_path: Path) -> None:
     used = {right(each) for each in api.asked}
 
     assert used <= granted()
-    assert granted() - used <= SELDOM
+    assert granted() - used <= SELDOM | ON_DEMAND
 
 
 def embedded() -> Iterator[tuple[str, Any]]:
@@ -147,6 +152,18 @@ def test_the_configuration_of_the_extender_is_one() -> None:
 
     assert document.leader_election.enabled
     assert document.device_config is not None
+    assert document.access.mode == "restricted"
+    assert document.enable_ascend is False
+
+
+def test_kube_scheduler_offers_all_nodes_and_outwaits_a_bind() -> None:
+    guide = (DEPLOY.parents[1] / "docs" / "extender.md").read_text()
+    examples = [each for each in guide.split("```")[1::2] if "bindVerb" in each]
+
+    assert examples
+    for text in (*examples, (DEPLOY / "configuration.yaml").read_text()):
+        assert "percentageOfNodesToScore: 100" in text
+        assert "httpTimeout: 30s" in text
 
 
 def test_both_programs_of_the_pod_go_by_one_lease_and_one_name() -> None:

@@ -57,12 +57,13 @@ def of_cluster(cluster: Cluster, asked: Asked, *, onlooker: Onlooker) -> WhyRepo
     """Return the answer of the extender of a cluster, None if there is none that answers."""
     # Only what talks to a cluster loads what it takes to do so.
     from springtide.edge import kube  # noqa: PLC0415
+    from springtide.wire.crd.extender import WHY_ACCOUNT  # noqa: PLC0415
 
     onlooker.progress.begin("Asking the extender of the cluster")
     access = kube.Access(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
-    page = kube.Page(selector=SELECTOR, path=PATH, query=asked.query)
+    page = kube.Page(selector=SELECTOR, path=PATH, query=asked.query, account=WHY_ACCOUNT)
     try:
         answer = kube.looked_at(
             access, page, accepts=lambda each: _is_final(each.status, each.body)

@@ -89,8 +89,15 @@ OURS: Final = (
     _text("--context", "The context of the kubeconfig.", metavar="NAME"),
     _text(
         "--client-ca-file",
-        "Whoever calls must show a certificate of these authorities, but for probes.",
+        "CA bundle for verifying client certificates (mTLS). Health probes are exempt.",
         metavar="FILE",
+    ),
+    click.option(
+        "--access-mode",
+        type=click.Choice(("open", "restricted")),
+        default=None,
+        help="restricted accepts scheduling calls only from loopback or with a client certificate, "
+        "and authorizes /v1/why. Default: open.",
     ),
 )
 SIMULATION: Final = (
@@ -151,6 +158,8 @@ HAMI: Final = (
     _text("--leader-elect-resource-name", "Its lease.", metavar="NAME"),
     _text("--leader-elect-resource-namespace", "The namespace of its lease.", metavar="NAME"),
     _text("--device-config-file", "HAMi's device configuration, as it is.", metavar="FILE"),
+    _switch("--enable-ascend", "Schedule Ascend devices. Default: true, unlike in HAMi."),
+    _switch("--legacy-metrics", "Also serve device metrics under their names before HAMi 2.9."),
     _text("--kube-timeout", "How long a request to the API server may take.", metavar="SECONDS"),
     _text("--kube-qps", UNLIMITED, metavar="NUMBER"),
     _text("--kube-burst", "Taken, and changes nothing, as --kube-qps.", metavar="NUMBER"),
@@ -162,9 +171,15 @@ ACCEPTED: Final = (
     "--metax-vmemory", "--kunlun-name", "--kunlun-vcount", "--kunlun-vmemory",
     "--enflame-vgpu-name", "--enflame-vgpu-percentage", "--vmodule", "--log_backtrace_at",
     "--log_dir", "--log_file", "--log_file_max_size", "--stderrthreshold",
+    "--default-mem", "--default-cores", "--default-gpu", "--iluvatar-name", "--iluvatar-memory",
+    "--iluvatar-cores", "--enflame-name", "--enflame-resource-percentage-name",
+    "--enflame-drs-gcu-resource-name", "--enflame-gcu-resource-name",
+    "--enflame-gcu-core-resource-name", "--enflame-gcu-memory-resource-name",
+    "--enflame-vgcu-resource-name", "--enflame-vgcu-legacy-resource-name",
+    "--enflame-vgcu-percentage-resource-name",
 )  # fmt: skip
 ACCEPTED_SWITCHES: Final = (
-    "--profiling", "--legacy-metrics", "--debug", "--enable-ascend", "--enable-iluvatar",
+    "--profiling", "--debug", "--enable-iluvatar",
     "--sgpu-topology-aware", "--logtostderr", "--alsologtostderr", "--add_dir_header",
     "--one_output", "--skip_headers", "--skip_log_headers",
 )  # fmt: skip

@@ -4,7 +4,6 @@ import asyncio
 import gc
 import logging
 import os
-import signal
 import socket
 import sys
 from collections.abc import AsyncIterator, Mapping
@@ -13,9 +12,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
+from springtide.apps import simulation
 from springtide.apps.extender import Candidacy, Endpoints, Process, Settings, Times, setup
+from springtide.apps.extender.startup_warnings import startup_warnings
+from springtide.apps.extender_access import RestrictedAccess
 from springtide.cli import simulating
 from springtide.cli.endings import UNREACHABLE, USAGE, Ended
+from springtide.cli.serving import one_document, told_to_stop
 from springtide.edge import files, kube
 from springtide.edge.lines import Forwarding, JsonLines
 from springtide.edge.machine import (
@@ -29,8 +32,14 @@ from springtide.edge.machine import (
 )
 from springtide.edge.serving import CertificateFiles, Certificates, listening
 from springtide.engine.live import Live
-from springtide.wire import yaml
-from springtide.wire.crd.extender import ExtenderDocument, TlsEntry, durations, read_extender
+from springtide.wire.crd.extender import (
+    WHY_ACCOUNT,
+    ExtenderDocument,
+    TlsEntry,
+    check_access,
+    durations,
+    read_extender,
+)
 from springtide.wire.errors import InvalidDocument
 from springtide.wire.origin import Origin
 
@@ -48,6 +57,8 @@ _FIELDS: Final = {
     "node_lock_timeout": "node_lock_timeout",
     "node_lock_retry_timeout": "node_lock_retry_timeout",
     "force_overwrite_default_scheduler": "force_overwrite_default_scheduler",
+    "enable_ascend": "enable_ascend",
+    "legacy_metrics": "legacy_metrics",
     "device_config_file": "device_config_file",
 }
 """The options that are a field of the document by another name at most."""
@@ -89,6 +100,16 @@ async def _serve(document: ExtenderDocument, plan: Plan, options: Mapping[str, A
             await kube.connect(plan.access) as connection,
             simulating.beside(document, options, lines),
         ):
+            for field, message in startup_warnings(
+                document, plan.settings, host=endpoints.calls.host
+            ):
+                lines("configuration", level="warning", field=field, message=message)
+            guard = None
+            if document.access.mode == "restricted":
+                review = kube.TokenReviews(connection, audiences=(WHY_ACCOUNT,)).user
+                guard = RestrictedAccess(
+                    document.access, simulation.Times(clock, calendar), review=review
+                )
             process = Process(
                 kube.KubeCluster(connection, waiting=waiting),
                 plan.live,
@@ -98,7 +119,7 @@ async def _serve(document: ExtenderDocument, plan: Plan, options: Mapping[str, A
                 candidacy=plan.candidacy,
             )
             settling = asyncio.create_task(_settle(process))
-            await process.run(endpoints, _told_to_stop())
+            await process.run(msgspec.structs.replace(endpoints, guard=guard), told_to_stop())
             settling.cancel()
     except kube.Unusable as fault:
         raise Ended(str(fault), USAGE) from fault
@@ -111,14 +132,6 @@ async def _settle(process: Process) -> None:
     await process.scheduling.ready.wait()
     gc.collect()
     gc.freeze()
-
-
-def _told_to_stop() -> asyncio.Event:
-    """Return what is set when this process is asked to end."""
-    stop = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    return stop
 
 
 # ---------------------------------------------------------------------------- configuration
@@ -145,6 +158,7 @@ def _document(config: str, options: Mapping[str, Any]) -> tuple[Origin, Extender
         document,
         **said,
         tls=_tls(document.tls, options),
+        access=_replaced(document.access, options, {"access_mode": "mode"}),
         simulation=simulating.section(
             document.simulation, options, is_alone=bool(options.get("simulation_only"))
         ),
@@ -158,16 +172,13 @@ def _document(config: str, options: Mapping[str, Any]) -> tuple[Origin, Extender
             },
         ),
     )
+    check_access(merged, origin=origin)
     return origin, merged
 
 
 def _file(config: str) -> tuple[Origin, ExtenderDocument]:
-    source = files.read((config,), sys.stdin.buffer)[0]
-    found = yaml.documents(source.data, source.name)
-    if len(found) != 1:
-        raise Ended(f"{config} holds {len(found)} documents; write exactly one.", USAGE)
-    origin = Origin(source=source.name, document=found[0])
-    return origin, read_extender(found[0].value, origin=origin)
+    origin, value = one_document(config)
+    return origin, read_extender(value, origin=origin)
 
 
 def _tls(tls: TlsEntry, options: Mapping[str, Any]) -> TlsEntry:
@@ -222,11 +233,14 @@ def _planned(document: ExtenderDocument, origin: Origin, options: Mapping[str, A
 def _device_config(
     document: ExtenderDocument, origin: Origin
 ) -> tuple[Mapping[str, object] | None, str]:
-    path = document.device_config_file
-    if not path:
-        return document.device_config, f"{origin.label}: deviceConfig"
-    source = files.read((path,), sys.stdin.buffer)[0]
-    return setup.device_config(source.data, source.name), source.name
+    config: Mapping[str, object] | None = document.device_config
+    name = f"{origin.label}: deviceConfig"
+    if document.device_config_file:
+        source = files.read((document.device_config_file,), sys.stdin.buffer)[0]
+        config, name = setup.device_config(source.data, source.name), source.name
+    if document.enable_ascend is False:
+        config = {**(config or {}), "vnpus": []}
+    return config, name
 
 
 @asynccontextmanager

@@ -18,7 +18,10 @@ class Log(Protocol):
     """Takes one event of a process; who writes it down adds the time."""
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets."""
+        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets.
+
+        A fact named `level` overrides the level, as in `level="warning"`.
+        """
         ...
 
 

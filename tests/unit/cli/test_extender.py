@@ -61,6 +61,11 @@ def document(**fields: Any) -> str:
         ({"deviceConfig": {}, "deviceConfigFile": "x"}, "deviceConfigFile: deviceConfig is given"),
         ({"tls": {"clientCAFile": "x"}}, "clientCAFile needs TLS"),
         ({"tls": {"certFile": "x", "keyFile": "y"}}, "x cannot be read"),
+        ({"access": {"whyEnabled": False}}, "access.mode: the other access fields have no effect"),
+        (
+            {"access": {"mode": "restricted", "webhookClientCertificate": True}},
+            "set tls.clientCAFile",
+        ),
         ({"bindAddress": "here"}, '"here" is no address'),
         ({"forceOverwriteDefaultScheduler": "yes"}, "forceOverwriteDefaultScheduler: "),
     ],
@@ -140,7 +145,8 @@ HAMIS = (
     "--scheduler-name=hami-scheduler", "--force-overwrite-default-scheduler=true", "-v=4",
     "--kube-qps=0.001", "--kube-burst=1", "--kube-timeout=30", "--legacy-metrics=false",
     "--enable-ascend", "--node-scheduler-policy=binpack", "--gpu-scheduler-policy=spread",
-    "--leader-elect=false", "--logtostderr=true", "--vmodule=a=1",
+    "--leader-elect=false", "--logtostderr=true", "--vmodule=a=1", "--default-mem=1000",
+    "--default-cores=0", "--default-gpu=1", "--enflame-gcu-resource-name=enflame.com/gcu",
 )  # fmt: skip
 """What HAMi's chart passes, and more that its scheduler takes."""
 
@@ -206,3 +212,37 @@ def test_a_cluster_that_cannot_be_named_ends_the_command(tmp_path: Path, capsys:
 
     assert "nowhere" in capsys.readouterr().err
     assert code == 2
+
+
+def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path) -> None:
+    world = World()
+    world.add_node("a")
+    ascend = world.add_pod("npu")
+    ascend["spec"]["containers"][0]["resources"] = {"limits": {"huawei.com/Ascend310P": "1"}}
+    request = msgspec.json.encode({"Pod": ascend, "NodeNames": ["a"]})
+
+    async def work() -> None:
+        async with (
+            served(KubeApi(world.store)) as url,
+            started(
+                "--http_bind=127.0.0.1:0",
+                "--metrics-bind-address=",
+                f"--kubeconfig={kubeconfig(tmp_path / 'config', url)}",
+                "--access-mode=restricted",
+                "--enable-ascend=false",
+                "--legacy-metrics=true",
+            ) as running,
+        ):
+            listener = listening("127.0.0.1:0")
+            listener.socket.close()
+            there = msgspec.structs.replace(listener, port=(await running.told("serving"))["port"])
+
+            remote = await call(there, "POST", "/filter", request, source="127.0.0.2")
+            local = await call(there, "POST", "/filter", request)
+            metrics = await call(there, "GET", "/metrics")
+
+            assert remote.status == 403
+            assert msgspec.json.decode(local.body)["NodeNames"] == ["a"]
+            assert b'GPUDeviceMemoryLimit{nodeid="a",deviceuuid="a-0",' in metrics.body
+
+    asyncio.run(asyncio.wait_for(work(), 50))

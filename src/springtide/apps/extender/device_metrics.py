@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from springtide import __version__
+from springtide.apps.extender.legacy_metrics import LEGACY, to_legacy
 from springtide.engine.live import Live
 from springtide.engine.placement.collapse import collapse
 from springtide.model.device import Device, Use
@@ -38,18 +39,22 @@ _HELP: Final = {
     "hami_vgpu_memory_allocated_bytes": "Memory of a device that a pod holds.",
     "hami_vgpu_core_allocated_ratio": "Cores of a device that a pod holds.",
     "hami_build_info": "The version.",
+    **{old: f"The former name of {name}." for name, (old, _) in LEGACY.items()},
 }
 
 
 class _Text:
     """Lines by metric, for the format wants those of one together."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, with_legacy: bool) -> None:
+        self._with_legacy = with_legacy
         self._lines: dict[str, list[str]] = {name: [] for name in _HELP}
 
     def add(self, name: str, labels: str, value: float) -> None:
         """Add one number."""
         self._lines[name].append(f"{name}{{{labels}}} {value}\n")
+        if self._with_legacy and name in LEGACY:
+            self.add(*to_legacy(name, labels), value)
 
     def bytes(self) -> bytes:
         """Return all of them."""
@@ -60,9 +65,9 @@ class _Text:
         return "".join(parts).encode()
 
 
-async def exposition(live: Live, pods: Mapping[str, Pod]) -> bytes:
+async def exposition(live: Live, pods: Mapping[str, Pod], *, with_legacy: bool = False) -> bytes:
     """Return the metrics as text; `pods` are those that are known, by uid."""
-    text = _Text()
+    text = _Text(with_legacy=with_legacy)
     for family in live.families:
         for first in range(0, live.ledger.count, ROWS_AT_ONCE):
             _add_nodes(text, live, family, range(first, first + ROWS_AT_ONCE))

@@ -116,6 +116,11 @@ WHY: Final = Endpoint(
     replies={
         200: Content(holds=WhyReport),
         400: Content(holds=WhyFault, description="The question makes no sense."),
+        401: Content(holds=WhyFault, description="The client is not authenticated."),
+        403: Content(
+            holds=WhyFault, description="The client is not authorized, or the endpoint is disabled."
+        ),
+        429: Content(holds=WhyFault, description="The client exceeded its rate limit."),
         404: Content(holds=WhyFault, description="There is no such pod."),
         503: Content(holds=WhyFault, description="There is no answer now: ask again."),
         504: Content(holds=WhyFault, description="There was no answer in time."),

@@ -33,6 +33,7 @@ from springtide.edge.serving import (
     Application,
     Budget,
     Certificates,
+    Guard,
     Listener,
     Routes,
     everybody,
@@ -51,11 +52,15 @@ class Times(msgspec.Struct, frozen=True):
 
 
 class Endpoints(msgspec.Struct, frozen=True, kw_only=True):
-    """Where callers are served, and where probes and metrics are besides, if anywhere."""
+    """Where callers are served, and where probes and metrics are besides, if anywhere.
+
+    `guard` authorizes requests to `calls`, and overrides `Settings.needs_client_certificate`.
+    """
 
     calls: Listener
     certificates: Certificates | None = None
     pages: Listener | None = None
+    guard: Guard | None = None
 
 
 class Candidacy(msgspec.Struct, frozen=True, kw_only=True):
@@ -122,6 +127,7 @@ class Process:
             ),
             settings=settings,
             registry=self.registry,
+            log=log,
         )
         self._budget = Budget(sizes.bodies_bytes)
         self.profiles = self._profiles(times) if settings.keeps_profiles else None
@@ -225,7 +231,8 @@ class Process:
             Routes(self.surface.calls()),
             budget=self._budget,
             tell_bug=self._tell_bug,
-            guard=peers_alone if self._settings.needs_client_certificate else everybody,
+            guard=endpoints.guard
+            or (peers_alone if self._settings.needs_client_certificate else everybody),
         )
         certificates = endpoints.certificates
         return server_for(

@@ -63,6 +63,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     replica_labels: str = "app.kubernetes.io/component=hami-scheduler"
     needs_client_certificate: bool = False
     keeps_profiles: bool = False
+    legacy_metrics: bool = False
     deadlines: Deadlines = Deadlines()
     sizes: Sizes = Sizes()
     choosing: Choosing = Choosing()

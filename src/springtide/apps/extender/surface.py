@@ -10,11 +10,12 @@ from prometheus_client import CollectorRegistry, generate_latest
 from springtide import __version__
 from springtide.apps.extender import endpoints
 from springtide.apps.extender.device_metrics import CONTENT_TYPE, exposition
-from springtide.apps.extender.explaining import Explaining
+from springtide.apps.extender.explaining import Explaining, WhyFault
 from springtide.apps.extender.following import Following
 from springtide.apps.extender.probes import liveness, readiness
 from springtide.apps.extender.scheduling import Passed, Rejected, Scheduling, Unanswered, Verdict
 from springtide.apps.extender.settings import Settings
+from springtide.edge.lines import Log
 from springtide.edge.serving import Asked, Limits, Reply, Route, in_words, probe
 from springtide.engine.live import Admitted, Submitted
 from springtide.wire import admission, extender
@@ -26,6 +27,10 @@ SMALL_BODY_BYTES: Final = 1 << 20
 TOO_LARGE: Final = 413
 NAMES_ARE_SHORTER: Final = (
     "Send names instead of nodes (nodeCacheCapable: true), or raise limits.bodyMib."
+)
+TEMPLATE_HINT: Final = (
+    "/filter received a whole node that is not in the cluster. If the client is an autoscaler, point it "
+    "at /filter-simulation of the simulation service: /filter rejects templates and reserves real devices."
 )
 
 
@@ -40,7 +45,10 @@ class Surface:
         explaining: Explaining,
         settings: Settings,
         registry: CollectorRegistry,
+        log: Log | None = None,
     ) -> None:
+        self._log = log
+        self._has_warned_of_templates = False
         self._scheduling = scheduling
         self._following = following
         self._explaining = explaining
@@ -75,7 +83,7 @@ class Surface:
                 limits=self._limits(sizes.review_bytes),
                 refuse=_review_fault,
             ),
-            Route(endpoint=endpoints.WHY, answer=self._explaining.why),
+            Route(endpoint=endpoints.WHY, answer=self._explaining.why, refuse=_why_error),
             Route(endpoint=endpoints.OPENAPI, answer=_openapi),
             *self.pages(),
         )
@@ -104,7 +112,9 @@ class Surface:
         return probe(checks, "readyz", asked)
 
     async def _metrics(self, _asked: Asked) -> Reply:
-        devices = await exposition(self._scheduling.live, self._following.pods)
+        devices = await exposition(
+            self._scheduling.live, self._following.pods, with_legacy=self._settings.legacy_metrics
+        )
         return Reply(body=devices + generate_latest(self._registry), content_type=CONTENT_TYPE)
 
     async def _candidates(self, asked: Asked) -> extender.Candidates:
@@ -128,7 +138,18 @@ class Surface:
         except extender.MalformedArguments as fault:
             return Reply(body=extender.filter_error(str(fault)))
         verdict = await self._scheduling.filter(candidates)
+        if candidates.objects is not None and not isinstance(verdict, Unanswered):
+            self._warn_of_templates(candidates.names)
         return Reply(body=_answer(candidates, verdict))
+
+    def _warn_of_templates(self, names: Iterable[str]) -> None:
+        """Log once that a client seems to use /filter as a simulation, which HAMi allows."""
+        if self._log is None or self._has_warned_of_templates:
+            return
+        unknown = next((each for each in names if each not in self._scheduling.live.stock), None)
+        if unknown is not None:
+            self._has_warned_of_templates = True
+            self._log("unknown_node", level="warning", node=unknown, message=TEMPLATE_HINT)
 
     async def _prioritize(self, asked: Asked) -> Reply:
         try:
@@ -234,6 +255,10 @@ def _filter_fault(why: str, status: int) -> Reply:
 def _bind_fault(why: str, status: int) -> Reply:
     del status
     return Reply(body=extender.binding_result(why))
+
+
+def _why_error(message: str, status: int) -> Reply:
+    return Reply(body=msgspec.json.encode(WhyFault(message)), status=status)
 
 
 def _review_fault(why: str, status: int) -> Reply:

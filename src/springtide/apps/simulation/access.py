@@ -118,8 +118,10 @@ class Doorkeeper:
 
     async def __call__(self, route: Route, asked: Asked) -> str | Reply:
         """Return who calls, or what it is answered."""
-        if route.endpoint.is_public:
-            return ""
+        return "" if route.endpoint.is_public else await self.authorize(route, asked)
+
+    async def authorize(self, route: Route, asked: Asked) -> str | Reply:
+        """Return the client's name, or the rejection, even for a public endpoint."""
         client = await self._client(asked)
         if isinstance(client, Denial):
             return _told(route, client)
@@ -153,7 +155,9 @@ class Doorkeeper:
             return Denial(why=f"{NO_CERTIFICATE}{how}.", status=HTTPStatus.UNAUTHORIZED)
         listed = next((each for each in names if each in self._access.identities), None)
         if listed is None:
-            why = f"{', '.join(names)} may not call; have one of these added to simulation.identities."
+            why = (
+                f"{', '.join(names)} may not call; have one of these added to {self._access.field}."
+            )
             return Denial(why=why, status=HTTPStatus.FORBIDDEN)
         return listed
 

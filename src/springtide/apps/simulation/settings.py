@@ -14,12 +14,14 @@ MIB: Final = 1 << 20
 class Access(msgspec.Struct, frozen=True, kw_only=True):
     """Who may call, by any of its names, and how often.
 
-    A client may make `burst` calls at once, and `calls_per_s` in the long run.
+    A client may make `burst` calls at once, and `calls_per_s` in the long run. `field` is the
+    configuration field that lists the identities, for error messages.
     """
 
     identities: frozenset[str]
     calls_per_s: float = 100.0
     burst: int = 1000
+    field: str = "simulation.identities"
 
 
 class Limits(msgspec.Struct, frozen=True, kw_only=True):

@@ -125,7 +125,7 @@ class Connection:
             request.method,
             request.path,
             query_params=list(request.query),
-            header_params={"Accept": JSON, "Content-Type": request.content_type},
+            header_params={"Accept": JSON, "Content-Type": request.content_type, **request.headers},
             auth_settings=[_SCHEME],
         )
         answer = await self._api.call_api(

@@ -12,23 +12,34 @@ from urllib.parse import quote
 import msgspec
 
 from springtide.edge.kube.connection import Access, Connection, connect
-from springtide.edge.kube.refusals import list_fault
-from springtide.edge.kube.transport import Answer, Query
+from springtide.edge.kube.refusals import list_fault, object_fault
+from springtide.edge.kube.transport import Answer, Query, Request
 
 SERVICES: Final = "/api/v1/services"
 SERVICES_MAX: Final = 8
 """So many Services are asked at the most."""
+TOKEN_HEADER: Final = "x-springtide-authorization"  # noqa: S105 - a header name
+"""Replaces `Authorization`, which the API server's proxy removes."""
+TOKEN_LIFETIME_S: Final = 600
+"""The shortest lifetime that the API server grants."""
 _OK: Final = 200
+_CREATED: Final = 201
+_UNAUTHORIZED: Final = 401
 _HTTPS: Final = "https"
 _HTTPS_PORT: Final = 443
 
 
 class Page(msgspec.Struct, frozen=True, kw_only=True):
-    """What is looked at: a path with its query, of Services with these labels."""
+    """What is looked at: a path with its query, of Services with these labels.
+
+    After a 401 the request is retried with a token of the ServiceAccount `account`, for the audience of the
+    same name. It comes from the Service's own namespace, so a look-alike Service elsewhere gains nothing.
+    """
 
     selector: str
     path: str
     query: Query = ()
+    account: str = ""
 
 
 class _Metadata(msgspec.Struct, frozen=True):
@@ -60,6 +71,14 @@ class _Services(msgspec.Struct, frozen=True):
     items: Sequence[_Service] = ()
 
 
+class _TokenStatus(msgspec.Struct, frozen=True):
+    token: str
+
+
+class _TokenRequest(msgspec.Struct, frozen=True):
+    status: _TokenStatus
+
+
 _DECODER: Final = msgspec.json.Decoder(_Services)
 
 
@@ -72,19 +91,37 @@ async def _looked_at(
     access: Access, page: Page, accepts: Callable[[Answer], bool]
 ) -> Answer | None:
     async with await connect(access) as connection:
-        for prefix in await _prefixes(connection, page.selector):
-            answer = await connection.get(f"{prefix}{page.path}", page.query)
+        for namespace, prefix in await _prefixes(connection, page.selector):
+            request = Request(method="GET", path=f"{prefix}{page.path}", query=page.query)
+            answer = await connection.send(request)
+            if answer.status == _UNAUTHORIZED and page.account:
+                token = await _request_token(connection, namespace, page.account)
+                headers = {TOKEN_HEADER: f"Bearer {token}"}
+                answer = await connection.send(msgspec.structs.replace(request, headers=headers))
             if accepts(answer):
                 return answer
     return None
 
 
-async def _prefixes(connection: Connection, selector: str) -> list[str]:
+async def _request_token(connection: Connection, namespace: str, account: str) -> str:
+    path = f"/api/v1/namespaces/{quote(namespace)}/serviceaccounts/{account}/token"
+    body = {"spec": {"audiences": [account], "expirationSeconds": TOKEN_LIFETIME_S}}
+    answer = await connection.send(Request(method="POST", path=path, body=body))
+    if answer.status != _CREATED:
+        raise object_fault(answer, f"a token of ServiceAccount {namespace}/{account}")
+    return msgspec.json.decode(answer.body, type=_TokenRequest).status.token
+
+
+async def _prefixes(connection: Connection, selector: str) -> list[tuple[str, str]]:
     query = (("labelSelector", selector), ("limit", str(SERVICES_MAX)))
     answer = await connection.get(SERVICES, query)
     if answer.status != _OK:
         raise list_fault(answer, SERVICES)
-    return [prefix for each in _DECODER.decode(answer.body).items for prefix in _proxied(each)]
+    return [
+        (each.metadata.namespace, prefix)
+        for each in _DECODER.decode(answer.body).items
+        for prefix in _proxied(each)
+    ]
 
 
 def _proxied(service: _Service) -> Iterator[str]:

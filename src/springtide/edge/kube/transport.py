@@ -31,6 +31,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     query: Query = ()
     body: Mapping[str, Any] | None = None
     content_type: str = JSON
+    headers: Mapping[str, str] = {}
 
 
 class Get(Protocol):

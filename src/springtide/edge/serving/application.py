@@ -141,6 +141,7 @@ def _asked(scope: HTTPScope, found: Found) -> Asked:
         values=found.values,
         query=parse_qs(query.decode("latin-1"), keep_blank_values=True) if query else {},
         peer=scope["state"].get(PEER),
+        address=client[0] if (client := scope.get("client")) else "",
     )
 
 

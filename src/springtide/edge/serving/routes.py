@@ -22,7 +22,8 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True):
     """One request with its whole body.
 
     `values` are what stands in the path in the place of its `{names}`, `peer` is the certificate of the
-    caller, None if it shows none, and `client` who that is to whoever let it in.
+    caller, None if it shows none, and `client` who that is to whoever let it in. `address` is the
+    source IP address of the connection.
     """
 
     path: str
@@ -31,6 +32,7 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True):
     query: Mapping[str, list[str]] = {}
     peer: Mapping[str, Any] | None = None
     client: str = ""
+    address: str = ""
     body: bytes | bytearray = b""
 
     def header(self, name: str) -> str:

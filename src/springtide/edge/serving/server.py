@@ -16,6 +16,7 @@ from springtide.base.errors import SpringtideError
 from springtide.edge.serving.door import Door, House, Leave
 from springtide.edge.serving.protocol import HEAD_S_MAX, BoundedProtocol
 
+_WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 BACKLOG: Final = 1024
 TICK_S: Final = 1.0
 """So often the date of answers is renewed, as they tell it in seconds."""
@@ -43,9 +44,16 @@ def listening(address: str) -> Listener:
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not port.isdecimal() or not 0 <= int(port) < 1 << 16:
         raise CannotListen(f'"{address}" is no address to listen on; write it like 0.0.0.0:443.')
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    # As in Go, a wildcard of either family serves both.
+    is_dual = host in _WILDCARDS and socket.has_dualstack_ipv6()
+    family = socket.AF_INET6 if is_dual or ":" in host else socket.AF_INET
     try:
-        opened = socket.create_server((host, int(port)), family=family, backlog=BACKLOG)
+        opened = socket.create_server(
+            ("::" if is_dual else host, int(port)),
+            family=family,
+            backlog=BACKLOG,
+            dualstack_ipv6=is_dual,
+        )
     except OSError as fault:
         raise CannotListen(
             f"{address} cannot be listened on: {fault.strerror or fault}. "
@@ -151,6 +159,7 @@ def server_for(
         interface="asgi3",
         log_config=None,
         access_log=False,
+        proxy_headers=False,
         server_header=False,
         backlog=BACKLOG,
         timeout_keep_alive=IDLE_S_MAX,

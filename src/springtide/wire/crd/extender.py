@@ -21,6 +21,8 @@ KIND: Final = "ExtenderConfiguration"
 BY_EXTENDER: Final = "extender"
 BY_SCHEDULER: Final = "scheduler"
 AT_FILTER: Final = "filter"
+WHY_ACCOUNT: Final = "springtide-why"
+"""The ServiceAccount whose tokens `springtide why` sends to a restricted extender, and their audience."""
 
 
 class _Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
@@ -36,6 +38,15 @@ class TlsEntry(
     cert_file: str = ""
     key_file: str = ""
     client_ca_file: str = ""
+
+
+class AccessEntry(_Strict, frozen=True, kw_only=True):
+    """Which clients may call which endpoints. The other fields require `mode: restricted`."""
+
+    mode: Literal["open", "restricted"] = "open"
+    webhook_client_certificate: bool = False
+    why_enabled: bool = True
+    why_identities: tuple[str, ...] = ()
 
 
 class LeaderElectionEntry(_Strict, frozen=True, kw_only=True):
@@ -69,6 +80,9 @@ class ExtenderDocument(_Strict, frozen=True, kw_only=True):
     bind_address: str = "127.0.0.1:8080"
     metrics_bind_address: str = ":9395"
     tls: TlsEntry = TlsEntry()
+    access: AccessEntry = AccessEntry()
+    enable_ascend: bool | None = None
+    legacy_metrics: bool = False
     scheduler_name: str = ""
     force_overwrite_default_scheduler: bool = True
     node_scheduler_policy: str = "binpack"
@@ -118,6 +132,17 @@ def read_extender(value: object, *, origin: Origin) -> ExtenderDocument:
         reason = "deviceConfig is given as well, and only one can count; remove one of them."
         raise origin.fault(("deviceConfigFile",), reason)
     return document
+
+
+def check_access(document: ExtenderDocument, *, origin: Origin) -> None:
+    """Raise InvalidDocument if the access settings cannot take effect."""
+    access = document.access
+    if access.mode == "open" and access != AccessEntry():
+        reason = "the other access fields have no effect in open mode; set it to restricted."
+        raise origin.fault(("access", "mode"), reason)
+    if access.webhook_client_certificate and not document.tls.client_ca_file:
+        reason = "there is no CA to verify client certificates; set tls.clientCAFile."
+        raise origin.fault(("access", "webhookClientCertificate"), reason)
 
 
 def durations(document: ExtenderDocument, *, origin: Origin) -> Durations:

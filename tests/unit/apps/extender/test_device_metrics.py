@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from springtide.apps.extender import Settings
 from springtide.apps.extender.setup import device_config
 from springtide.apps.planner.families import Policies, families
 from springtide.engine.live import Live, LiveSettings
@@ -101,3 +102,25 @@ def test_mig_instances_are_told_once_their_plugin_has_made_them() -> None:
         'profile="1g.5gb",gpu_instance_id="7",compute_instance_id="0",'
         'placement_start="6",placement_size="1",zone="vGPU"} 1'
     )
+
+
+def test_legacy_metrics_have_the_labels_that_hami_declares() -> None:
+    async def work() -> str:
+        cluster = MemoryCluster(dumped("after").store)
+        async with running(cluster, settings=Settings(legacy_metrics=True)) as extender:
+            return (await extender.get("/metrics")).body.decode()
+
+    found = filter(None, map(SAMPLE.fullmatch, run(work()).splitlines()))
+    labels = {each["name"]: set(dict(LABEL.findall(each["labels"]))) - {"zone"} for each in found}
+
+    device = {"nodeid", "deviceuuid", "deviceidx"}
+    assert labels["nodeGPUMemoryPercentage"] == device
+    assert labels["GPUDeviceMemoryAllocated"] == device | {"devicecores", "devicetype"}
+    assert labels["vGPUCoreAllocated"] == {
+        "podnamespace",
+        "nodename",
+        "podname",
+        "containeridx",
+        "deviceuuid",
+    }
+    assert labels["QuotaUsed"] == {"quotanamespace", "quotaName", "limit"}

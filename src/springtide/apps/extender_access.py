@@ -1,0 +1,73 @@
+"""The extender's restricted access mode: which client may call which endpoint.
+
+An endpoint that is not named here is treated as a scheduling call, so new ones are protected by default.
+Token clients are authorized as the simulation service does it; that service imports `apps.extender`, so this
+module stays outside both.
+"""
+
+from http import HTTPStatus
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.apps.extender import endpoints
+from springtide.apps.simulation.access import Doorkeeper, Review, Times, expired
+from springtide.apps.simulation.settings import Access
+from springtide.edge.kube.services import TOKEN_HEADER
+from springtide.edge.serving import Asked, Reply, Route, in_words
+from springtide.wire.crd.extender import AccessEntry
+
+LOOPBACK: Final = frozenset({"127.0.0.1", "::1", "::ffff:127.0.0.1"})
+"""Not all of 127.0.0.0/8: service mesh sidecars forward remote traffic from addresses such as 127.0.0.6."""
+_PUBLIC: Final = frozenset(
+    each.path
+    for each in (
+        endpoints.HEALTHZ,
+        endpoints.LIVEZ,
+        endpoints.READYZ,
+        endpoints.VERSION,
+        endpoints.OPENAPI,
+    )
+)
+
+
+class RestrictedAccess:
+    """The request guard of `access.mode: restricted`."""
+
+    def __init__(self, config: AccessEntry, times: Times, *, review: Review) -> None:
+        self._config = config
+        self._calendar = times.calendar
+        readers = Access(identities=frozenset(config.why_identities), field="access.whyIdentities")
+        self._readers = Doorkeeper(readers, times, review=review if readers.identities else None)
+
+    async def __call__(self, route: Route, request: Asked) -> str | Reply:
+        """Return the client's name (empty if it has none), or the rejection."""
+        path = route.endpoint.path
+        if route.endpoint is endpoints.WHY:
+            return await self._authorize_why(route, request)
+        if route.endpoint is endpoints.WEBHOOK:
+            is_allowed = not self._config.webhook_client_certificate or self._has_certificate(
+                request
+            )
+            remedy = "requires a client certificate signed by tls.clientCAFile"
+        else:
+            is_allowed = (
+                path in _PUBLIC or request.address in LOOPBACK or self._has_certificate(request)
+            )
+            remedy = (
+                "requires a loopback connection or a client certificate signed by tls.clientCAFile"
+            )
+        return "" if is_allowed else in_words(f"{path} {remedy}.", HTTPStatus.FORBIDDEN)
+
+    def _has_certificate(self, request: Asked) -> bool:
+        return request.peer is not None and not expired(request.peer, self._calendar.unix_s())
+
+    async def _authorize_why(self, route: Route, request: Asked) -> str | Reply:
+        if not self._config.why_enabled:
+            message = "/v1/why is disabled by access.whyEnabled. Use 'springtide why -A' instead."
+            return route.refuse(message, HTTPStatus.FORBIDDEN)
+        if request.address in LOOPBACK or self._has_certificate(request):
+            return ""
+        if proxied := request.header(TOKEN_HEADER):
+            request = replace(request, headers=((b"authorization", proxied.encode("latin-1")),))
+        return await self._readers.authorize(route, request)
