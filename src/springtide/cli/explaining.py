@@ -15,9 +15,10 @@ from springtide.cli.options import Cluster
 from springtide.cli.plan_table import Style, Times
 from springtide.cli.planning import View
 from springtide.cli.terminal import Terminal, standard_output
-from springtide.cli.warning import warn
+from springtide.cli.warning import print_problems
 from springtide.cli.watching import watched
 from springtide.edge.machine import MachineClock
+from springtide.model.device_model import DeviceModelOption
 
 __all__ = ["Question", "View", "answer"]
 
@@ -33,6 +34,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     node_policy: str
     device_policy: str
     is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
     server: str = ""
     skips_verification: bool = False
@@ -43,8 +45,7 @@ def answer(question: Question, view: View) -> WhyReport:
     """Print the answer and return it."""
     with watched(view.verbosity) as onlooker:
         report, times = _explained(question, MachineClock(), onlooker)
-    if view.has_warnings:
-        warn(report.problems)
+    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
     terminal = standard_output()
     text = _text(report, times, view, terminal)
     if text:
@@ -86,6 +87,7 @@ def _request(question: Question) -> Request:
             node=question.node_policy,
             device=question.device_policy,
             is_strict=question.is_strict,
+            device_model=question.device_model,
         ),
         tells_all_nodes=question.tells_all_nodes,
     )
