@@ -9,6 +9,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from springtide.apps.extender import Candidacy, Deadlines, Endpoints, Process, Settings, Times
+from springtide.apps.extender.leading import Watchdog
 from springtide.apps.planner.families import Policies, families
 from springtide.edge.cluster import Cluster, ClusterFault, Metadata, Target
 from springtide.edge.machine import MachineCalendar, MachineClock
@@ -193,6 +194,7 @@ async def running(
     candidacy: Candidacy | None = None,
     certificates: Certificates | None = None,
     waits: bool = True,
+    watchdog: Watchdog | None = None,
     guard: Guard | None = None,
 ) -> AsyncIterator[Standing]:
     """Run an extender while the block is entered, once it is ready unless told not to wait."""
@@ -204,6 +206,7 @@ async def running(
         times=Times(MachineClock(), MachineCalendar()),
         log=log,
         candidacy=candidacy,
+        watchdog=watchdog,
     )
     calls, pages = listening("127.0.0.1:0"), listening("127.0.0.1:0")
     stop = asyncio.Event()

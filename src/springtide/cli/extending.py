@@ -117,6 +117,7 @@ async def _serve(document: ExtenderDocument, plan: Plan, options: Mapping[str, A
                 times=Times(clock, calendar),
                 log=lines,
                 candidacy=plan.candidacy,
+                watchdog=kube.LeaseWatchdog(connection, waiting=waiting, log=lines),
             )
             settling = asyncio.create_task(_settle(process))
             await process.run(msgspec.structs.replace(endpoints, guard=guard), told_to_stop())

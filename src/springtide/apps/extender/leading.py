@@ -82,6 +82,18 @@ class Alone:
         self._scheduling.lead(is_leading=False)
 
 
+class Watchdog(Protocol):
+    """Recovers the connections to the API server when the lease watch stalls."""
+
+    def observe(self, lease: Lease | None) -> None:
+        """Record the lease that the watch delivered."""
+        ...
+
+    async def run(self) -> Never:
+        """Monitor the watch until cancelled."""
+        ...
+
+
 class Office(msgspec.Struct, frozen=True, kw_only=True):
     """The lease in question, and what tells the time."""
 
@@ -89,6 +101,7 @@ class Office(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     clock: Clock
     calendar: Calendar
+    watchdog: Watchdog | None = None
 
 
 class _Candidate:
@@ -110,6 +123,8 @@ class _Candidate:
         async with asyncio.TaskGroup() as group:
             group.create_task(self.cluster.follow(LEASE, self._hear, scope=scope))
             group.create_task(self._drive(group))
+            if self.office.watchdog is not None:
+                group.create_task(self.office.watchdog.run())
         raise AssertionError("what is followed never ends")
 
     def fold(self, event: Event) -> tuple[Command, ...]:
@@ -134,13 +149,18 @@ class _Candidate:
     async def _hear(self, change: Change[Lease]) -> None:
         match change:
             case Added(record=lease) | Updated(record=lease):
-                self.tell(LeaseSeen(lease, self.now_s()))
+                self._observe(lease)
             case Deleted():
-                self.tell(LeaseSeen(None, self.now_s()))
+                self._observe(None)
             case Interrupted(fault=fault):
                 self._log("interrupted", is_fault=True, kind="leases", message=str(fault))
             case _:
                 pass
+
+    def _observe(self, lease: Lease | None) -> None:
+        self.tell(LeaseSeen(lease, self.now_s()))
+        if self.office.watchdog is not None:
+            self.office.watchdog.observe(lease)
 
     async def _drive(self, group: asyncio.TaskGroup) -> Never:
         event: Event = Tick(self.now_s())

@@ -16,7 +16,14 @@ from prometheus_client import CollectorRegistry
 from springtide.apps.extender.explaining import Explaining
 from springtide.apps.extender.figures import Figures
 from springtide.apps.extender.following import Following
-from springtide.apps.extender.leading import Alone, BesideScheduler, Elected, Leading, Office
+from springtide.apps.extender.leading import (
+    Alone,
+    BesideScheduler,
+    Elected,
+    Leading,
+    Office,
+    Watchdog,
+)
 from springtide.apps.extender.log import Log
 from springtide.apps.extender.performing import Pace, Performer
 from springtide.apps.extender.roles import Roles
@@ -88,6 +95,7 @@ class Process:
         times: Times,
         log: Log,
         candidacy: Candidacy | None = None,
+        watchdog: Watchdog | None = None,
     ) -> None:
         self._settings = settings
         self._log = log
@@ -115,7 +123,7 @@ class Process:
             log=log,
         )
         self.following = Following(cluster, self.scheduling, clock=times.clock, log=log)
-        self._leading = self._leading_by(candidacy, times)
+        self._leading = self._leading_by(candidacy, times, watchdog)
         self.registry.register(
             Standing(self.scheduling, self.performer, self.following, times.clock)
         )
@@ -153,12 +161,15 @@ class Process:
         self.registry.register(ProfileFigures(controller))
         return controller
 
-    def _leading_by(self, candidacy: Candidacy | None, times: Times) -> Leading:
+    def _leading_by(
+        self, candidacy: Candidacy | None, times: Times, watchdog: Watchdog | None
+    ) -> Leading:
         if candidacy is None:
             return Alone(self.scheduling)
         office = Office(
             namespace=candidacy.namespace,
             name=candidacy.name,
+            watchdog=watchdog,
             clock=times.clock,
             calendar=times.calendar,
         )

@@ -26,6 +26,7 @@ from springtide.edge.kube.looking import Follower, TokenReviews
 from springtide.edge.kube.reading import Harvest, harvest
 from springtide.edge.kube.services import Page, looked_at
 from springtide.edge.kube.transport import Answer
+from springtide.edge.kube.watchdog import LeaseWatchdog
 
 __all__ = [
     "REQUEST_TIMEOUT_S",
@@ -39,6 +40,7 @@ __all__ = [
     "Gone",
     "Harvest",
     "KubeCluster",
+    "LeaseWatchdog",
     "Malformed",
     "NotServed",
     "Page",

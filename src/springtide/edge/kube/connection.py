@@ -1,16 +1,17 @@
 """One API server: where it is, and how we show who we are.
 
-Kubeconfig, exec plugins, TLS and proxies are the official client's business; we take its transport and
-none of its decoding. Credentials that the server no longer takes are fetched anew, and the request is
-sent once more.
+We use the official client's TLS setup and transport, and none of its decoding. `exec_plugin`, `proxies` and
+`pool` fill in where it differs from kubectl. After a 401 the credentials are reloaded and the request is
+retried once.
 """
 
 import asyncio
-import logging
 import os
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, suppress
+from copy import copy
+from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
 from urllib.parse import urlsplit
@@ -22,7 +23,10 @@ from kubernetes.aio.config.kube_config import KubeConfigLoader
 
 from springtide import __version__
 from springtide.edge.cluster.errors import Broken, Malformed, TimedOut, Unreachable, Unusable
+from springtide.edge.kube.exec_plugin import ExecPluginError, fetch_credentials
 from springtide.edge.kube.kubeconfig import Kubeconfig, chosen
+from springtide.edge.kube.pool import new_pool
+from springtide.edge.kube.proxies import proxy_from_environment
 from springtide.edge.kube.transport import JSON, Answer, Query, Request
 
 RESPONSE_BYTES_MAX: Final = 1 << 30
@@ -35,8 +39,13 @@ RENEWAL_S_MIN: Final = 10.0
 """No more often are credentials fetched anew."""
 
 _SCHEME: Final = "BearerToken"
-_LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
-_LOADER: Final = logging.getLogger("kubernetes.aio.config.kube_config")
+_STATIC_CREDENTIALS: Final = (
+    "token",
+    "tokenFile",
+    "username",
+    "client-certificate",
+    "client-certificate-data",
+)
 _UNKNOWN: Final = 401
 # What the client raises for kubeconfigs that make no sense to it.
 _MISFITS: Final = (config.ConfigException, ValueError, TypeError, KeyError, OSError)
@@ -66,6 +75,9 @@ class Connection:
         self._renewing = asyncio.Lock()
         self._renewed_s = -RENEWAL_S_MIN
         self._is_torn = False
+        self._streams: set[aiohttp.ClientResponse] = set()
+        self._certificate = _client_certificate(api.configuration)
+        self._api.rest_client = new_pool(api.configuration)
         self._api.user_agent = f"springtide/{__version__}"
 
     async def __aenter__(self) -> Self:
@@ -87,6 +99,17 @@ class Connection:
         """Return the address."""
         return str(self._api.configuration.host)
 
+    def separate(self) -> "Connection":
+        """Return a client with the same credentials that shares no TCP connection with this one."""
+        return Connection(self.name, copy(self._api), timeout_s=self._timeout_s)
+
+    async def reconnect(self) -> None:
+        """Drop every TCP connection. Open streams and requests fail, and watches then resume."""
+        old, self._api.rest_client = self._api.rest_client, new_pool(self._api.configuration)
+        for response in self._streams:
+            _cut(response)
+        await old.close()
+
     async def get(self, path: str, query: Query) -> Answer:
         """Return what the server answers, or raise Unreachable, Malformed or Unusable."""
         return await self.send(Request(method="GET", path=path, query=query))
@@ -106,9 +129,11 @@ class Connection:
         with self._translated(), self._tearing():
             async with asyncio.timeout(self._timeout_s):
                 response = await self._opened(Request(method="GET", path=path, query=query))
+        self._streams.add(response)
         try:
             yield Chunks(response, self._translated)
         finally:
+            self._streams.discard(response)
             # What still comes is of no use, so the connection is not kept.
             _cut(response)
 
@@ -152,7 +177,13 @@ class Connection:
                 return False
             is_other = await self._renew()
             self._renewed_s = now_s
-            return is_other
+            certificate = _client_certificate(self._api.configuration)
+            if certificate == self._certificate:
+                return is_other
+            # An open connection stays authenticated by the certificate of its handshake.
+            await self.reconnect()
+            self._certificate = certificate
+            return True
 
     async def _body(self, response: aiohttp.ClientResponse) -> bytes:
         try:
@@ -256,9 +287,14 @@ async def connect(access: Access, *, environ: Mapping[str, str] = os.environ) ->
         renew = _renewal(settings, access, environ)
     # Go accepts authorities without the fields that newer checks of OpenSSL want.
     settings.disable_strict_ssl_verification = True
-    if urlsplit(settings.host).hostname in _LOOPBACK and not settings.proxy:
-        # As in Go, proxies of the environment are not for this machine.
-        settings.client_session_kwargs = {"trust_env": False}
+    settings.client_session_kwargs = {"trust_env": False}
+    try:
+        settings.proxy = settings.proxy or proxy_from_environment(settings.host, environ)
+        _ = urlsplit(settings.proxy or "").port
+    except ValueError as fault:
+        raise Unusable(
+            f"The server or proxy URL of {name} has an invalid host or port. Correct it."
+        ) from fault
     try:
         api = client.ApiClient(configuration=settings)
     except (OSError, ValueError) as fault:
@@ -269,7 +305,7 @@ async def connect(access: Access, *, environ: Mapping[str, str] = os.environ) ->
 
 
 def _renewal(settings: client.Configuration, access: Access, environ: Mapping[str, str]) -> Renew:
-    """Return what reads the kubeconfig again and asks its plugin; certificates stay as they are."""
+    """Return what reads the kubeconfig again and asks its plugin."""
 
     async def renew() -> bool:
         before = dict(settings.api_key)
@@ -282,15 +318,32 @@ def _renewal(settings: client.Configuration, access: Access, environ: Mapping[st
 
 
 async def _load(settings: client.Configuration, kubeconfig: Kubeconfig) -> None:
-    with _complaints() as complaints:
-        try:
-            loader = KubeConfigLoader(kubeconfig.document, config_base_path="")
-            await loader.load_and_set(settings)
-        except _MISFITS as fault:
-            raise Unusable(_unusable(kubeconfig, fault)) from fault
-    is_known = _SCHEME in settings.api_key or settings.cert_file
-    if complaints and not is_known:
-        raise Unusable(_unusable(kubeconfig, complaints[0]))
+    document = kubeconfig.document
+    (entry,), (cluster,) = document["users"], document["clusters"]
+    user = dict(entry["user"])
+    try:
+        if plugin := user.pop("exec", None):
+            try:
+                user |= await fetch_credentials(plugin, cluster["cluster"])
+            except ExecPluginError:
+                if not any(map(user.get, _STATIC_CREDENTIALS)):
+                    raise
+        resolved = {**document, "users": [{**entry, "user": user}]}
+        await KubeConfigLoader(resolved, config_base_path="").load_and_set(settings)
+    except _MISFITS as fault:
+        raise Unusable(_unusable(kubeconfig, fault)) from fault
+    if _SCHEME in settings.api_key:
+        scheme, _, token = settings.api_key[_SCHEME].partition(" ")
+        if not token.strip().isprintable():
+            raise Unusable(_unusable(kubeconfig, "its token contains control characters"))
+        settings.api_key[_SCHEME] = f"{scheme} {token.strip()}"
+
+
+def _client_certificate(settings: client.Configuration) -> bytes:
+    """Return the content of the certificate file, empty if there is none."""
+    with suppress(OSError):
+        return Path(settings.cert_file or os.devnull).read_bytes()
+    return b""
 
 
 def _load_pod(settings: client.Configuration, access: Access) -> None:
@@ -315,28 +368,3 @@ def _unusable(kubeconfig: Kubeconfig, why: object) -> str:
         f'The context "{kubeconfig.context}" of the kubeconfig cannot be used: {told}. '
         "Log in again, correct it, or use another --context."
     )
-
-
-class _Listening(logging.Handler):
-    """Keeps what is complained about."""
-
-    def __init__(self, heard: list[str]) -> None:
-        super().__init__(logging.ERROR)
-        self._heard = heard
-
-    def emit(self, record: logging.LogRecord) -> None:
-        self._heard.append(record.getMessage())
-
-
-@contextmanager
-def _complaints() -> Iterator[list[str]]:
-    """Collect what the client only logs: it goes on without credentials if a plugin fails."""
-    heard: list[str] = []
-    handler, propagates = _Listening(heard), _LOADER.propagate
-    _LOADER.addHandler(handler)
-    _LOADER.propagate = False
-    try:
-        yield heard
-    finally:
-        _LOADER.removeHandler(handler)
-        _LOADER.propagate = propagates

@@ -41,10 +41,10 @@ from springtide.edge.kube.listing import PAGE_OBJECTS, RESTARTS_MAX, Page, paged
 from springtide.edge.kube.transport import Answer, Query, Request, Transport
 from springtide.edge.kube.watching import Told, watched
 
-WATCH_S_MIN: Final = 300
-"""The server ends a watch after this time and up to as much again, so that load moves on."""
+WATCH_S_MIN: Final = 65
+"""The server is asked to end a watch after this time and up to as much again."""
 SILENCE_S_MAX: Final = 150.0
-"""API servers send a bookmark a minute, or a little later."""
+"""Longer than any watch lasts: bookmarks are optional, so a healthy watch may be silent until its end."""
 RETRY_AFTER_S_MAX: Final = 120.0
 WATCH_FAILURES_MAX: Final = 3
 """After so many failed watches in a row the objects are listed again."""
@@ -98,6 +98,7 @@ class Informer(Generic[T]):
         self._api_version = 0
         self._position = ""
         self._failures = 0
+        self._quiet_watches = 0
         self._is_interrupted = False
 
     async def run(self) -> Never:
@@ -117,10 +118,7 @@ class Informer(Generic[T]):
                 await self._failed(fault)
 
     def _is_to_be_listed(self, fault: ClusterFault) -> bool:
-        """Return whether a watch has no hope to go on; a server that is away will know where.
-
-        One that was restored from a backup says nothing until it comes to our version again.
-        """
+        """Return whether a watch has no hope to go on; a server that is away will know where."""
         is_hopeless = isinstance(fault, Failing | Silent) and self._failures >= WATCH_FAILURES_MAX
         return is_hopeless or isinstance(fault, Gone | Malformed)
 
@@ -200,6 +198,22 @@ class Informer(Generic[T]):
                 f"The API server ended the watch of {self._path} at once. Look at its health."
             )
         self._failures = 0
+        self._quiet_watches = self._quiet_watches + 1 if is_silent else 0
+        if self._quiet_watches >= WATCH_FAILURES_MAX:
+            self._quiet_watches = 0
+            await self._check_position()
+
+    async def _check_position(self) -> None:
+        """Raise Gone if the server is behind us: after a restore from backup, its watches are silent."""
+        listing = paged(
+            self._get, self._path, self._query, patience=self._waiting.patience, page_objects=1
+        )
+        async with aclosing(listing):
+            page, _ = await anext(listing)
+        if _is_old("BOOKMARK", page.version, self._position):
+            raise Gone(
+                f"The resource version of {self._path} went back to {page.version}. Listing it again."
+            )
 
     async def _hear(self, told: Told) -> None:
         header = await self._header(told.object)

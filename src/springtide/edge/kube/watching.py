@@ -1,6 +1,6 @@
 """One watch: what a server tells line by line, each line one object that is still text.
 
-A connection is taken for dead when nothing comes for as long as bookmarks would have come twice.
+A connection is taken for dead when nothing comes for longer than the watch was meant to last.
 """
 
 import asyncio

@@ -67,9 +67,9 @@ NAMES = Kind(PODS, name_of)
 class Followed:
     """Pods that are followed: the server, and what was told and when."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, bookmark_s: float = 60.0) -> None:
         self.store = ObjectStore()
-        self.api = KubeApi(self.store, page_objects=2)
+        self.api = KubeApi(self.store, page_objects=2, bookmark_s=bookmark_s)
         self.inbox: asyncio.Queue[tuple[float, Change[str]]] = asyncio.Queue(100)
 
     def put(self, *names: str) -> None:
@@ -340,7 +340,21 @@ def test_bookmarks_keep_a_quiet_watch_alive_and_move_it_on() -> None:
         await pods.until(Resumed)
 
         assert synced == Synced("101")
-        assert [each.query["resourceVersion"] for each in pods.watches] == ["100", "101"]
+        first, *later = (each.query["resourceVersion"] for each in pods.watches)
+        assert (first, set(later)) == ("100", {"101"})
+
+    played(pods, play)
+
+
+def test_a_quiet_watch_without_bookmarks_is_no_failure() -> None:
+    pods = Followed(bookmark_s=float("inf"))
+
+    async def play() -> None:
+        await pods.until(Synced)
+        await asyncio.sleep(10 * SILENCE_S_MAX)
+
+        assert pods.inbox.empty()
+        assert {each.query["limit"] for each in pods.lists[1:]} == {"1"}
 
     played(pods, play)
 

@@ -1,0 +1,137 @@
+"""Runs a kubeconfig's credential plugin (client.authentication.k8s.io).
+
+The official client hides the plugin's prompts and ignores `provideClusterInfo` and `interactiveMode`.
+"""
+
+import asyncio
+import os
+from asyncio.subprocess import DEVNULL, PIPE
+from base64 import b64encode
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, Literal
+
+import msgspec
+
+from springtide.edge.kube.kubeconfig import Fields
+
+_STDERR: Final = 2
+_TAIL_BYTES: Final = 2048
+_EXTENSION: Final = "client.authentication.k8s.io/exec"
+_CLUSTER_FIELDS: Final = (
+    "server", "tls-server-name", "insecure-skip-tls-verify", "certificate-authority-data",
+    "proxy-url", "disable-compression",
+)  # fmt: skip
+
+
+class ExecPluginError(ValueError):
+    """The plugin returned no credentials."""
+
+
+class _ExecConfig(msgspec.Struct, frozen=True, rename="camel"):
+    api_version: str
+    command: str
+    args: list[str] | None = None
+    env: list[dict[str, str]] | None = None
+    install_hint: str | None = None
+    provide_cluster_info: bool | None = None
+    interactive_mode: Literal["Never", "IfAvailable", "Always", ""] | None = None
+
+
+class _Status(msgspec.Struct, frozen=True, rename="camel"):
+    token: str | None = None
+    client_certificate_data: str | None = None
+    client_key_data: str | None = None
+
+
+class _ExecCredential(msgspec.Struct, frozen=True, rename="camel"):
+    api_version: str
+    status: _Status
+
+
+async def fetch_credentials(section: object, cluster: Fields) -> Fields:
+    """Run the plugin of an `exec` section; return its credentials as fields of a kubeconfig user."""
+    try:
+        config = msgspec.convert(section, _ExecConfig)
+        result = msgspec.json.decode(await _run(config, cluster), type=_ExecCredential)
+    except msgspec.DecodeError as error:
+        raise ExecPluginError(
+            f"the exec section or the plugin's output is invalid: {error}"
+        ) from error
+    if result.api_version != config.api_version:
+        raise ExecPluginError(
+            f"{config.command} returned {result.api_version}, not {config.api_version}"
+        )
+    status = result.status
+    user = {"token": status.token} if status.token else {}
+    if status.client_certificate_data and status.client_key_data:
+        user["client-certificate-data"] = b64encode(
+            status.client_certificate_data.encode()
+        ).decode()
+        user["client-key-data"] = b64encode(status.client_key_data.encode()).decode()
+    if not user:
+        raise ExecPluginError(
+            f"{config.command} returned neither a token nor a certificate and key"
+        )
+    return user
+
+
+async def _run(config: _ExecConfig, cluster: Fields) -> bytes:
+    is_interactive = config.interactive_mode != "Never" and os.isatty(0)
+    if config.interactive_mode == "Always" and not is_interactive:
+        raise ExecPluginError(f"{config.command} needs a terminal on standard input")
+    spec: Fields = {"interactive": is_interactive}
+    if config.provide_cluster_info:
+        spec["cluster"] = _cluster_info(cluster)
+    info = {"apiVersion": config.api_version, "kind": "ExecCredential", "spec": spec}
+    environ = {
+        **os.environ,
+        **{each["name"]: each["value"] for each in config.env or ()},
+        "KUBERNETES_EXEC_INFO": msgspec.json.encode(info).decode(),
+    }
+    try:
+        process = await asyncio.create_subprocess_exec(
+            config.command,
+            *(config.args or ()),
+            env=environ,
+            stdin=None if is_interactive else DEVNULL,
+            stdout=PIPE,
+            stderr=PIPE,
+        )
+    except OSError as error:
+        raise ExecPluginError(
+            f"{config.command} cannot be run: {error.strerror}. {config.install_hint or ''}"
+        ) from error
+    assert process.stdout is not None
+    assert process.stderr is not None
+    try:
+        output, tail, code = await asyncio.gather(
+            process.stdout.read(), _forward(process.stderr), process.wait()
+        )
+    finally:
+        if process.returncode is None:
+            process.kill()
+            await process.wait()
+    if code:
+        raise ExecPluginError(f"{config.command} exited with {code}: {tail}")
+    return output
+
+
+async def _forward(stderr: asyncio.StreamReader) -> str:
+    """Show prompts as they arrive, and return the end of the text for an error message."""
+    tail = b""
+    while chunk := await stderr.read(_TAIL_BYTES):
+        with suppress(OSError):
+            os.write(_STDERR, chunk)
+        tail = (tail + chunk)[-_TAIL_BYTES:]
+    return tail.decode(errors="replace").strip()
+
+
+def _cluster_info(cluster: Fields) -> Fields:
+    info = {name: cluster[name] for name in _CLUSTER_FIELDS if cluster.get(name)}
+    if path := cluster.get("certificate-authority"):
+        info.setdefault("certificate-authority-data", b64encode(Path(path).read_bytes()).decode())
+    for each in cluster.get("extensions") or ():
+        if each["name"] == _EXTENSION:
+            info["config"] = each["extension"]
+    return info

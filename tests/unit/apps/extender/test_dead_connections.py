@@ -1,0 +1,61 @@
+"""The extender recovers when a relay drops the traffic of its open connections."""
+
+import asyncio
+from collections.abc import Callable
+from pathlib import Path
+
+from springtide.apps.extender import Candidacy
+from springtide.edge.kube import Access, KubeCluster, LeaseWatchdog, Waiting, connect
+from springtide.edge.machine import MachineClock
+from springtide.model.lease import Lease
+from springtide.wire.k8s.leases import lease_object
+from tests.apiserver import kubeconfig
+from tests.kubeapi import KubeApi, served
+from tests.loopback import Told
+from tests.memorycluster import LEASE_PLACE
+from tests.running import World, run, running
+from tests.tcpproxy import line
+from tests.world import FirstRng
+
+
+async def poll(condition: Callable[[], object]) -> None:
+    while not condition():  # noqa: ASYNC110 - there is no event for it
+        await asyncio.sleep(0.01)
+
+
+def test_all_watches_restart_only_if_the_lease_was_renewed_unseen(tmp_path: Path) -> None:
+    world, log = World(), Told()
+    lease = Lease(namespace="ns", name="lease", holder="host_1", duration_s=1)
+    world.store.create(LEASE_PLACE, "ns", lease_object(lease))
+    api = KubeApi(world.store)
+    waiting = Waiting(clock=MachineClock(), rng=FirstRng())
+
+    async def work() -> None:
+        async with served(api) as url, line(int(url.rpartition(":")[2])) as relay:
+            config = kubeconfig(tmp_path / "config", f"http://127.0.0.1:{relay.port}")
+            async with (
+                await connect(Access(kubeconfig=config)) as connection,
+                running(
+                    KubeCluster(connection, waiting=waiting),
+                    candidacy=Candidacy(namespace="ns", name="lease", identity="host"),
+                    watchdog=LeaseWatchdog(connection, waiting=waiting, log=log),
+                ) as extender,
+            ):
+                await poll(lambda: extender.log.of("lost"))
+                assert not log.of("reconnecting")
+
+                relay.freeze()
+                world.add_node("a")
+                world.store.merge(
+                    LEASE_PLACE, "ns", "lease", {"spec": {"leaseDurationSeconds": 3600}}
+                )
+                await poll(
+                    lambda: extender.process.scheduling.is_leading and "a" in extender.live.stock
+                )
+
+                pod = world.add_pod("train", gpu=1)
+                assert (await extender.filter(pod, "a"))["NodeNames"] == ["a"]
+                assert await extender.bind(pod, "a") == ""
+                assert log.of("reconnecting")
+
+    run(work())
