@@ -1,10 +1,12 @@
-"""The installed entry point leaves garbage collection on for long-running commands."""
+"""The installed entry point gives long-running commands garbage collection and tracebacks."""
 
 import gc
 import sys
 from importlib.metadata import entry_points
 
 import pytest
+
+from springtide.__main__ import main
 
 
 @pytest.mark.parametrize(
@@ -32,3 +34,14 @@ def test_garbage_collection(
         assert gc.isenabled() is collects
     finally:
         gc.enable()
+
+
+@pytest.mark.parametrize("command", ["extender", "replicas"])
+def test_a_server_that_crashes_prints_the_traceback(command, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", ["springtide", command])
+    monkeypatch.setattr("springtide.cli.main.run", lambda *_, **__: 1 / 0)
+
+    with pytest.raises(SystemExit, match="70"):
+        main()
+
+    assert "Traceback (most recent call last)" in capsys.readouterr().err

@@ -30,6 +30,8 @@ from springtide.cli.why import why
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
+_SERVERS: Final = frozenset({"extender", "replicas"})
+"""A crash of these may not be reproducible, so its traceback is always printed."""
 _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 
 
@@ -85,14 +87,14 @@ def _ended(path: str, arguments: Sequence[str]) -> int:
     try:
         return run(arguments, prog_name=program(path))
     except Exception as error:  # noqa: BLE001 - Python's own exit code, 1, would mean "does not fit"
-        _report_internal_error(error)
+        _report_internal_error(error, is_server=not _SERVERS.isdisjoint(arguments[:1]))
         return INTERNAL_ERROR
 
 
-def _report_internal_error(error: Exception) -> None:
+def _report_internal_error(error: Exception, *, is_server: bool) -> None:
     import traceback  # noqa: PLC0415 - not needed at start-up
 
-    if os.environ.get(_TRACEBACK):
+    if is_server or os.environ.get(_TRACEBACK):
         traceback.print_exception(error)
     frame = traceback.extract_tb(error.__traceback__)[-1]
     where = f"{frame.filename.rpartition('/springtide/')[2]}:{frame.lineno}"
