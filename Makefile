@@ -6,6 +6,8 @@ VENV ?= .venv
 ARGS ?=
 JOBS ?= auto
 E2E_JOBS ?= 2
+MATRIX ?= 1.30 1.34
+CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/springtide
 
 BIN := $(VENV)/bin
 # Written last, so that an interrupted installation has no stamp and is done again from the start.
@@ -120,6 +122,18 @@ controlplane: setup ## Build the control plane for tests with Go, once, into a c
 .PHONY: e2e
 e2e: controlplane kubectl ## Run the tests against a real control plane, etcd and Prometheus (needs Go)
 	$(PYTEST) -n $(E2E_JOBS) -m e2e $(ARGS)
+
+$(CACHE)/kubernetes-%/bin/kube-apiserver:
+	micromamba create --quiet --yes --prefix $(CACHE)/kubernetes-$* --override-channels \
+		--channel conda-forge kubernetes-server=$* etcd
+
+.PHONY: e2e-matrix
+e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ## Run the extender's core scenarios on several Kubernetes versions (needs Go and micromamba)
+	for version in $(MATRIX); do \
+		KUBEBUILDER_ASSETS=$(CACHE)/kubernetes-$$version/bin SPRINGTIDE_KUBERNETES=$$version \
+			$(PYTEST) --fail-on-skip tests/e2e/test_matrix.py $(ARGS) || exit; \
+	done
+	$(PYTEST) --fail-on-skip tests/e2e/test_matrix.py $(ARGS)
 
 .PHONY: soak
 soak: controlplane kubectl ## Run the long tests: memory growth, mixed versions, long simulations

@@ -73,8 +73,8 @@ def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]
         memory = []
         for first in range(0, pods, WAVE):
             _wave(plane, cluster, aside, range(first, min(first + WAVE, pods)))
-            memory.append(_memory_mib(process.pid))
-            tell(f"{first + WAVE:,} pods, {time.monotonic() - begun_s:.0f} s, {memory[-1]:.0f} MiB")
+            memory.append(resident_mib(process.pid))
+            tell(f"{first + WAVE:,} pods, {time.monotonic() - begun_s:.0f} s, {memory[-1]:.1f} MiB")
         left = eventually(lambda: _left(port), lambda found: not found, limit_s=WAVE_S)
         assert not running.done()
         assert b'"event":"bug"' not in log.read_bytes()
@@ -129,7 +129,8 @@ def _left(port: int) -> dict[str, float]:
     }
 
 
-def _memory_mib(pid: int) -> float:
+def resident_mib(pid: int) -> float:
+    """Return the resident memory of a process."""
     lines = Path(f"/proc/{pid}/status").read_text(encoding="utf-8").splitlines()
     (line,) = (each for each in lines if each.startswith("VmRSS:"))
     return int(line.split()[1]) / 1024

@@ -181,7 +181,13 @@ def _is_good(url: str, trust: ssl.SSLContext) -> bool:
             url, context=trust if url.startswith("https") else None, timeout=ANSWER_S
         ) as response:
             return bool(response.status == 200)
-    except (OSError, urllib.error.URLError):
+    except urllib.error.HTTPError as error:
+        error.close()
+        # etcd 3.4 and kube-scheduler 1.30 have no /readyz.
+        older = "/healthz" if url.startswith("https") else "/health"
+        is_missing = error.code == 404 and url.endswith("/readyz")
+        return is_missing and _is_good(url.removesuffix("/readyz") + older, trust)
+    except OSError:
         return False
 
 

@@ -15,6 +15,7 @@ from tests.e2e.crowds import metrics
 from tests.e2e.objects import a_pod
 from tests.e2e.waiting import eventually
 
+EXECUTABLE: Final = str(Path(sys.executable).with_name("springtide"))
 RESOURCES: Final = ("nvidia.com/gpu", "nvidia.com/gpumem", "nvidia.com/gpucores")
 
 
@@ -52,7 +53,7 @@ def extender(
         *options,
     ]
     with log.open("ab") as told:
-        command = [sys.executable, "-m", "springtide", "extender", *arguments]
+        command = [EXECUTABLE, "extender", *arguments]
         process = subprocess.Popen(command, env=os.environ, stderr=told)
         try:
             yield process

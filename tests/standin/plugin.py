@@ -6,14 +6,15 @@ remains, and after the last one marks the pod as bound and frees the lock. Whate
 pod as failed, and frees the lock, too.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 import msgspec
 
 from springtide.edge.cluster import Cluster, Conflict, Metadata, NotFound, Target, node, pod
 from springtide.model.device import Device, Grant
-from springtide.wire.hami import Malformed, containers, keys, register
+from springtide.wire.hami import Malformed, containers, keys
+from springtide.wire.hami.register import encode as encode_json
 from tests.standin.seen import NODE, POD, Node, Pod
 
 LOCK: Final = "hami.io/mutex.lock"
@@ -34,6 +35,8 @@ class Family(msgspec.Struct, frozen=True, kw_only=True):
     register: str
     work: str
     handshake: str = ""
+    reported: str = REPORTED
+    encode: Callable[[Sequence[Device]], str] = encode_json
 
 
 NVIDIA: Final = Family(
@@ -66,12 +69,12 @@ def due(devices: Sequence[Devices], annotations: Mapping[str, str], *, when: str
     """Return what a plugin writes on its node in this round: only what is not so already."""
     written: dict[str, str] = {}
     for each in devices:
-        family, told = each.family, register.encode(each.devices)
+        family, told = each.family, each.family.encode(each.devices)
         if annotations.get(family.register) != told:
             written[family.register] = told
         asked = annotations.get(family.handshake, "")
         if family.handshake and (family.register in written or REQUESTING in asked):
-            written[family.handshake] = f"{REPORTED}{when}"
+            written[family.handshake] = f"{family.reported}{when}"
     return written
 
 

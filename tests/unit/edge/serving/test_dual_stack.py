@@ -13,7 +13,7 @@ def test_a_wildcard_accepts_both_families(address: str, client: str) -> None:
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
     except OSError:
-        pytest.skip("this machine has no IPv6 loopback")
+        pytest.skip("not applicable: this machine has no IPv6 loopback")
     listener = listening(address)
 
     with listener.socket, socket.create_connection((client, listener.port)) as connection:

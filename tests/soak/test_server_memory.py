@@ -1,0 +1,138 @@
+"""Servers started through the installed executable do not grow.
+
+SOAK_CONNECTIONS and SOAK_PODS change the sizes; `-s` shows the measurements.
+"""
+
+import json
+import os
+import socket
+from contextlib import suppress
+
+import pytest
+
+from tests.e2e.controlplane import MISSING, all_programs, control_plane
+from tests.e2e.ours import EXECUTABLE, free_port
+from tests.promapi import prometheus
+from tests.simulators import CLIENT, Papers
+from tools.soak import resident_mib, soak
+
+CONNECTIONS = int(os.environ.get("SOAK_CONNECTIONS", "50000"))
+PODS = int(os.environ.get("SOAK_PODS", "20000"))
+WARM_UP = 3000
+GROWTH_MIB_MAX = 4
+"""A leak of 100 bytes a connection, or 450 bytes a pod, exceeds this at full size."""
+TLS_EVERY = 10
+
+pytestmark = pytest.mark.timeout(3600)
+
+
+@pytest.fixture(scope="module")
+def programs():
+    return all_programs() or pytest.skip(MISSING)
+
+
+@pytest.fixture(scope="module")
+def plane(programs, tmp_path_factory):
+    with control_plane(programs, tmp_path_factory.mktemp("control-plane")) as running:
+        yield running
+
+
+def servers(plane, papers, metrics_url, plain_port, tls_port):
+    """Return the arguments and the configuration of each server."""
+    cluster = f"--kubeconfig={plane.kubeconfig('admin')}"
+    plain = {"bindAddress": f"127.0.0.1:{plain_port}"}
+    tls = {"certFile": papers.files.certificate, "keyFile": papers.files.key}
+    both = {
+        "bindAddress": f"127.0.0.1:{tls_port}",
+        "metricsBindAddress": plain["bindAddress"],
+        "tls": tls,
+    }
+    source = {"prometheus": {"url": metrics_url}}
+    simulation = {
+        **both,
+        "identities": [CLIENT],
+        "tokenReview": {"enabled": True},
+        "liveNodes": True,
+    }
+    executor = {
+        "kind": "ReplicasExecutorConfiguration",
+        "workload": "chat",
+        "bounds": {"min": 1, "max": 2},
+        "stateDirectory": str(papers.folder / "state"),
+        "executor": {"process": {"command": ["true", "{index}"]}},
+        "source": source,
+    }
+    member = {
+        "kind": "ReplicasConfiguration",
+        "workload": {
+            "name": "chat",
+            "kind": "StatefulSet",
+            "service": "chat",
+            "environment": "prod",
+        },
+        "controller": {"enabled": True},
+        "replicas": {"min": 1, "max": 2},
+        "store": {"etcd": {"endpoints": [plane.site.etcd_url]}},
+        "process": {**plain, "metricsBindAddress": ""},
+    }
+    return {
+        "extender": (["extender", cluster], {"kind": "ExtenderConfiguration", **both}),
+        "simulation": (
+            ["extender", "--simulation-only", cluster],
+            {"kind": "ExtenderConfiguration", "simulation": simulation},
+        ),
+        "adapter": (
+            ["replicas", "adapter", cluster],
+            {"kind": "ReplicasAdapterConfiguration", **both, **source},
+        ),
+        "guard": (
+            ["replicas", "guard", cluster],
+            {"kind": "ReplicasGuardConfiguration", **both, **source},
+        ),
+        "executor": (["replicas", "execute"], executor | plain),
+        "member": (["replicas", "run", "--name=chat-0"], member | source),
+    }
+
+
+def probe(port, tls=None):
+    """Probe on a new connection, as the kubelet does."""
+    with suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port), 60) as raw:
+        connection = tls.wrap_socket(raw, server_hostname="localhost") if tls else raw
+        with connection, connection.makefile("rb") as response:
+            connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+            return response.read().startswith(b"HTTP/1.1 200")
+    return False
+
+
+@pytest.mark.parametrize(
+    "name", ["extender", "simulation", "adapter", "guard", "executor", "member"]
+)
+def test_memory_is_flat_over_many_connections(name, plane, tmp_path):
+    papers, plain_port, tls_port = Papers(tmp_path), free_port(), free_port()
+    tls = None if name in {"executor", "member"} else papers.anonymous()
+
+    def memory_after(connections):
+        for index in range(connections):
+            assert probe(tls_port, tls) if tls and index % TLS_EVERY == 0 else probe(plain_port)
+        return resident_mib(plane.processes.process_id(name))
+
+    with prometheus() as metrics:
+        arguments, config = servers(plane, papers, metrics.url, plain_port, tls_port)[name]
+        path = tmp_path / "config.json"
+        path.write_text(json.dumps({"apiVersion": "springtide.io/v1alpha1", **config}))
+        plane.processes.start(name, [EXECUTABLE, *arguments, f"--config={path}"])
+        try:
+            plane.processes.wait_until(lambda: probe(plain_port), "up", name=name, limit_s=90)
+            before, after = memory_after(WARM_UP), memory_after(CONNECTIONS)
+        finally:
+            plane.processes.stop(name)
+
+    print(f"{name}: {before:.1f} to {after:.1f} MiB over {CONNECTIONS:,} connections")  # noqa: T201
+    assert after - before < GROWTH_MIB_MAX
+
+
+def test_the_extender_is_flat_over_the_second_half_of_many_pods(programs, tmp_path):
+    result = soak(programs, tmp_path, pods=PODS, tell=print)
+
+    halfway, *later = result.memory_mib[len(result.memory_mib) // 2 - 1 :]
+    assert max(later) - halfway < GROWTH_MIB_MAX
