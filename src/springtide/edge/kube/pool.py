@@ -73,7 +73,7 @@ class _SocksPool(RESTClientObject):
         import aiohttp_socks as socks  # noqa: PLC0415 - rarely needed
 
         try:
-            return await super().request(*arguments, **options)
+            return await super().request(*arguments, **options)  # type: ignore[no-untyped-call]
         except (
             socks.ProxyError,
             socks.ProxyConnectionError,
