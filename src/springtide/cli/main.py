@@ -4,6 +4,7 @@ Also installed as `kubectl-springtide`, which kubectl finds as `kubectl springti
 """
 
 import errno
+import io
 import os
 import sys
 from collections.abc import Sequence
@@ -18,6 +19,7 @@ from springtide.cli.completion import completion
 from springtide.cli.demo import demo
 from springtide.cli.endings import INTERNAL_ERROR, INTERRUPTED, UNREAD, USAGE, Ended
 from springtide.cli.extender import extender
+from springtide.cli.groups import groups
 from springtide.cli.headroom import headroom
 from springtide.cli.options import NearestGroup
 from springtide.cli.plan import plan
@@ -25,6 +27,7 @@ from springtide.cli.profile import profile
 from springtide.cli.replay import replay
 from springtide.cli.replicas import replicas
 from springtide.cli.snapshot import snapshot
+from springtide.cli.stderr import write_error
 from springtide.cli.why import why
 
 _PLUGIN: Final = "kubectl-springtide"
@@ -55,6 +58,7 @@ def version() -> None:
 springtide.add_command(plan)
 springtide.add_command(headroom)
 springtide.add_command(why)
+springtide.add_command(groups)
 springtide.add_command(replay)
 springtide.add_command(profile)
 springtide.add_command(snapshot)
@@ -95,13 +99,12 @@ def _report_internal_error(error: Exception, *, is_server: bool) -> None:
     import traceback  # noqa: PLC0415 - not needed at start-up
 
     if is_server or os.environ.get(_TRACEBACK):
-        traceback.print_exception(error)
+        write_error("".join(traceback.format_exception(error)).rstrip())
     frame = traceback.extract_tb(error.__traceback__)[-1]
     where = f"{frame.filename.rpartition('/springtide/')[2]}:{frame.lineno}"
-    click.echo(
+    write_error(
         f"Internal error: {error!r:.200} at {where}. This is a bug in Springtide {__version__}. "
         f"Run the command with {_TRACEBACK}=1 and report the output.",
-        err=True,
     )
 
 
@@ -122,10 +125,12 @@ def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
     except click.Abort:
         return INTERRUPTED
     except click.ClickException as fault:
-        fault.show()
+        message = io.StringIO()
+        fault.show(message)
+        write_error(message.getvalue().removesuffix("\n"))
         return USAGE
     except SpringtideError as fault:
-        click.echo(f"Error: {fault}", err=True)
+        write_error(f"Error: {fault}")
         return fault.code if isinstance(fault, Ended) else USAGE
     except (BrokenPipeError, SystemExit):
         # The latter is how click ends where whoever read the answer is gone.
@@ -145,7 +150,7 @@ def _unread() -> int:
 
 def _unwritten(fault: OSError) -> int:
     _forget(sys.stdout)
-    click.echo(f"Error: standard output cannot be written: {fault.strerror}. Make room.", err=True)
+    write_error(f"Error: standard output cannot be written: {fault.strerror}. Make room.")
     return USAGE
 
 

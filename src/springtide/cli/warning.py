@@ -6,8 +6,10 @@ from typing import Final
 import click
 
 from springtide.apps.planner.report import ProblemReport
+from springtide.base.escaping import escape_controls
 from springtide.cli.layout import paragraph
 from springtide.cli.plan_table import problem_text
+from springtide.cli.stderr import write_error
 from springtide.cli.terminal import standard_output
 
 _BLOCKING_SHOWN_MAX: Final = 10
@@ -31,10 +33,10 @@ def print_problems(problems: Sequence[ProblemReport], *, output: str, has_warnin
         terminal.write("".join(f"{click.style(line, fg='yellow')}\n" for line in lines))
     elif not has_warnings:
         for text in texts:
-            click.echo(text, err=True)
+            write_error(escape_controls(text))
 
 
 def warn(problems: Iterable[ProblemReport]) -> None:
     """Print a line for each problem."""
     for problem in problems:
-        click.echo(f"Warning: {problem_text(problem)}", err=True)
+        write_error(f"Warning: {escape_controls(problem_text(problem))}")
