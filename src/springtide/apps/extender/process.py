@@ -16,7 +16,14 @@ from prometheus_client import CollectorRegistry
 from springtide.apps.extender.explaining import Explaining
 from springtide.apps.extender.figures import Figures
 from springtide.apps.extender.following import Following
-from springtide.apps.extender.leading import Alone, BesideScheduler, Elected, Leading, Office
+from springtide.apps.extender.leading import (
+    Alone,
+    BesideScheduler,
+    Elected,
+    Leading,
+    Office,
+    Watchdog,
+)
 from springtide.apps.extender.log import Log
 from springtide.apps.extender.performing import Pace, Performer
 from springtide.apps.extender.roles import Roles
@@ -28,10 +35,12 @@ from springtide.apps.profiles.controller import Controller
 from springtide.apps.profiles.figures import Figures as ProfileFigures
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.cluster import Cluster, Scope
+from springtide.edge.lines import log_exception
 from springtide.edge.serving import (
     Application,
     Budget,
     Certificates,
+    Guard,
     Listener,
     Routes,
     everybody,
@@ -50,11 +59,15 @@ class Times(msgspec.Struct, frozen=True):
 
 
 class Endpoints(msgspec.Struct, frozen=True, kw_only=True):
-    """Where callers are served, and where probes and metrics are besides, if anywhere."""
+    """Where callers are served, and where probes and metrics are besides, if anywhere.
+
+    `guard` authorizes requests to `calls`, and overrides `Settings.needs_client_certificate`.
+    """
 
     calls: Listener
     certificates: Certificates | None = None
     pages: Listener | None = None
+    guard: Guard | None = None
 
 
 class Candidacy(msgspec.Struct, frozen=True, kw_only=True):
@@ -82,6 +95,7 @@ class Process:
         times: Times,
         log: Log,
         candidacy: Candidacy | None = None,
+        watchdog: Watchdog | None = None,
     ) -> None:
         self._settings = settings
         self._log = log
@@ -109,7 +123,7 @@ class Process:
             log=log,
         )
         self.following = Following(cluster, self.scheduling, clock=times.clock, log=log)
-        self._leading = self._leading_by(candidacy, times)
+        self._leading = self._leading_by(candidacy, times, watchdog)
         self.registry.register(
             Standing(self.scheduling, self.performer, self.following, times.clock)
         )
@@ -121,6 +135,7 @@ class Process:
             ),
             settings=settings,
             registry=self.registry,
+            log=log,
         )
         self._budget = Budget(sizes.bodies_bytes)
         self.profiles = self._profiles(times) if settings.keeps_profiles else None
@@ -146,12 +161,15 @@ class Process:
         self.registry.register(ProfileFigures(controller))
         return controller
 
-    def _leading_by(self, candidacy: Candidacy | None, times: Times) -> Leading:
+    def _leading_by(
+        self, candidacy: Candidacy | None, times: Times, watchdog: Watchdog | None
+    ) -> Leading:
         if candidacy is None:
             return Alone(self.scheduling)
         office = Office(
             namespace=candidacy.namespace,
             name=candidacy.name,
+            watchdog=watchdog,
             clock=times.clock,
             calendar=times.calendar,
         )
@@ -224,7 +242,8 @@ class Process:
             Routes(self.surface.calls()),
             budget=self._budget,
             tell_bug=self._tell_bug,
-            guard=peers_alone if self._settings.needs_client_certificate else everybody,
+            guard=endpoints.guard
+            or (peers_alone if self._settings.needs_client_certificate else everybody),
         )
         certificates = endpoints.certificates
         return server_for(
@@ -240,4 +259,4 @@ class Process:
         return server_for(application, drain_s=1.0)
 
     def _tell_bug(self, path: str, bug: Exception) -> None:
-        self._log("bug", is_fault=True, where=path, message=repr(bug))
+        log_exception(self._log, path, bug)
