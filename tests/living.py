@@ -69,6 +69,7 @@ class Cluster:
         self.performed: list[Command] = []
         self.answers: dict[str, str] = {}
         self.tells = True
+        self.rejects_cleanup = False
 
     # What users, kubelets and plugins do
 
@@ -127,7 +128,7 @@ class Cluster:
             self.create(pod)
         asked = list(self.nodes) if names is None else list(names)
         answer = self.live.filter(self.pods[pod.uid], asked, now_s=self.now_s)
-        self.perform(answer.events)
+        self.perform((*answer.commands, *answer.events))
         if answer.patch is not None and (is_lost or not self._is_written(answer.patch)):
             self.perform(self.live.take_back(pod.uid))
             return Filtered(error="the annotation could not be written")
@@ -145,6 +146,13 @@ class Cluster:
             self.live.bind(uid=uid, namespace=namespace, name=name, node=node, now_s=self.now_s)
         )
         return self.answers.get(uid)
+
+    def fail_bind_without_cleanup(self, uid: str, node: str) -> None:
+        """Let a binding fail, and also the patch that would remove the pod's annotations."""
+        self.bind_faults[CreateBinding] = [broken()]
+        self.rejects_cleanup = True
+        assert self.bind(uid, node)
+        self.rejects_cleanup = False
 
     def wait(self, seconds: float) -> None:
         """Let time pass."""
@@ -210,6 +218,8 @@ class Cluster:
         return Done(version=version)
 
     def _patched_pod(self, command: PatchPod) -> Outcome:
+        if self.rejects_cleanup and not command.bind:
+            return broken()
         pod = self.pods.get(command.uid)
         if pod is None:
             return missing("pod", command.name)

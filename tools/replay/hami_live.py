@@ -261,7 +261,7 @@ class World:
         if step["nodes"] is None:
             raise Skip("crash")
         answer = self.live.filter(pod, step["nodes"], now_s=NOW_S)
-        self._perform(answer.events)
+        self._perform((*answer.commands, *answer.events))
         if answer.patch is not None:
             self._patch_pod(answer.patch)
             if step.get("bind", True):
@@ -277,11 +277,26 @@ class World:
         namespace, _, name = step["pod"].partition("/")
         pod = self.pods.get(step["pod"])
         uid = "unknown" if pod is None else pod.uid
-        self.answers.pop(uid, None)
+        if self.answers.pop(uid, None) == "" and uid in self.live.holders:
+            raise Skip("reserved")
+        was_reserved = uid in self.live.tracking.reservations
         self._perform(
             self.live.bind(uid=uid, namespace=namespace, name=name, node=step["node"], now_s=NOW_S)
         )
-        return self.answers.get(uid)
+        error = self.answers.get(uid)
+        if pod is not None and error and was_reserved and step["node"] in self.nodes:
+            self._restore_reservation(pod)
+        return error
+
+    def _restore_reservation(self, pod: Pod) -> None:
+        """Check that a failed bind released its devices, then reserve them again as HAMi has them.
+
+        This is the difference "failed bind". Undoing it keeps the rest of the scenario comparable.
+        """
+        if pod.uid in self.live.holders:
+            raise _Unequal(f"{pod.key} holds devices after a failed bind")
+        self._perform(self.live.pod_gone(pod.uid, now_s=NOW_S))
+        self._see(pod)
 
     def _change(self, step: Json) -> None:
         pod = self.pods.get(step["pod"])

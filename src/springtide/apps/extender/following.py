@@ -187,4 +187,4 @@ class Following:
     async def _tick(self) -> Never:
         while True:
             await asyncio.sleep(TICK_S)
-            self._scheduling.ask(self._scheduling.live.tick(now_s=self._scheduling.now_s()))
+            self._scheduling.tick()

@@ -20,12 +20,15 @@ from springtide.base.clock import Calendar
 from springtide.edge.cluster import (
     NODES,
     PODS,
+    BudgetSpent,
     Cluster,
     ClusterFault,
     Conflict,
+    Invalid,
     Kind,
     Metadata,
     NotFound,
+    Throttled,
     TimedOut,
     node,
     pod,
@@ -50,6 +53,8 @@ from springtide.engine.live import (
 
 T = TypeVar("T")
 
+RETRIES_MAX: Final = 10
+RETRY_AFTER_S: Final = 1.0
 _ENDED: Final = ("Succeeded", "Failed")
 
 Tell = Callable[[str, Outcome], None]
@@ -68,6 +73,7 @@ class Pace(msgspec.Struct, frozen=True, kw_only=True):
 class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
     annotations: dict[str, str] = {}
     resource_version: str = ""
+    uid: str = ""
 
 
 class _Status(msgspec.Struct, frozen=True):
@@ -103,7 +109,7 @@ class Performer:
         self._waiting = 0
         self._pressing = 0
         self._room = asyncio.Semaphore(pace.requests_max)
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks: dict[str, asyncio.Task[None]] = {}
         self.tell: Tell = _untold
         self.answer: Answer = _unanswered
         self.dropped = 0
@@ -118,9 +124,10 @@ class Performer:
         fault: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        for task in self._tasks:
+        for task in self._tasks.values():
             task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        self._tasks.clear()
 
     @property
     def waiting(self) -> int:
@@ -130,7 +137,7 @@ class Performer:
     async def idle(self) -> None:
         """Wait until everything that was asked for is done."""
         while self._tasks:
-            await asyncio.wait(set(self._tasks))
+            await asyncio.wait(set(self._tasks.values()))
 
     def ask(self, commands: Commands) -> None:
         """Have commands performed."""
@@ -143,8 +150,11 @@ class Performer:
                 self._drop(command)
 
     async def patch(self, command: PatchPod) -> None:
-        """Perform one patch now, or raise ClusterFault."""
-        await self._patch_pod(command)
+        """Perform one patch after those already queued for the pod, or raise ClusterFault."""
+        earlier = self._tasks.get(_lane(command))
+        if earlier is not None:
+            await asyncio.wait({earlier})
+        await self._with_retries(command)
 
     def _has_room(self, command: Command) -> bool:
         if isinstance(command, RecordEvent) and self._waiting - self._pressing >= WAITING_MAX:
@@ -159,9 +169,7 @@ class Performer:
             lane.append(command)
             return
         self._lanes[key] = deque([command])
-        task = asyncio.get_running_loop().create_task(self._drive(key))
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self._tasks[key] = asyncio.get_running_loop().create_task(self._drive(key))
 
     def _drop(self, command: Command) -> None:
         self.dropped += 1
@@ -180,7 +188,7 @@ class Performer:
         finally:
             for command in lane:
                 self._wait(command, -1)
-            del self._lanes[key]
+            del self._lanes[key], self._tasks[key]
 
     def _wait(self, command: Command, count: int) -> None:
         """Count what waits, and what events wait for."""
@@ -210,7 +218,7 @@ class Performer:
 
     async def _outcome(self, command: Command) -> Outcome:
         try:
-            return await self._done(command)
+            return await self._with_retries(command)
         except NotFound as fault:
             return Failed(fault=Fault.NOT_FOUND, message=str(fault))
         except Conflict as fault:
@@ -220,6 +228,20 @@ class Performer:
         except Exception as bug:  # noqa: BLE001 - the top of a command's task
             self._log("bug", is_fault=True, where=type(command).__name__, message=repr(bug))
             return Failed(fault=Fault.OTHER, message="an internal error; see the log")
+
+    async def _with_retries(self, command: Command) -> Outcome:
+        """Retry after 429 as `Retry-After` specifies, waiting at most one request timeout in total."""
+        remaining_s = self._pace.request_s
+        for _ in range(0 if isinstance(command, RecordEvent) else RETRIES_MAX):
+            try:
+                return await self._done(command)
+            except Throttled as error:
+                delay_s = RETRY_AFTER_S if error.retry_after_s is None else error.retry_after_s
+                remaining_s -= delay_s
+                if isinstance(error, BudgetSpent) or remaining_s < 0:
+                    raise
+                await asyncio.sleep(delay_s)
+        return await self._done(command)
 
     async def _done(self, command: Command) -> Outcome:
         match command:
@@ -248,8 +270,14 @@ class Performer:
         return NodeRead(annotations=found.annotations, version=found.resource_version)
 
     async def _read_pod(self, command: ReadPod) -> PodRead:
+        await asyncio.sleep(command.after_s)
         reading = self._cluster.read(_POD, command.name, namespace=command.namespace)
-        found = await self._in_time(reading)
+        try:
+            found = await self._in_time(reading)
+        except Invalid as error:
+            raise NotFound(f"No pod can be named {command.name!r}.") from error
+        if command.uid not in {"", found.metadata.uid}:
+            raise NotFound(f"Pod {command.namespace}/{command.name} has another UID.")
         return PodRead(is_finished=found.status.phase in _ENDED, node=found.spec.node_name)
 
     async def _patch_node(self, command: PatchNode) -> str:

@@ -28,6 +28,7 @@ from springtide.engine.live import (
     RecordEvent,
     Submitted,
 )
+from springtide.engine.placement.reasons import parse
 from springtide.wire.extender import SCORE_MAX, BindingArguments, Candidates
 
 NO_NODES: Final = "extender args missing both Nodes and NodeNames"
@@ -113,6 +114,11 @@ class Scheduling:
         """Have commands performed that a step asks for."""
         self._performer.ask(commands)
 
+    def tick(self) -> None:
+        """Run the scheduler's periodic work."""
+        self.live.is_entitled = self.holds()
+        self.ask(self.live.tick(now_s=self.now_s()))
+
     def lead(self, *, is_leading: bool) -> None:
         """Begin or stop to decide."""
         if is_leading == self.is_leading:
@@ -167,6 +173,7 @@ class Scheduling:
             before_s = self._clock.monotonic_s()
             filtered = self.live.filter(pod, candidates.names, now_s=self.now_s())
             self.figures.decision_s.observe(self._clock.monotonic_s() - before_s)
+            self.ask(filtered.commands)
             why = await self._written(filtered)
         verdict = _verdict(candidates, filtered, why)
         took_s = self._clock.monotonic_s() - begun_s
@@ -232,18 +239,17 @@ class Scheduling:
         if known is not None:
             # The same call once more, as after a broken connection: both get the one answer.
             return await self._awaited(known)
+        self.live.is_entitled = self.holds()
+        commands = self.live.bind(
+            uid=arguments.uid,
+            namespace=arguments.namespace,
+            name=arguments.name,
+            node=arguments.node,
+            now_s=self.now_s(),
+        )
         answer: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self._binding[arguments.uid] = answer
-        self.live.is_entitled = self.holds()
-        self.ask(
-            self.live.bind(
-                uid=arguments.uid,
-                namespace=arguments.namespace,
-                name=arguments.name,
-                node=arguments.node,
-                now_s=self.now_s(),
-            )
-        )
+        self.ask(commands)
         return await self._awaited(answer)
 
     async def _awaited(self, answer: asyncio.Future[str]) -> str:
@@ -309,11 +315,9 @@ def _word(verdict: Verdict, filtered: Filtered) -> str:
 
 
 def _counted(texts: Iterable[str]) -> dict[str, int]:
-    """Return how many nodes say each reason, but for how many of their devices do."""
-    return dict(
-        Counter(
-            part.strip().rpartition(" ")[2] if "/" in part else part.strip()
-            for text in texts
-            for part in text.split(",")
-        )
-    )
+    """Count the nodes per rejection reason, without device counts or the details after a colon."""
+    counts: Counter[str] = Counter()
+    for text, nodes in Counter(texts).items():
+        for part in text.partition(": ")[0].split(", "):
+            counts[next(iter(parse(part)), part)] += nodes
+    return dict(counts)

@@ -16,6 +16,7 @@ class Filtered(msgspec.Struct, frozen=True, kw_only=True):
     writes it. With `nodes`, the caller chooses one of them, and nothing is held. `passes` says that the pod asks for no devices: all names are let through, nothing is held.
     `refusals` gives each refused node's reason where no node is found, `error` says that the question
     could not be answered. `events` are to be recorded, those of a success once the patch has been written.
+    `commands` are to be performed first, whether or not the patch succeeds.
     """
 
     node: str | None = None
@@ -25,6 +26,7 @@ class Filtered(msgspec.Struct, frozen=True, kw_only=True):
     patch: PatchPod | None = None
     error: str = ""
     events: Commands = ()
+    commands: Commands = ()
 
 
 class Submitted(msgspec.Struct, frozen=True, kw_only=True):

@@ -29,12 +29,14 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
     """What a bind goes by: when locks are void, and whether a pod is there that a node may yet serve.
 
     `is_meant_elsewhere` says of a pod that is not bound whether it is to go to another node.
+    `is_allocating` returns whether a pod is bound to the node and still waits for its device plugin.
     `objection` is asked once the node is locked, with the pod's uid: why it must not be bound, if so.
     """
 
     lock_timeout_s: float
     is_alive: Callable[[Owner, str], bool]
     is_meant_elsewhere: Callable[[Owner, str], bool]
+    is_allocating: Callable[[Owner, str], bool]
     objection: Callable[[str], str]
 
 

@@ -30,6 +30,9 @@ from springtide.engine.live.lock import Hold, Lock, MalformedLock
 
 ATTEMPTS_MAX: Final = 5
 FIRST_PAUSE_S: Final = 0.1
+RECHECK_S: Final = 1.0
+ALLOCATION_TIMEOUT_FACTOR: Final = 4
+"""A lock lasts this many times longer while its owner still waits for the device plugin."""
 CONTENTION: Final = "node lock contention"
 _RETRIES: Final = "{Duration:100ms Factor:2 Jitter:0.5 Steps:5 Cap:0s}"
 
@@ -76,10 +79,13 @@ def _considered(bind: Bind, rules: Rules, *, now_s: float) -> Step:
         releasing = replace(bind, phase=Phase.RELEASING, error=found.fault)
         return releasing, _patch(bind, {NODE_LOCK: None})
     timeout_s = rules.lock_timeout_s
+    if found and found.owner and rules.is_allocating(found.owner, bind.node):
+        timeout_s *= ALLOCATION_TIMEOUT_FACTOR
     match lock.standing(found, bind.owner, now_s=now_s, timeout_s=timeout_s):
-        case Hold.OWN:
+        case Hold.OWN if found and bind.attempts and found.taken_s >= int(bind.begun_s):
+            # This bind wrote the lock, and the response was lost. Older locks are renewed.
             return _mark_locked(bind, rules, now_s=now_s)
-        case Hold.FREE | Hold.EXPIRED:
+        case Hold.FREE | Hold.EXPIRED | Hold.OWN:
             return _lock(bind, now_s)
         case Hold.OTHERS:
             return _contended(bind, found, rules, now_s=now_s)
@@ -222,14 +228,24 @@ def _failed(bind: Bind, failure: Failed, now_s: float) -> Step:
             return _not_locked(bind, failure)
         case Phase.LOOKING | Phase.RELEASING:
             return _not_released(bind, failure)
-        case Phase.CREATING if failure.fault is Fault.OTHER:
-            # The answer may be what was lost: a pod that is bound must keep its devices.
-            checking = replace(bind, phase=Phase.CHECKING, error=failure.message)
-            return checking, ReadPod(namespace=bind.namespace, name=bind.name, bind=bind.uid)
+        case Phase.CREATING | Phase.CHECKING if failure.fault is not Fault.NOT_FOUND:
+            return _check(bind, failure)
         case Phase.MARKING | Phase.CREATING | Phase.CHECKING:
             return _undo(bind, bind.error or failure.message)
         case _:
             return _fail(bind, failure.message)
+
+
+def _check(bind: Bind, failure: Failed) -> Step:
+    """Read the pod until it is known whether it is bound: if so, it must keep devices and lock."""
+    command = ReadPod(
+        namespace=bind.namespace,
+        name=bind.name,
+        uid=bind.uid,
+        after_s=RECHECK_S if bind.phase is Phase.CHECKING else 0.0,
+        bind=bind.uid,
+    )
+    return replace(bind, phase=Phase.CHECKING, error=bind.error or failure.message), command
 
 
 def _undo(bind: Bind, error: str) -> Step:

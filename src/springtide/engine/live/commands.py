@@ -3,7 +3,7 @@
 Commands are performed in order, each within a deadline of the shell's; those about one pod or node never
 overtake each other, so that what takes an annotation off cannot meet a later one that was written. Where
 `bind` is not empty, what came of the command is told by `Live.outcome`, and nothing more is asked for that
-bind before.
+bind before. Other operations that need an outcome put their own key in `bind`.
 """
 
 from collections.abc import Mapping
@@ -44,10 +44,15 @@ class ReadNode(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ReadPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Read a pod from the API server itself; its outcome is `PodRead`."""
+    """Read a pod from the API server itself, `after_s` from now; its outcome is `PodRead`.
+
+    With a `uid`, another pod of the same name counts as not found.
+    """
 
     namespace: str
     name: str
+    uid: str = ""
+    after_s: float = 0.0
     bind: str = ""
 
 

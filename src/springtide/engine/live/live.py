@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
 from springtide.engine.live import admission, events
 from springtide.engine.live.answers import Admitted, Filtered, Submitted
 from springtide.engine.live.bind import Bind, Rules
@@ -22,7 +24,7 @@ from springtide.engine.live.queues import Ended, Queues
 from springtide.engine.live.quota import Limiting
 from springtide.engine.live.settings import LiveSettings
 from springtide.engine.live.stock import Known, Stock
-from springtide.engine.live.tracking import Tracking
+from springtide.engine.live.tracking import LOOKUP, Tracking
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.device_classes import Classes
 from springtide.engine.placement.family import DeviceFamily
@@ -35,6 +37,8 @@ from springtide.model.quotas import Limits, NamespaceQuota
 LOG_MAX = 1_000_000
 LOG_KEPT = 100_000
 """Changes of the ledger that are remembered for tables that nobody has looked at for long."""
+
+SUPERSEDED = "the bind was cancelled because the pod is being scheduled again"
 
 Progress = tuple[list[Command], Ended]
 
@@ -72,13 +76,12 @@ class Live:
         self._limiting = Limiting(families)
         self._names: dict[Owner, str] = {}
         self._keys: dict[str, Owner] = {}
-        self._objecting = Objecting(
-            self.tracking, self.holders, leads=lambda: self.is_leading and self.is_entitled
-        )
+        self._objecting = Objecting(self.tracking, self.holders, leads=self._may_write)
         rules = Rules(
             lock_timeout_s=settings.lock_timeout_s,
             is_alive=self._is_awaited,
             is_meant_elsewhere=self._is_meant_elsewhere,
+            is_allocating=self._is_allocating,
             objection=self._objecting.outdated,
         )
         self._queues = Queues(self.stock, rules)
@@ -132,7 +135,8 @@ class Live:
             changes.forget(changes.position - LOG_KEPT)
         judged = self._judged_again(self.stock.overdue(now_s), now_s=now_s)
         expired = self._led(self.tracking.expire(now_s=now_s))
-        return (*judged, *expired, *self._went_on(self._queues.pass_time(now_s=now_s)))
+        binds = self._went_on(self._queues.pass_time(now_s=now_s))
+        return (*judged, *expired, *binds, *self.tracking.lookups(now_s=now_s))
 
     # What callers ask
 
@@ -140,18 +144,19 @@ class Live:
         """Return which of these nodes the pod gets, and hold its devices there, or which take it."""
         pod_class = self.class_of(pod)
         if not pod_class.asks and pod_class.refusal is None:
+            self.tracking.hear_of(pod, now_s=now_s)
             return Filtered(passes=True)
         held = self.holders.get(pod.uid)
         if held is not None and not pod.node_name and pod.uid not in self.tracking.reservations:
             # Whoever asks has not heard of it yet; what the pod runs on must not be given away.
             return Filtered(error=f"pod {pod.key} is bound to node {held.node} already")
-        self._queues.cancel(pod.uid)
-        if self.settings.leaves_choice:
-            # What an attempt before has written may not have been heard of yet, and counts no more.
-            self.tracking.give_up(pod.uid)
+        if self._queues.is_in_flight(pod.uid):
+            return Filtered(error=f"pod {pod.key} is being bound already")
         self.tracking.release(pod, now_s=now_s)
+        cancelled = self._went_on(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
         self._know(pod)
-        return self._filtering.answer(pod, pod_class, names, now_s=now_s)
+        answer = self._filtering.answer(pod, pod_class, names, now_s=now_s)
+        return replace(answer, commands=cancelled)
 
     def prioritize(self, pod: Pod, names: Sequence[str], *, most: int) -> dict[str, int]:
         """Return how well these nodes suit the pod, from 0 to `most`, which the best ones get."""
@@ -175,18 +180,15 @@ class Live:
     def bind(self, *, uid: str, namespace: str, name: str, node: str, now_s: float) -> Commands:
         """Begin to bind a pod; an `AnswerBind` comes with these commands or with later ones."""
         pod = self.tracking.waiting.get(uid)
-        if pod is None:
+        if pod is None or (uid in self.holders and uid not in self.tracking.reservations):
             return self._unknown(uid, name, node)
+        if uid in self._queues:
+            return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
         if node not in self.stock:
             told = events.not_bound(pod, f"failed to get node {node}")
             return self._refused(pod, f'node "{node}" not found', told)
-        if uid in self._queues:
-            return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
-        if self._queues.is_full(node):
-            fault = f"too many pods wait for node {node} to be unlocked: node lock contention"
-            return (events.not_bound(pod, fault), AnswerBind(uid=uid, error=fault))
         locks = self._asks_devices(pod)
-        fault = self._unreserved(pod, node, now_s=now_s) if locks else ""
+        fault = self._prepare_bind(pod, node, locks=locks, now_s=now_s)
         if fault:
             return self._refused(pod, fault, events.not_bound(pod, fault))
         writes = self.tracking.begin_binding(uid) if locks else None
@@ -205,7 +207,12 @@ class Live:
         return self._went_on(self._queues.begin(bind, now_s=now_s))
 
     def outcome(self, bind: str, outcome: Outcome, *, now_s: float) -> Commands:
-        """Learn what came of the command that was last asked for a bind."""
+        """Learn what came of the command that was last asked for a bind or another operation."""
+        if bind.startswith(LOOKUP):
+            uid = bind.removeprefix(LOOKUP)
+            return (
+                self.pod_gone(uid, now_s=now_s) if self.tracking.is_obsolete(uid, outcome) else ()
+            )
         return self._went_on(self._queues.outcome(bind, outcome, now_s=now_s))
 
     def admit(self, submitted: Submitted) -> Admitted:
@@ -236,6 +243,9 @@ class Live:
         held = self.holders.get(uid)
         return uid in self.tracking.waiting or held is None or held.node in {"", node}
 
+    def _is_allocating(self, owner: Owner, node: str) -> bool:
+        return self.tracking.is_allocating(self._names.get(owner, ""), node)
+
     def _asks_devices(self, pod: Pod) -> bool:
         pod_class = self.class_of(pod)
         return bool(pod_class.asks) or pod_class.refusal is not None
@@ -247,11 +257,16 @@ class Live:
             return (AnswerBind(uid=uid),)
         return (AnswerBind(uid=uid, error=f'pod "{name}" not found'),)
 
-    def _unreserved(self, pod: Pod, node: str, *, now_s: float) -> str:
-        """Return why a bind to a node must not begin, empty if devices are held for it there."""
-        if self.settings.leaves_choice:
-            return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
-        return self._objecting.unreserved(pod, node)
+    def _prepare_bind(self, pod: Pod, node: str, *, locks: bool, now_s: float) -> str:
+        """Return why a bind must not start; if empty, the pod's devices are reserved on the node."""
+        if self._queues.is_full(node):
+            return f"too many pods wait for node {node} to be unlocked: node lock contention"
+        if locks and not self.settings.leaves_choice:
+            return self._objecting.unreserved(pod, node)
+        error = self._objecting.foreign(pod, self.settings.scheduler_name)
+        if error or not locks:
+            return error
+        return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
 
     def _refused(self, pod: Pod, error: str, told: Command) -> Commands:
         """Answer a bind that cannot begin; the reservation is of no use any more."""
@@ -266,11 +281,17 @@ class Live:
         return tuple(commands)
 
     def _answered(self, bind: Bind) -> Commands:
-        is_bound = not bind.error
-        self.tracking.end_binding(bind.uid, is_bound=is_bound, marked_s=bind.marked_s)
+        clearing = self.tracking.end_binding(
+            bind.uid, is_bound=not bind.error, is_marked=bool(bind.marked_s)
+        )
         pod = self.tracking.waiting.get(bind.uid) or self._nominal(bind)
         told = events.not_bound(pod, bind.error) if bind.error else events.bound(pod, bind.node)
-        return (told, AnswerBind(uid=bind.uid, error=bind.error))
+        # After a change of leader, the annotations may already be the new leader's.
+        return (
+            told,
+            *(clearing if self._may_write() else ()),
+            AnswerBind(uid=bind.uid, error=bind.error),
+        )
 
     def _nominal(self, bind: Bind) -> Pod:
         """Return what stands for a pod that does not wait any more."""
@@ -299,6 +320,9 @@ class Live:
         self.ledger.log_quotas()
 
     # Asking for changes
+
+    def _may_write(self) -> bool:
+        return self.is_leading and self.is_entitled
 
     def _led(self, commands: Commands) -> Commands:
         return commands if self.is_leading else ()

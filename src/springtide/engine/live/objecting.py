@@ -15,6 +15,19 @@ class Objecting:
         self._holders = holders
         self._leads = leads
 
+    def foreign(self, pod: Pod, scheduler_name: str) -> str:
+        """Return an error if the pod belongs to a scheduler that does not use this extender.
+
+        The name alone cannot decide: all profiles of a kube-scheduler share its extenders.
+        """
+        is_filtered = pod.uid in self._tracking.filtered
+        if is_filtered or scheduler_name in {"", pod.spec.scheduler_name}:
+            return ""
+        return (
+            f"pod {pod.key} belongs to scheduler {pod.spec.scheduler_name} "
+            "and has not passed this extender's filter"
+        )
+
     def unreserved(self, pod: Pod, node: str) -> str:
         """Return why a bind to a node must not begin, empty if it may."""
         reserved = self._tracking.reservations.get(pod.uid)

@@ -81,21 +81,26 @@ class Queues:
         ]
         return self._feed_all(waiting, now_s=now_s)
 
-    def cancel(self, uid: str) -> None:
-        """Give up a bind without an answer; what it has locked is void after a while.
-
-        The next one of its node begins when anything happens, time included.
-        """
-        bind = self._binds.pop(uid, None)
-        if bind is not None:
-            self._leave(bind)
+    def is_in_flight(self, uid: str) -> bool:
+        """Return whether the pod's bind is waiting for a response from the API server."""
+        return uid in self._binds and not self._binds[uid].waits
 
     def pod_ended(self, uid: str, *, now_s: float) -> tuple[list[Command], Ended]:
         """End the bind of a pod that is gone, unless a command of its is under way and will fail."""
         bind = self._binds.get(uid)
+        if bind is None:
+            return [], []
+        return self.cancel(uid, f'pod "{bind.name}" not found', now_s=now_s)
+
+    def cancel(self, uid: str, error: str, *, now_s: float) -> tuple[list[Command], Ended]:
+        """Fail a bind that waits for the node lock, and start the next one.
+
+        A bind with a request in flight continues, because that request may still succeed.
+        """
+        bind = self._binds.get(uid)
         if bind is None or not bind.waits:
             return [], []
-        ended = replace(bind, phase=Phase.ENDED, error=f'pod "{bind.name}" not found')
+        ended = replace(bind, phase=Phase.ENDED, error=error)
         self._after(bind, (ended, None))
         commands, others = self._feed_all([], now_s=now_s)
         return commands, [ended, *others]

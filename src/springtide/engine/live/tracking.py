@@ -11,9 +11,17 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.annotations import BIND_TIME, NODE, RESERVED_AT
+from springtide.base.annotations import BIND_ALLOCATING, BIND_PHASE, BIND_TIME, NODE, RESERVED_AT
 from springtide.engine.live import events
-from springtide.engine.live.commands import Commands, PatchPod
+from springtide.engine.live.commands import (
+    Commands,
+    Failed,
+    Fault,
+    Outcome,
+    PatchPod,
+    PodRead,
+    ReadPod,
+)
 from springtide.engine.live.holders import Held, Holders, closure
 from springtide.engine.live.settings import LiveSettings
 from springtide.engine.live.writing import Writing
@@ -21,6 +29,12 @@ from springtide.engine.placement.family import DeviceFamily
 from springtide.model.device import Allocation
 from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal
+
+LOOKUP: Final = "lookup:"
+"""Prefix of the outcome key for reading a pod that the informer has not delivered."""
+LOOKUP_DELAY_S: Final = 2.0
+LOOKUP_DELAY_MAX_S: Final = 60.0
+LOOKUPS_PER_TICK: Final = 32
 
 NOT_BY_US: Final = (
     "the pod was bound before its devices were written on it, so its plugin does not know them: give "
@@ -47,8 +61,18 @@ class Reservation(msgspec.Struct, frozen=True, kw_only=True):
         return self.is_binding or (self.is_own and stamp <= self.stamp)
 
 
+class _Lookup(msgspec.Struct):
+    """When to read a pod next that is known only from a filter call."""
+
+    due_s: float
+    delay_s: float = LOOKUP_DELAY_S
+
+
 class Tracking:
-    """All pods that hold devices or wait for them."""
+    """All pods that hold devices or wait for them.
+
+    `bound` has the bound pods that hold devices, and `filtered` the pending pods seen in a filter call.
+    """
 
     def __init__(
         self, families: Mapping[str, DeviceFamily], settings: LiveSettings, holders: Holders
@@ -60,7 +84,9 @@ class Tracking:
         self._read: dict[str, tuple[Mapping[str, str], bool, str]] = {}
         self._dismissed: dict[str, int] = {}
         self._marked: set[str] = set()
-        self._unseen: dict[str, float] = {}
+        self._unseen: dict[str, _Lookup] = {}
+        self.filtered: set[str] = set()
+        self.bound: dict[str, Pod] = {}
         self.waiting: dict[str, Pod] = {}
         self.reservations: dict[str, Reservation] = {}
         self.expired = 0
@@ -89,6 +115,7 @@ class Tracking:
         self.waiting.pop(uid, None)
         self._dismissed.pop(uid, None)
         self._marked.discard(uid)
+        self.filtered.discard(uid)
         self._unseen.pop(uid, None)
 
     def _overlooked(self, pod: Pod) -> Commands:
@@ -103,6 +130,7 @@ class Tracking:
         self._settled(uid)
         read = (pod.annotations, pod.is_init_done, pod.node_name)
         if self._read.get(uid) == read:
+            self.bound[uid] = pod
             return
         self._drop(uid)
         if place is None:
@@ -112,6 +140,7 @@ class Tracking:
         if held is not None:
             self._holders.hold(held)
             self._read[uid] = read
+            self.bound[uid] = pod
 
     def _see_waiting(self, pod: Pod, *, now_s: float) -> Commands:
         uid, place = pod.uid, pod.annotations.get(NODE)
@@ -147,6 +176,39 @@ class Tracking:
         )
         return held if held.allocations or held.closures else None
 
+    def is_allocating(self, uid: str, node: str) -> bool:
+        """Return whether a pod is bound to the node and still waits for its device plugin."""
+        pod = self.bound.get(uid)
+        return (
+            pod is not None
+            and (pod.node_name, pod.phase) == (node, "Pending")
+            and pod.annotations.get(BIND_PHASE) == BIND_ALLOCATING
+        )
+
+    # Pods that the informer has not delivered
+
+    def lookups(self, *, now_s: float) -> Commands:
+        """Return reads that check whether such pods exist, with exponential backoff."""
+        due = sorted((each.due_s, uid) for uid, each in self._unseen.items() if each.due_s <= now_s)
+        reads = []
+        for _, uid in due[:LOOKUPS_PER_TICK]:
+            pod = self.waiting[uid]
+            delay_s = min(2 * self._unseen[uid].delay_s, LOOKUP_DELAY_MAX_S)
+            self._unseen[uid] = _Lookup(now_s + delay_s, delay_s)
+            reads.append(
+                ReadPod(namespace=pod.namespace, name=pod.name, uid=uid, bind=LOOKUP + uid)
+            )
+        return tuple(reads)
+
+    def is_obsolete(self, uid: str, lookup: Outcome) -> bool:
+        """Return whether a lookup shows that the pod has no use for anything held for it."""
+        if uid not in self._unseen:
+            return False
+        if not isinstance(lookup, PodRead):
+            return isinstance(lookup, Failed) and lookup.fault is Fault.NOT_FOUND
+        held = self._holders.get(uid)
+        return lookup.is_finished or lookup.node not in {"", held.node if held else ""}
+
     # What is decided here
 
     def reserve(
@@ -157,7 +219,7 @@ class Tracking:
         held = Held(uid=uid, namespace=pod.namespace, node=node, allocations=allocations)
         self._holders.hold(held)
         at_s = int(now_s)
-        self._hear_of(pod, now_s=now_s)
+        self.hear_of(pod, now_s=now_s)
         self._dismissed.pop(uid, None)
         # What is written must never be another choice than the last one.
         is_written = NODE in pod.annotations or uid in self._marked
@@ -210,23 +272,21 @@ class Tracking:
 
     def release(self, pod: Pod, *, now_s: float) -> None:
         """Free what a pod holds, before it is asked again what it gets."""
-        reserved = self.reservations.get(pod.uid)
-        if reserved is not None and reserved.is_binding:
-            # Its bind may be writing it at this moment.
-            self._dismiss(pod.uid, reserved.stamp)
+        # A delayed watch event may still show the old reservation, and must not restore it.
+        self.give_up(pod.uid)
         self._drop(pod.uid)
-        self._hear_of(pod, now_s=now_s)
+        self.hear_of(pod, now_s=now_s)
 
-    def end_binding(self, uid: str, *, is_bound: bool, marked_s: int) -> None:
-        """Let a reservation be for good, or wait for the next attempt from when the pod was marked."""
+    def end_binding(self, uid: str, *, is_bound: bool, is_marked: bool) -> Commands:
+        """Make a reservation permanent, or release it and remove what was written on the pod."""
         reserved = self.reservations.get(uid)
         if reserved is None:
-            return
+            return ()
         if is_bound:
             del self.reservations[uid]
-        else:
-            since_s = max(reserved.since_s, marked_s)
-            self.reservations[uid] = replace(reserved, is_binding=False, since_s=since_s)
+            return ()
+        clearing = self.withdraw(uid)
+        return clearing if is_marked or not reserved.is_unwritten else ()
 
     def expire(self, *, now_s: float) -> Commands:
         """Withdraw the reservations that nobody has bound in time."""
@@ -237,18 +297,13 @@ class Tracking:
             if each.since_s < limit_s and not each.is_binding
         ]
         self.expired += len(late)
-        commands = tuple(command for uid in late for command in self.withdraw(uid))
-        # Who was gone before it was asked for them will not be told of again.
-        heard = [uid for uid, heard_s in self._unseen.items() if heard_s < limit_s]
-        for uid in heard:
-            if uid not in self.reservations:
-                self._settled(uid)
-        return commands
+        return tuple(command for uid in late for command in self.withdraw(uid))
 
-    def _hear_of(self, pod: Pod, *, now_s: float) -> None:
-        """Know a pod from who asks for it, perhaps before informers tell of it."""
-        if pod.uid not in self.waiting or pod.uid in self._unseen:
-            self._unseen[pod.uid] = now_s
+    def hear_of(self, pod: Pod, *, now_s: float) -> None:
+        """Record a pod from a filter call, which may arrive before its watch event."""
+        if pod.uid not in self.waiting:
+            self._unseen[pod.uid] = _Lookup(now_s + LOOKUP_DELAY_S)
+        self.filtered.add(pod.uid)
         self.waiting[pod.uid] = pod
 
     def _dismiss(self, uid: str, stamp: int) -> None:
@@ -257,6 +312,7 @@ class Tracking:
     def _drop(self, uid: str) -> Held | None:
         self.reservations.pop(uid, None)
         self._read.pop(uid, None)
+        self.bound.pop(uid, None)
         return self._holders.release(uid)
 
 

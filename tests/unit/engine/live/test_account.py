@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from springtide.base.annotations import NODE
-from springtide.engine.live import CreateBinding, Failed, Fault, node_as_used, pods_as_held
+from springtide.engine.live import node_as_used, pods_as_held
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from tests.builders import REGISTRATION, card, pod
@@ -81,13 +81,11 @@ def test_what_is_written_but_given_up_is_not_told() -> None:
     assert NODE not in given_up.annotations
 
 
-def test_a_pod_that_is_asked_about_waits_although_a_failed_bind_has_left_it_its_devices() -> None:
+def test_a_pod_that_is_asked_about_waits_although_it_has_a_reservation() -> None:
     cluster = Cluster()
     cluster.add(gpu_node("n1", card()))
     train = waiting(cluster)
     cluster.filter(train)
-    cluster.bind_faults[CreateBinding] = [Failed(fault=Fault.CONFLICT, message="no")]
-    cluster.bind(train.uid, "n1")
 
     assert train.uid in pods_as_held(cluster.live)
     assert train.uid not in pods_as_held(cluster.live, apart_from=(train.uid,))

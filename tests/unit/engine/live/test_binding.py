@@ -21,7 +21,7 @@ from springtide.engine.live import (
 from springtide.engine.live.lock import Hold, Lock, MalformedLock, read, standing, written
 from springtide.model.pod import GangLink, Pod
 from tests.builders import card, pod
-from tests.living import NOW_S, Cluster, broken, gpu_node, stored
+from tests.living import LOST, NOW_S, Cluster, broken, gpu_node, stored
 
 LOCK = "hami.io/mutex.lock"
 PATIENT = LiveSettings(scheduler_name="hami-scheduler")
@@ -124,7 +124,7 @@ def test_t84_a_pod_that_does_not_wait_is_told_of_the_contention_at_once() -> Non
 
     assert answer == "node n1 has been locked within 5m0s: node lock contention"
     assert not any(isinstance(each, PatchNode) for each in cluster.performed)
-    assert cluster.used("n1") == {"GPU-n1": (2, 2000, 0)}
+    assert cluster.used("n1") == {"GPU-n1": (1, 1000, 0)}
 
 
 def test_t85_a_member_of_a_group_gets_the_lock_when_it_is_free() -> None:
@@ -219,15 +219,64 @@ def test_t90_a_lock_whose_owner_does_not_exist_is_taken_over() -> None:
     assert any(isinstance(each, ReadPod) for each in cluster.performed)
 
 
-def test_t91_a_lock_that_is_the_pods_own_is_kept_as_it_is() -> None:
-    mine = written(NOW_S - 100, ("default", "p"))
-    cluster = ready(asking("p"), lock=mine)
+@pytest.mark.parametrize("age_s", [100, 299, 600])
+def test_t91_a_lock_with_the_pods_own_name_is_renewed(age_s: int) -> None:
+    cluster = ready(asking("p"), asking("next"), lock=written(NOW_S - age_s, ("default", "p")))
 
-    answer = cluster.bind("default/p", "n1")
+    first = cluster.bind("default/p", "n1")
+    cluster.wait(2)
+    second = cluster.bind("default/next", "n1")
 
-    assert answer == ""
-    assert cluster.patches("n1") == []
-    assert cluster.nodes["n1"].annotations[LOCK] == mine
+    assert (first, second) == ("", None)
+    assert cluster.nodes["n1"].annotations[LOCK] == written(NOW_S, ("default", "p"))
+
+
+@pytest.mark.parametrize(
+    ("phase", "age_s", "answer"),
+    [("Pending", 1199, None), ("Pending", 1201, ""), ("Running", 301, "")],
+)
+def test_a_lock_lasts_longer_while_its_owner_waits_for_the_device_plugin(
+    phase: str, age_s: int, answer: str | None
+) -> None:
+    cluster = ready(asking("slow"))
+    cluster.bind("default/slow", "n1")
+    cluster.change("default/slow", phase=phase)
+    cluster.wait(age_s)
+    cluster.filter(asking("next"))
+
+    assert cluster.bind("default/next", "n1") == answer
+
+
+def test_a_filter_does_not_move_a_pod_whose_bind_has_a_request_in_flight() -> None:
+    cluster = ready(asking("p"), also="n2")
+    locking = cluster.live.bind(
+        uid="default/p", namespace="default", name="p", node="n1", now_s=NOW_S
+    )
+
+    again = cluster.filter(asking("p"), ["n2"])
+    cluster.perform(locking)
+
+    assert again.error == "pod default/p is being bound already"
+    assert cluster.answers == {"default/p": ""}
+    assert (cluster.used("n1"), cluster.used("n2")) == ({"GPU-n1": (1, 1000, 0)}, {})
+
+
+def test_a_pod_that_may_be_bound_keeps_its_devices_and_lock_until_it_can_be_read() -> None:
+    cluster = ready(asking("p"))
+    cluster.tells = False
+    cluster.faults = {CreateBinding: [broken(LOST)], ReadPod: [broken()] * 8}
+
+    assert cluster.bind("default/p", "n1") == ""
+    assert cluster.nodes["n1"].annotations[LOCK].endswith(",default,p")
+    assert cluster.used("n1") == {"GPU-n1": (1, 1000, 0)}
+
+
+def test_a_pod_of_another_scheduler_is_not_bound() -> None:
+    cluster = ready()
+    cluster.create(pod("plain"))
+
+    assert "belongs to scheduler default-scheduler" in str(cluster.bind("default/plain", "n1"))
+    assert not cluster.pods["default/plain"].node_name
 
 
 def test_t92_a_lock_that_another_pod_took_first_is_preserved() -> None:
@@ -260,7 +309,7 @@ def test_t93_a_lock_that_was_taken_although_the_answer_was_lost_is_taken() -> No
 
 
 @pytest.mark.parametrize("step", [PatchPod, CreateBinding])
-def test_a_step_that_fails_releases_the_lock_and_keeps_the_reservation(step: type) -> None:
+def test_a_step_that_fails_releases_the_lock_and_the_reservation(step: type) -> None:
     cluster = ready(asking("p"))
     cluster.faults[step] = [broken()]
 
@@ -268,8 +317,10 @@ def test_a_step_that_fails_releases_the_lock_and_keeps_the_reservation(step: typ
 
     assert answer == "apiserver 500"
     assert LOCK not in cluster.nodes["n1"].annotations
-    assert cluster.used("n1") == {"GPU-n1": (1, 1000, 0)}
+    assert cluster.used("n1") == {}
+    assert not cluster.rebuilt().ledger.holdings
     assert cluster.events() == ["BindingFailed: apiserver 500"]
+    assert cluster.filter(asking("p")).node == "n1"
     assert cluster.bind("default/p", "n1") == ""
 
 
@@ -506,7 +557,7 @@ def test_a_bind_without_a_reservation_is_refused() -> None:
 
 def test_a_pod_without_devices_is_bound_without_a_lock() -> None:
     cluster = ready(lock=written(NOW_S, ("default", "x")))
-    cluster.create(pod("plain"))
+    cluster.filter(pod("plain"))
 
     answer = cluster.bind("default/plain", "n1")
 

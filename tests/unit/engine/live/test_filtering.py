@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from springtide.apps.planner.families import Policies, families, policy_table
 from springtide.base.quantity import parse
-from springtide.engine.live import Live, LiveSettings, PatchPod
+from springtide.engine.live import Live, LiveSettings, PatchPod, ReadPod
 from springtide.model.pod import Container, PodSpec
 from springtide.model.quotas import NamespaceQuota
 from tests.builders import card, cards, pod, resources
@@ -277,12 +277,29 @@ def test_nothing_stays_of_a_pod_that_was_gone_before_it_was_asked_for(gpu: int) 
     gone = stored(pod("gone", gpu=gpu))
     cluster.live.filter(gone, ["n1"], now_s=cluster.now_s)
 
-    cluster.wait(59)
+    cluster.wait(1)
     known = gone.uid in cluster.live.tracking.waiting
     cluster.wait(2)
 
     assert known
     assert gone.uid not in cluster.live.tracking.waiting
+    assert cluster.used("n1") == {}
+
+
+def test_a_pod_that_the_watch_has_not_delivered_keeps_its_reservation_while_it_exists() -> None:
+    cluster = Cluster(LiveSettings(writes_at_bind=True))
+    cluster.add(gpu_node("n1", card("GPU-a")))
+    late = cluster.pods["default/late"] = stored(pod("late", gpu=1))
+    cluster.filter(late)
+    cluster.faults[ReadPod] = [broken()]
+
+    for _ in range(10):
+        cluster.wait(1)
+    assert late.uid in cluster.live.holders
+    assert sum(isinstance(each, ReadPod) for each in cluster.performed) == 2
+
+    del cluster.pods[late.uid]
+    cluster.wait(10)
     assert cluster.used("n1") == {}
 
 

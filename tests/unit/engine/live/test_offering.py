@@ -133,9 +133,8 @@ def test_what_a_failed_bind_has_written_counts_no_more_when_it_is_heard_of_late(
     cluster = offering("n1", "n2")
     train = asking("train", 8000)
     cluster.filter(train)
-    cluster.bind_faults[CreateBinding] = [Failed(fault=Fault.CONFLICT, message="no")]
     cluster.tells = False
-    cluster.bind(train.uid, "n1")
+    cluster.fail_bind_without_cleanup(train.uid, "n1")
     written = NODE in cluster.pods[train.uid].annotations
 
     # kube-scheduler has not heard of it either.
@@ -152,8 +151,7 @@ def test_what_a_failed_bind_has_written_counts_no_more_when_it_is_heard_of_late(
 def test_where_what_is_left_cannot_be_taken_off_the_pod_the_call_fails() -> None:
     cluster = offering("n1")
     cluster.filter(asking("train", 8000))
-    cluster.bind_faults[CreateBinding] = [Failed(fault=Fault.CONFLICT, message="no")]
-    cluster.bind(uid("train"), "n1")
+    cluster.fail_bind_without_cleanup(uid("train"), "n1")
     cluster.faults[PatchPod] = [broken()]
 
     answer = cluster.filter(cluster.pods[uid("train")])

@@ -117,7 +117,7 @@ def test_a_pod_that_is_deleted_before_its_bind_leaves_nothing() -> None:
     assert not any(isinstance(each, PatchNode | PatchPod) for each in cluster.performed)
 
 
-def test_a_patch_that_fails_releases_the_lock_and_keeps_the_devices_for_the_next_try() -> None:
+def test_a_patch_that_fails_releases_the_lock_and_the_devices() -> None:
     cluster = two_nodes()
     cluster.filter(whole("p"), ["n1"])
     cluster.bind_faults[PatchPod] = [broken()]
@@ -125,12 +125,13 @@ def test_a_patch_that_fails_releases_the_lock_and_keeps_the_devices_for_the_next
     failed = cluster.bind(P, "n1")
     locks = cluster.nodes["n1"].annotations.get(NODE_LOCK)
     held, left = cluster.used("n1"), dict(cluster.pods[P].annotations)
+    cluster.filter(cluster.pods[P], ["n1"])
     again = cluster.bind(P, "n1")
 
     assert failed == "apiserver 500"
     assert locks is None
     assert left == {}
-    assert held == {"GPU-n1": (1, 1000, 0)}
+    assert held == {}
     assert again == ""
     assert cluster.pods[P].annotations[WORK] == "GPU-n1,NVIDIA,1000,0:;"
 
@@ -166,8 +167,7 @@ def test_a_pod_that_is_filtered_twice_is_bound_to_its_second_node_only() -> None
 def test_what_a_failed_bind_has_written_is_overwritten_when_another_node_is_chosen() -> None:
     cluster = two_nodes()
     cluster.filter(whole("p"), ["n1"])
-    cluster.bind_faults[CreateBinding] = [Failed(fault=Fault.CONFLICT, message="busy")]
-    cluster.bind(P, "n1")
+    cluster.fail_bind_without_cleanup(P, "n1")
     left = dict(cluster.pods[P].annotations)
 
     answer = cluster.filter(cluster.pods[P], ["n2"])
@@ -184,8 +184,7 @@ def test_what_a_failed_bind_has_written_counts_though_the_caller_has_not_seen_it
     cluster = two_nodes()
     cluster.filter(whole("p"), ["n1"])
     unseen = cluster.pods[P]
-    cluster.bind_faults[CreateBinding] = [Failed(fault=Fault.CONFLICT, message="busy")]
-    cluster.bind(P, "n1")
+    cluster.fail_bind_without_cleanup(P, "n1")
 
     answer = cluster.live.filter(unseen, ["n2"], now_s=cluster.now_s)
 
@@ -196,8 +195,7 @@ def test_what_a_failed_bind_has_written_counts_though_the_caller_has_not_seen_it
 def test_what_a_failed_bind_has_written_is_taken_off_when_no_node_is_left() -> None:
     cluster = two_nodes()
     cluster.filter(whole("p"), ["n1"])
-    cluster.bind_faults[CreateBinding] = [Failed(fault=Fault.CONFLICT, message="busy")]
-    cluster.bind(P, "n1")
+    cluster.fail_bind_without_cleanup(P, "n1")
 
     cluster.filter(cluster.pods[P], [])
 
@@ -211,6 +209,7 @@ def test_a_patch_that_was_made_though_its_answer_was_lost_is_made_again() -> Non
     cluster.bind_faults[PatchPod] = [Failed(fault=Fault.OTHER, message=LOST)]
 
     lost = cluster.bind(P, "n1")
+    cluster.filter(cluster.pods[P], ["n1"])
     again = cluster.bind(P, "n1")
 
     assert lost == LOST
