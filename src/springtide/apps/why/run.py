@@ -5,7 +5,9 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.planner.completeness import is_complete, missing_objects
 from springtide.apps.planner.compose import not_evaluated, problem_reports
+from springtide.apps.planner.device_problems import device_problems, webhook_remedy
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.gang_places import Standing
 from springtide.apps.planner.onlooker import NOBODY, Onlooker
@@ -58,12 +60,17 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
         *scheduler_notes(stage.judges, looked_at, found.selecting),
         *_first_come(answers, others=len(stage.picture.waiting) - 1),
     )
+    problems = (
+        *stage.problems,
+        *missing_objects(found, looked_at),
+        *device_problems(looked_at, found, stage.device_models),
+    )
     return WhyReport(
-        fits=all(each.fits for each in answers),
+        fits=is_complete(problems) and all(each.fits for each in answers),
         pods=answers,
         not_evaluated=not_evaluated(looked_at),
         extenders=account.reports,
-        problems=problem_reports(stage.problems),
+        problems=problem_reports(problems),
         input=input_report(found, (*notes, *account.notes)),
     )
 
@@ -134,6 +141,7 @@ class _Asker:
             tables=stage.tables,
             message="" if found.fits else self._message(who.pod, found),
             remedy=_correction(found.pod_class)
+            or webhook_remedy(who.pod, stage.device_models)
             or remedy(found.pod_class, stage.judges, stage.families, stage.picture),
             tells_all_nodes=self._request.tells_all_nodes,
         )
