@@ -15,6 +15,7 @@ from springtide.engine.live import (
     Commands,
     CreateBinding,
     Done,
+    EvictPod,
     Failed,
     Fault,
     Filtered,
@@ -201,6 +202,14 @@ class Cluster:
                 return self._read_pod(namespace, name)
             case CreateBinding():
                 return self._bound(command)
+            case EvictPod():
+                return self._evict(command)
+
+    def _evict(self, command: EvictPod) -> Outcome:
+        if command.uid not in self.pods:
+            return missing("pod", command.name)
+        self.change(command.uid, is_terminating=True)
+        return Done()
 
     def _patched_node(self, command: PatchNode) -> Outcome:
         node = self.nodes.get(command.name)

@@ -17,6 +17,7 @@ data:
     extenders:
       - urlPrefix: https://127.0.0.1:8443
         filterVerb: filter
+        preemptVerb: preempt
         bindVerb: bind
         nodeCacheCapable: true
         httpTimeout: 30s
@@ -42,6 +43,9 @@ data:
       enabled: true
       namespace: kube-system
       name: hami-scheduler
+    # Set to true to evict lower-priority pods when devices are short; see docs/preemption.md.
+    preemption:
+      evict: false
     # Needs deploy/crds/deviceprofiles.springtide.io.yaml.
     deviceProfiles:
       enabled: true

@@ -20,6 +20,13 @@ rules:
   - apiGroups: [""]
     resources: [pods/binding]
     verbs: [create]
+  # Only with preemption.evict.
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [list, watch]
   # Only with deviceProfiles.enabled: profiles are followed, and what is found out is said on them. The taint of a
   # node that differs is patched as the node's locks are.
   - apiGroups: [springtide.io]

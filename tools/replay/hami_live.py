@@ -379,7 +379,8 @@ class World:
                 return NodeRead(annotations=notes, version=str(self.versions[command.name]))
             case ReadPod():
                 return self._read_pod(f"{command.namespace}/{command.name}")
-            case CreateBinding():
+            case _:
+                assert isinstance(command, CreateBinding), command
                 return self._create(command)
 
     def _patch_node(self, command: PatchNode) -> Outcome:

@@ -18,3 +18,6 @@ BIND_FAILED: Final = "failed"
 
 NODE_LOCK: Final = "hami.io/mutex.lock"
 """On a node: which pod's devices its plugins are to allocate next, and since when."""
+
+RETRY_AT: Final = "springtide.io/retry-at"
+"""Springtide's own, on a pending pod: changed to make kube-scheduler retry it, in Unix seconds."""

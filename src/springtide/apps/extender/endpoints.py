@@ -17,6 +17,7 @@ from springtide.wire.extender import shapes as calls
 from springtide.wire.extender.result import (
     ExtenderBindingResult,
     ExtenderFilterResult,
+    ExtenderPreemptionResult,
     HostPriority,
 )
 from springtide.wire.openapi import TEXT, About, Content, Endpoint, Parameter, document
@@ -68,6 +69,13 @@ PRIORITIZE: Final = Endpoint(
     ),
     body=Content(holds=calls.ExtenderArgs),
     replies={200: Content(holds=list[HostPriority]), **STRANGER, **_REFUSED},
+)
+PREEMPT: Final = Endpoint(
+    method="POST",
+    path="/preempt",
+    summary="Keep the preemption candidates on which the pod's devices would fit",
+    body=Content(holds=calls.ExtenderPreemptionArgs),
+    replies={200: Content(holds=ExtenderPreemptionResult), **STRANGER, **_REFUSED},
 )
 BIND: Final = Endpoint(
     method="POST",
@@ -129,7 +137,7 @@ WHY: Final = Endpoint(
 )
 
 PAGES: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
-ENDPOINTS: Final = (FILTER, PRIORITIZE, BIND, WEBHOOK, WHY, OPENAPI, *PAGES)
+ENDPOINTS: Final = (FILTER, PRIORITIZE, PREEMPT, BIND, WEBHOOK, WHY, OPENAPI, *PAGES)
 
 
 def openapi() -> dict[str, Any]:

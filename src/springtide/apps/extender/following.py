@@ -11,9 +11,11 @@ from typing import Final, Never, Protocol, TypeVar, assert_never
 import msgspec
 
 from springtide.apps.extender.log import Log
+from springtide.apps.extender.node_warnings import NodeWarnings
 from springtide.apps.extender.scheduling import Scheduling
 from springtide.base.clock import Clock
 from springtide.edge.cluster import (
+    BUDGETS,
     NODES,
     PODS,
     QUOTAS,
@@ -30,16 +32,19 @@ from springtide.edge.cluster import (
     Updated,
 )
 from springtide.engine.live import Commands
+from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.quotas import NamespaceQuota
 from springtide.wire.k8s import Parts, decode_node, decode_pod
+from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
 from springtide.wire.k8s.namespace_quotas import ResourceQuota, to_quota
 from springtide.wire.k8s.parts import decoded
 
 T = TypeVar("T")
 
 TICK_S: Final = 1.0
+_BUDGET: Final = msgspec.json.Decoder(PodDisruptionBudget)
 _QUOTA: Final = msgspec.json.Decoder(ResourceQuota)
 
 
@@ -78,8 +83,10 @@ class Following:
         self._clock = clock
         self._log = log
         self.heard = {name: Heard(name) for name in ("nodes", "pods", "quotas")}
+        if scheduling.live.settings.evicts:
+            self.heard["budgets"] = Heard("budgets")
         self.pods: dict[str, Pod] = {}
-        self.onlookers: list[NodeOnlooker] = []
+        self.onlookers: list[NodeOnlooker] = [NodeWarnings(scheduling.live, log)]
 
     async def run(self) -> Never:
         """Follow everything, until cancelled."""
@@ -90,9 +97,10 @@ class Following:
         quotas = Kind(QUOTAS, lambda raw: to_quota(decoded(raw, _QUOTA), parts))
 
         def node_seen(change: Added[Node] | Updated[Node]) -> Commands:
+            commands = live.node_seen(change.record, now_s=now_s(), version=change.version)
             for each in self.onlookers:
                 each.node_seen(change.record)
-            return live.node_seen(change.record, now_s=now_s(), version=change.version)
+            return commands
 
         def pod_seen(change: Added[Pod] | Updated[Pod]) -> Commands:
             self.pods[change.uid] = change.record
@@ -120,8 +128,24 @@ class Following:
             group.create_task(self._follow("nodes", nodes, node_seen, node_gone))
             group.create_task(self._follow("pods", pods, pod_seen, pod_gone))
             group.create_task(self._follow("quotas", quotas, quota_seen, quota_gone))
+            if "budgets" in self.heard:
+                group.create_task(self._follow_budgets())
             group.create_task(self._tick())
         raise AssertionError("what is followed never ends")
+
+    async def _follow_budgets(self) -> Never:
+        budgets = self._scheduling.live.eviction_policy.budgets
+
+        def seen(change: Added[DisruptionBudget] | Updated[DisruptionBudget]) -> Commands:
+            budgets.update(change.record)
+            return ()
+
+        def gone(change: Deleted) -> Commands:
+            budgets.remove(*change.key.split("/"))
+            return ()
+
+        kind = Kind(BUDGETS, lambda raw: to_budget(decoded(raw, _BUDGET)))
+        await self._follow("budgets", kind, seen, gone)
 
     async def _follow(
         self,

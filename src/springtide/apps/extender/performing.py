@@ -39,6 +39,7 @@ from springtide.engine.live import (
     Commands,
     CreateBinding,
     Done,
+    EvictPod,
     Failed,
     Fault,
     NodeRead,
@@ -256,6 +257,9 @@ class Performer:
             case CreateBinding():
                 target = pod(command.namespace, command.name, uid=command.uid)
                 await self._in_time(self._cluster.bind(target, command.node))
+            case EvictPod():
+                target = pod(command.namespace, command.name, uid=command.uid)
+                await self._in_time(self._cluster.evict(target))
             case RecordEvent():
                 await self._announcer.announce(command, self._in_time)
             case AnswerBind():
@@ -317,7 +321,9 @@ def _lane(command: Command) -> str:
         case PatchNode(name=name) | ReadNode(name=name):
             return f"node/{name}"
         case (
-            ReadPod(namespace=namespace, name=name) | CreateBinding(namespace=namespace, name=name)
+            ReadPod(namespace=namespace, name=name)
+            | CreateBinding(namespace=namespace, name=name)
+            | EvictPod(namespace=namespace, name=name)
         ):
             return f"pod/{namespace}/{name}"
         case _:

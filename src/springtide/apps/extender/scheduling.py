@@ -29,7 +29,7 @@ from springtide.engine.live import (
     Submitted,
 )
 from springtide.engine.placement.reasons import parse
-from springtide.wire.extender import SCORE_MAX, BindingArguments, Candidates
+from springtide.wire.extender import SCORE_MAX, BindingArguments, Candidates, PreemptionArguments
 
 NO_NODES: Final = "extender args missing both Nodes and NodeNames"
 NOT_READY: Final = (
@@ -165,6 +165,19 @@ class Scheduling:
         pod = candidates.pod
         self._log("prioritize", pod=pod.key, uid=pod.uid, candidates=len(scores), best=best)
         return scores
+
+    async def preempt(self, arguments: PreemptionArguments) -> list[str] | Unanswered:
+        """Return the nodes on which kube-scheduler may evict its victims."""
+        hindrance = await self._hindrance()
+        if hindrance:
+            return Unanswered(hindrance)
+        pod = arguments.pod
+        victims = {
+            node: {victim.uid for victim in each.pods} for node, each in arguments.victims.items()
+        }
+        nodes = self.live.preempt(pod, victims, now_s=self.now_s())
+        self._log("preempt", pod=pod.key, uid=pod.uid, candidates=len(victims), kept=len(nodes))
+        return nodes
 
     async def _filtered(self, candidates: Candidates, begun_s: float) -> Verdict:
         pod = candidates.pod

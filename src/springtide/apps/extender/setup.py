@@ -10,6 +10,7 @@ from springtide.apps.extender.settings import MIB, Choosing, Deadlines, Settings
 from springtide.apps.planner.families import Policies, families
 from springtide.base.errors import SpringtideError
 from springtide.engine.live import Live, LiveSettings
+from springtide.engine.live.unsupported import configured_resources
 from springtide.engine.placement.configured import InvalidConfig
 from springtide.wire import yaml
 from springtide.wire.crd.extender import BY_SCHEDULER, ExtenderDocument, durations
@@ -78,6 +79,8 @@ def live(
         writes_at_bind=document.reservation_written_at == "bind",
         utc_offset_s=whereabouts.utc_offset_s,
         leaves_choice=document.node_choice == BY_SCHEDULER,
+        evicts=document.preemption.evict,
+        unsupported_resources=configured_resources(config),
     )
     return Live(known, settings)
 

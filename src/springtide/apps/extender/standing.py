@@ -60,6 +60,8 @@ class Standing(Collector):
         yield _gauge("reservations_held", "Devices held for pods that are not bound.", held)
         yield _gauge("reservations_leaked", "Devices held for pods that are not there.", lost)
         yield _counter("reservations_expired", "Given up, as nobody bound them.", tracking.expired)
+        yield _gauge("nominations", "Preemptors waiting for devices.", len(live.nominations.by_uid))
+        yield _counter("evictions", "Pods evicted to free devices.", live.preemption.evicted)
 
     def _ages(self) -> Metric:
         now_s = self._clock.monotonic_s()

@@ -64,6 +64,11 @@ class Surface:
                 limits=self._limits(sizes.body_bytes),
             ),
             Route(
+                endpoint=endpoints.PREEMPT,
+                answer=self._preempt,
+                limits=self._limits(sizes.body_bytes),
+            ),
+            Route(
                 endpoint=endpoints.BIND,
                 answer=self._bind,
                 limits=self._limits(SMALL_BODY_BYTES),
@@ -139,6 +144,18 @@ class Surface:
         if isinstance(scores, Unanswered):
             return in_words(scores.why, 503)
         return Reply(body=extender.priorities(scores))
+
+    async def _preempt(self, asked: Asked) -> Reply:
+        try:
+            arguments = extender.read_preemption(asked.body, self._parts)
+        except extender.MalformedArguments as error:
+            self._misunderstood(asked)
+            return in_words(str(error), 400)
+        nodes = await self._scheduling.preempt(arguments)
+        if isinstance(nodes, Unanswered):
+            return in_words(nodes.why, 503)
+        victims = {node: arguments.victims[node] for node in nodes}
+        return Reply(body=extender.preemption_result(victims))
 
     async def _bind(self, asked: Asked) -> Reply:
         try:

@@ -36,6 +36,7 @@ from springtide.edge.cluster.errors import (
     Unusable,
 )
 from springtide.edge.cluster.kinds import (
+    BUDGETS,
     CONFIG_MAP,
     CONFIG_MAPS,
     DEPLOYMENTS,
@@ -59,6 +60,7 @@ from springtide.edge.cluster.kinds import (
 from springtide.edge.cluster.port import NO_GRACE, Cluster, Deliver, Metadata
 
 __all__ = [
+    "BUDGETS",
     "CONFIG_MAP",
     "CONFIG_MAPS",
     "DEPLOYMENTS",

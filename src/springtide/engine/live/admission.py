@@ -22,9 +22,14 @@ Families = Mapping[str, DeviceFamily]
 
 
 def admit(
-    submitted: Submitted, families: Families, settings: LiveSettings, *, quotas: Quotas
+    submitted: Submitted,
+    families: Families,
+    settings: LiveSettings,
+    *,
+    quotas: Quotas,
+    unsupported: str = "",
 ) -> Admitted:
-    """Return what admission makes of a pod."""
+    """Return what admission makes of a pod; `unsupported` is the error for another vendor's devices."""
     pod = submitted.pod
     if not pod.spec.containers:
         return _denied("pod has no containers")
@@ -35,6 +40,8 @@ def admit(
         )
     if _is_others(submitted.scheduler_name, settings):
         return Admitted(is_allowed=True, message=OTHERS)
+    if unsupported:
+        return _denied(unsupported)
     stored = admitted(pod, families)
     if isinstance(stored, Refusal):
         return Admitted(is_allowed=False, code=FAULTY, message=stored.text)
@@ -99,7 +106,11 @@ def _forged(pod: Pod, families: Families) -> str:
     if not pod.annotations:
         return ""
     written = (name for each in families.values() for name in each.written_annotations())
-    return min(pod.annotations.keys() & OWN.union(written), default="")
+    found = pod.annotations.keys() & OWN.union(written)
+    if found and all(family.ask(pod) is None for family in families.values()):
+        # Other schedulers use names such as `predicate-time` too, which are harmless without devices.
+        found = {name for name in found if name.startswith("hami.io/")}
+    return min(found, default="")
 
 
 def _is_others(name: str, settings: LiveSettings) -> bool:

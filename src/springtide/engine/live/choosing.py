@@ -63,6 +63,11 @@ class Choosing:
         rows = self.rows_of(names)
         return best_among(pod_class, self.tables, rows, order=self._order)
 
+    def fits(self, pod_class: PodClass, rows: Rows) -> bool:
+        """Return whether any of these rows takes the pod; policies do not count this as demand."""
+        rank = self.tables.table(pod_class).rank.take(rows)
+        return self.tables.first_fit(pod_class, rows[rank > -np.inf]) is not None
+
     def fitting(
         self, pod_class: PodClass, names: Sequence[str], best: int, *, most: int
     ) -> tuple[int, Fit]:

@@ -66,6 +66,15 @@ class CreateBinding(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     bind: str = ""
 
 
+class EvictPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """Evict the pod with this UID through the Eviction API."""
+
+    uid: str
+    namespace: str
+    name: str
+    bind: str = ""
+
+
 class AnswerBind(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """Answer the bind call of this pod: an empty error is success. There is no outcome."""
 
@@ -84,7 +93,9 @@ class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_warning: bool = False
 
 
-Command = PatchNode | PatchPod | ReadNode | ReadPod | CreateBinding | AnswerBind | RecordEvent
+Command = (
+    PatchNode | PatchPod | ReadNode | ReadPod | CreateBinding | EvictPod | AnswerBind | RecordEvent
+)
 Commands = tuple[Command, ...]
 
 

@@ -56,6 +56,26 @@ def not_bound(pod: Pod, message: str) -> RecordEvent:
     return _event(pod, BINDING_FAILED, message, is_warning=True)
 
 
+def nominated(pod: Pod, node: str, victims: int) -> RecordEvent:
+    """Return the event for a pod that waits for devices to be released."""
+    return _event(
+        pod, "Preempting", f"Waiting for devices on node {node}; pods to evict: {victims}"
+    )
+
+
+def preempted(victim: Pod, preemptor: Pod) -> RecordEvent:
+    """Return the event for a victim. It gives only the UID of a pod that may be another tenant's."""
+    return _event(
+        victim, "Preempted", f"Preempted by pod {preemptor.uid} on node {victim.node_name}"
+    )
+
+
+def not_evicted(pod: Pod, victim: Pod, error: str) -> RecordEvent:
+    """Return the event for a preemptor whose victim could not be evicted."""
+    message = f"Could not free devices on node {victim.node_name}: {error}"
+    return _event(pod, "PreemptionFailed", message, is_warning=True)
+
+
 def _event(pod: Pod, reason: str, message: str, *, is_warning: bool = False) -> RecordEvent:
     return RecordEvent(
         uid=pod.uid,

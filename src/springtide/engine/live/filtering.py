@@ -48,6 +48,10 @@ class Filtering:
         patch = self._tracking.reserve(pod, node, placement.allocations, now_s=now_s)
         return Filtered(node=node, patch=patch, events=(told,))
 
+    def reject(self, pod: Pod, names: Sequence[str], reason: str) -> Filtered:
+        """Reject all nodes for one reason."""
+        return self._refused(pod, dict.fromkeys(names, reason), len(names))
+
     def _offered(
         self, pod: Pod, pod_class: PodClass, names: Sequence[str], offering: Offering
     ) -> Filtered:
@@ -75,7 +79,7 @@ class Filtering:
         """Answer for a pod that asks for what makes no sense: no node will ever take it."""
         refusal = self._refusal(pod)
         if not refusal.is_fault:
-            return self._refused(pod, dict.fromkeys(names, refusal.text), len(names))
+            return self.reject(pod, names, refusal.text)
         error = f"calcScore failed {refusal.text} for pod {pod.name}"
         told = events.failed(pod, error)
         return Filtered(error=error, events=(*self._tracking.clear(pod), told))

@@ -51,6 +51,10 @@ class Holders:
         """Return what every pod holds."""
         return self._held.values()
 
+    def on(self, node: str) -> Iterable[str]:
+        """Return the UIDs of the pods that hold devices of a node."""
+        return self._on.get(node, ())
+
     def hold(self, held: Held) -> None:
         """Record what a pod holds; it must hold nothing yet."""
         assert held.uid not in self._held, held.uid

@@ -1,6 +1,6 @@
 """The live scheduler: what is known of a cluster's devices, and what follows from it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -15,16 +15,21 @@ from springtide.engine.live.commands import (
     Outcome,
     PatchNode,
 )
+from springtide.engine.live.eviction_policy import EvictionPolicy
 from springtide.engine.live.filtering import Filtering
 from springtide.engine.live.holders import Holders
 from springtide.engine.live.lock import Owner
+from springtide.engine.live.nominations import Nominations
 from springtide.engine.live.objecting import Objecting
 from springtide.engine.live.offering import Offering
+from springtide.engine.live.preemption import EVICTION, Preemption
 from springtide.engine.live.queues import Ended, Queues
 from springtide.engine.live.quota import Limiting
+from springtide.engine.live.retries import Retries
 from springtide.engine.live.settings import LiveSettings
 from springtide.engine.live.stock import Known, Stock
 from springtide.engine.live.tracking import LOOKUP, Tracking
+from springtide.engine.live.unsupported import UnsupportedResources
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.device_classes import Classes
 from springtide.engine.placement.family import DeviceFamily
@@ -74,6 +79,17 @@ class Live:
         self._filtering = Filtering(families, self.choosing, self.tracking, offering=offering)
         self._classes = Classes(families, self.ledger)
         self._limiting = Limiting(families)
+        self._unsupported = UnsupportedResources(settings.unsupported_resources, families)
+        self.nominations = Nominations(self.holders)
+        self._retries = Retries(self.choosing, self._classes, self.nominations)
+        self.eviction_policy = EvictionPolicy(self.tracking, self.holders, settings)
+        self.preemption = Preemption(
+            self.choosing.tables,
+            self._classes,
+            policy=self.eviction_policy,
+            nominations=self.nominations,
+            retries=self._retries,
+        )
         self._names: dict[Owner, str] = {}
         self._keys: dict[str, Owner] = {}
         self._objecting = Objecting(self.tracking, self.holders, leads=self._may_write)
@@ -104,6 +120,10 @@ class Live:
         found = self.tracking.see(pod, now_s=now_s)
         if pod.is_finished:
             return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
+        if pod.node_name or pod.is_terminating:
+            self.preemption.forget(pod.uid)
+        if pod.is_terminating:
+            self.eviction_policy.mark_leaving(pod.uid, now_s=now_s)
         if pod.uid in self.tracking.waiting or pod.uid in self.holders:
             self._know(pod)
         return self._led(found)
@@ -136,14 +156,18 @@ class Live:
         judged = self._judged_again(self.stock.overdue(now_s), now_s=now_s)
         expired = self._led(self.tracking.expire(now_s=now_s))
         binds = self._went_on(self._queues.pass_time(now_s=now_s))
-        return (*judged, *expired, *binds, *self.tracking.lookups(now_s=now_s))
+        commands = (*judged, *expired, *binds, *self.tracking.lookups(now_s=now_s))
+        if not self._may_write():
+            return commands
+        return (*commands, *self.preemption.tick(now_s=now_s), *self._retries.wake(now_s=now_s))
 
     # What callers ask
 
     def filter(self, pod: Pod, names: Sequence[str], *, now_s: float) -> Filtered:
         """Return which of these nodes the pod gets, and hold its devices there, or which take it."""
         pod_class = self.class_of(pod)
-        if not pod_class.asks and pod_class.refusal is None:
+        unsupported = self._unsupported.scheduling_error(pod)
+        if not pod_class.asks and pod_class.refusal is None and not unsupported:
             self.tracking.hear_of(pod, now_s=now_s)
             return Filtered(passes=True)
         held = self.holders.get(pod.uid)
@@ -155,8 +179,26 @@ class Live:
         self.tracking.release(pod, now_s=now_s)
         cancelled = self._went_on(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
         self._know(pod)
-        answer = self._filtering.answer(pod, pod_class, names, now_s=now_s)
+        if unsupported:
+            return replace(self._filtering.reject(pod, names, unsupported), commands=cancelled)
+        with self.nominations.applied_to(pod):
+            answer = self._filtering.answer(pod, pod_class, names, now_s=now_s)
+        if answer.refusals and pod_class.refusal is None:
+            self.preemption.rejected(pod, names, now_s=now_s)
+        else:
+            self.preemption.accepted(pod.uid)
         return replace(answer, commands=cancelled)
+
+    def preempt(
+        self, pod: Pod, victims: Mapping[str, Collection[str]], *, now_s: float
+    ) -> list[str]:
+        """Return the nodes on which kube-scheduler may evict its victims, given by node and UID."""
+        pod_class = self.class_of(pod)
+        if pod_class.refusal is not None or self._unsupported.scheduling_error(pod):
+            return []
+        if not pod_class.asks:
+            return list(victims)
+        return self.preemption.review(pod, victims, now_s=now_s)
 
     def prioritize(self, pod: Pod, names: Sequence[str], *, most: int) -> dict[str, int]:
         """Return how well these nodes suit the pod, from 0 to `most`, which the best ones get."""
@@ -208,17 +250,21 @@ class Live:
 
     def outcome(self, bind: str, outcome: Outcome, *, now_s: float) -> Commands:
         """Learn what came of the command that was last asked for a bind or another operation."""
-        if bind.startswith(LOOKUP):
-            uid = bind.removeprefix(LOOKUP)
-            return (
-                self.pod_gone(uid, now_s=now_s) if self.tracking.is_obsolete(uid, outcome) else ()
-            )
-        return self._went_on(self._queues.outcome(bind, outcome, now_s=now_s))
+        if bind in self._queues:
+            return self._went_on(self._queues.outcome(bind, outcome, now_s=now_s))
+        if bind.startswith(EVICTION):
+            uid = bind.removeprefix(EVICTION)
+            return self.preemption.outcome(uid, outcome, may_evict=self._may_write(), now_s=now_s)
+        uid = bind.removeprefix(LOOKUP)
+        return self.pod_gone(uid, now_s=now_s) if self.tracking.is_obsolete(uid, outcome) else ()
 
     def admit(self, submitted: Submitted) -> Admitted:
         """Return what admission makes of a pod."""
         quotas = self.ledger.quotas
-        return admission.admit(submitted, self.families, self.settings, quotas=quotas)
+        unsupported = self._unsupported.admission_error(submitted.pod)
+        return admission.admit(
+            submitted, self.families, self.settings, quotas=quotas, unsupported=unsupported
+        )
 
     def class_of(self, pod: Pod) -> PodClass:
         """Return the pod's class: what it asks of devices."""
@@ -259,6 +305,8 @@ class Live:
 
     def _prepare_bind(self, pod: Pod, node: str, *, locks: bool, now_s: float) -> str:
         """Return why a bind must not start; if empty, the pod's devices are reserved on the node."""
+        if unsupported := self._unsupported.scheduling_error(pod):
+            return unsupported
         if self._queues.is_full(node):
             return f"too many pods wait for node {node} to be unlocked: node lock contention"
         if locks and not self.settings.leaves_choice:
@@ -266,7 +314,8 @@ class Live:
         error = self._objecting.foreign(pod, self.settings.scheduler_name)
         if error or not locks:
             return error
-        return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
+        with self.nominations.applied_to(pod):
+            return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
 
     def _refused(self, pod: Pod, error: str, told: Command) -> Commands:
         """Answer a bind that cannot begin; the reservation is of no use any more."""
@@ -305,6 +354,8 @@ class Live:
 
     def _ended(self, uid: str, *, now_s: float) -> Commands:
         """Let binds go on that wait for a pod which has ended, and give up its own."""
+        self.preemption.forget(uid)
+        self.eviction_policy.spare(uid)
         key = self._keys.pop(uid, None)
         if key is None:
             return ()

@@ -54,9 +54,7 @@ class Queues:
         return self._feed(bind.uid, self._lock_of(bind.node), now_s=now_s)
 
     def outcome(self, uid: str, outcome: Outcome, *, now_s: float) -> tuple[list[Command], Ended]:
-        """Go on with a bind after what came of its command; of a bind that is given up nothing follows."""
-        if uid not in self._binds:
-            return [], []
+        """Go on with a bind after what came of its command."""
         return self._feed(uid, outcome, now_s=now_s)
 
     def lock_seen(self, node: str, *, now_s: float) -> tuple[list[Command], Ended]:

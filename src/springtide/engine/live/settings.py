@@ -20,6 +20,9 @@ class LiveSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     Where it `leaves_choice`, a filter call names all nodes that take the pod and holds nothing; a bind
     reserves on the node that the scheduler chose, and writes that as well.
+
+    `evicts` enables the eviction of lower-priority pods to free devices. `unsupported_resources` maps
+    the configured resources that no device family allocates to their vendors.
     """
 
     scheduler_name: str = ""
@@ -34,3 +37,5 @@ class LiveSettings(msgspec.Struct, frozen=True, kw_only=True):
     handshake_again_s: float = 15.0
     utc_offset_s: int = 0
     leaves_choice: bool = False
+    evicts: bool = False
+    unsupported_resources: Mapping[str, str] = {}

@@ -17,6 +17,7 @@ from springtide.engine.live.settings import LiveSettings
 from springtide.engine.placement.family import DeviceFamily, Registration
 from springtide.model.device import Device, Inventory
 from springtide.model.node import Node
+from springtide.model.refusal import Refusal
 
 Texts = tuple[str | None, ...]
 
@@ -28,6 +29,7 @@ class Kept(msgspec.Struct):
     texts: Texts = ()
     inventory: Inventory | None = None
     fault: str = ""
+    parse_error: str = ""
     asked_s: float = float("-inf")
 
 
@@ -65,6 +67,10 @@ class Stock:
     def all(self) -> tuple[Known, ...]:
         """Return all nodes as they were last seen."""
         return tuple(self._nodes.values())
+
+    def errors(self, name: str) -> list[str]:
+        """Return why a node's current registrations cannot be parsed, even if older ones are in use."""
+        return [kept.parse_error for kept in self._nodes[name].kinds.values() if kept.parse_error]
 
     def see(self, node: Node, *, version: str, now_s: float) -> dict[str, str | None]:
         """Take in a node as it is now, and return the annotations to write on it."""
@@ -129,7 +135,7 @@ class Stock:
             timeout_s=settings.handshake_timeout_s,
             offset_s=settings.utc_offset_s,
         )
-        kept.seen = verdict.seen
+        kept.seen, kept.parse_error = verdict.seen, ""
         if verdict.seen.is_in and self._is_selected(known.node):
             _read(kept, family, kind, known.node)
         else:
@@ -180,6 +186,8 @@ def _read(kept: Kept, family: DeviceFamily, kind: Registration, node: Node) -> N
     pairs = zip(kind.annotations, texts, strict=True)
     own = {name: text for name, text in pairs if text is not None}
     answer = family.inventory(replace(node, annotations=own))
+    if isinstance(answer, Refusal):
+        kept.parse_error = answer.text
     if isinstance(answer, Inventory):
         kept.texts, kept.inventory, kept.fault = texts, answer, ""
     elif answer is not None and kept.inventory is None:

@@ -187,6 +187,10 @@ class Tracking:
 
     # Pods that the informer has not delivered
 
+    def is_watched(self, uid: str) -> bool:
+        """Return whether the informer has delivered a pending pod."""
+        return uid in self.waiting and uid not in self._unseen
+
     def lookups(self, *, now_s: float) -> Commands:
         """Return reads that check whether such pods exist, with exponential backoff."""
         due = sorted((each.due_s, uid) for uid, each in self._unseen.items() if each.due_s <= now_s)

@@ -3,7 +3,14 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from springtide.base.annotations import BIND_FAILED, BIND_PHASE, BIND_TIME, NODE, RESERVED_AT
+from springtide.base.annotations import (
+    BIND_FAILED,
+    BIND_PHASE,
+    BIND_TIME,
+    NODE,
+    RESERVED_AT,
+    RETRY_AT,
+)
 from springtide.engine.live.commands import Notes, PatchPod
 from springtide.engine.placement.family import DeviceFamily
 from springtide.model.device import Allocation
@@ -33,6 +40,7 @@ class Writing:
         left = (pod.annotations.keys() & self._written) - notes.keys()
         if pod.annotations.get(BIND_PHASE) == BIND_FAILED:
             left |= {BIND_PHASE, BIND_TIME}
+        left |= pod.annotations.keys() & {RETRY_AT}
         notes |= dict.fromkeys(sorted(left))
         labels: Notes = {NODE: node} if len(node) <= LABEL_MAX else {}
         return PatchPod(

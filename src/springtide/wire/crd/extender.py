@@ -53,6 +53,12 @@ class DeviceProfilesEntry(_Strict, frozen=True, kw_only=True):
     enabled: bool = False
 
 
+class PreemptionEntry(_Strict, frozen=True, kw_only=True):
+    """Whether the extender evicts lower-priority pods to free devices."""
+
+    evict: bool = False
+
+
 class LimitsEntry(_Strict, frozen=True, kw_only=True):
     """How much may be at once."""
 
@@ -85,6 +91,7 @@ class ExtenderDocument(_Strict, frozen=True, kw_only=True):
     leader_election: LeaderElectionEntry = LeaderElectionEntry()
     limits: LimitsEntry = LimitsEntry()
     device_profiles: DeviceProfilesEntry = DeviceProfilesEntry()
+    preemption: PreemptionEntry = PreemptionEntry()
     device_config: dict[str, object] | None = None
     device_config_file: str = ""
     simulation: SimulationEntry | None = None

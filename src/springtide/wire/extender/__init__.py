@@ -11,9 +11,11 @@ from springtide.wire.extender.arguments import (
     BindingArguments,
     Candidates,
     MalformedArguments,
+    PreemptionArguments,
     candidates_in_steps,
     read_binding,
     read_candidates,
+    read_preemption,
 )
 from springtide.wire.extender.objects import (
     appearance,
@@ -29,6 +31,7 @@ from springtide.wire.extender.result import (
     filter_error,
     kept_names,
     kept_nodes,
+    preemption_result,
     priorities,
 )
 
@@ -39,6 +42,7 @@ __all__ = [
     "Candidates",
     "MalformedAnswer",
     "MalformedArguments",
+    "PreemptionArguments",
     "appearance",
     "binding_result",
     "candidates_in_steps",
@@ -48,10 +52,12 @@ __all__ = [
     "kept_nodes",
     "node_object",
     "pod_object",
+    "preemption_result",
     "priorities",
     "read_answer",
     "read_binding",
     "read_candidates",
+    "read_preemption",
     "request_with_names",
     "request_with_nodes",
     "template_object",

@@ -14,6 +14,7 @@ from springtide.model.pod import Pod
 from springtide.wire.errors import DocumentFault, MalformedObject
 from springtide.wire.extender import members as reading
 from springtide.wire.extender.members import is_null
+from springtide.wire.extender.result import MetaPod, MetaVictims
 from springtide.wire.extender.walking import Astray, Buffer, Walk
 from springtide.wire.k8s import Parts, decode_pod
 
@@ -49,6 +50,13 @@ class BindingArguments(msgspec.Struct, frozen=True, kw_only=True):
     namespace: str
     uid: str
     node: str
+
+
+class PreemptionArguments(msgspec.Struct, frozen=True, kw_only=True):
+    """A preemptor, and the victims that kube-scheduler proposes on each node."""
+
+    pod: Pod
+    victims: dict[str, MetaVictims]
 
 
 class _Metadata(msgspec.Struct, frozen=True, gc=False):
@@ -153,6 +161,34 @@ def read_binding(data: bytes) -> BindingArguments:
         uid=_value(members, "PodUID", str) or "",
         node=said["Node"],
     )
+
+
+def read_preemption(data: Buffer, parts: Parts) -> PreemptionArguments:
+    """Return the arguments of a preempt call, or raise MalformedArguments."""
+    members = _members(data)
+    victims = {
+        node: _victims(raw)
+        for key in ("NodeNameToVictims", "NodeNameToMetaVictims")
+        for node, raw in (_value(members, key, dict[str, msgspec.Raw]) or {}).items()
+    }
+    return PreemptionArguments(pod=_pod(members.get("pod"), parts), victims=victims)
+
+
+def _victims(raw: msgspec.Raw) -> MetaVictims:
+    members = reading.members(raw, "a node's entry of victims", complain=MalformedArguments)
+    pods = _value(members, "Pods", tuple[msgspec.Raw, ...]) or ()
+    return MetaVictims(tuple(map(_victim, pods)), _value(members, "NumPDBViolations", int) or 0)
+
+
+def _victim(raw: msgspec.Raw) -> MetaPod:
+    """Read a victim, which is sent as a UID or as a whole pod."""
+    members = reading.members(raw, "a victim", complain=MalformedArguments)
+    if "metadata" in members:
+        members = reading.members(members["metadata"], "metadata", complain=MalformedArguments)
+    uid = _value(members, "UID", str)
+    if not uid:
+        raise MalformedArguments("a victim in Pods has no UID")
+    return MetaPod(uid)
 
 
 def _members(data: Buffer) -> dict[str, msgspec.Raw]:

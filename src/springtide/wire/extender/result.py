@@ -42,6 +42,27 @@ class HostPriority(msgspec.Struct, frozen=True, rename="pascal"):
     score: int
 
 
+class MetaPod(msgspec.Struct, frozen=True, rename="upper"):
+    """A victim, identified by its UID."""
+
+    uid: str
+
+
+class MetaVictims(
+    msgspec.Struct, frozen=True, rename={"pods": "Pods", "violations": "NumPDBViolations"}
+):
+    """The pods that kube-scheduler would evict from one node."""
+
+    pods: tuple[MetaPod, ...] = ()
+    violations: int = 0
+
+
+class ExtenderPreemptionResult(msgspec.Struct, frozen=True, rename="pascal"):
+    """The nodes that remain candidates for preemption, with their victims."""
+
+    node_name_to_meta_victims: Mapping[str, MetaVictims]
+
+
 _ENCODER: Final = msgspec.json.Encoder()
 
 
@@ -77,3 +98,8 @@ def binding_result(error: str = "") -> bytes:
 def priorities(scores: Mapping[str, int]) -> bytes:
     """Return the answer to a prioritize call."""
     return _ENCODER.encode([HostPriority(host, score) for host, score in scores.items()])
+
+
+def preemption_result(victims: Mapping[str, MetaVictims]) -> bytes:
+    """Return the response to a preempt call."""
+    return _ENCODER.encode(ExtenderPreemptionResult(victims))

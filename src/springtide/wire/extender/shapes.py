@@ -8,6 +8,8 @@ from typing import Annotated, Any, TypeAlias
 
 from msgspec import Meta, Struct
 
+from springtide.wire.extender.result import MetaVictims
+
 Name: TypeAlias = Annotated[str, Meta(min_length=1)]
 Quantity: TypeAlias = Annotated[
     str | int | float, Meta(description="A quantity of Kubernetes, such as 500m or 2Gi.")
@@ -99,3 +101,18 @@ class ExtenderBindingArgs(
     pod_namespace: Name
     pod_uid: str = ""
     node: Name
+
+
+class Victims(Struct, frozen=True, rename={"pods": "Pods", "violations": "NumPDBViolations"}):
+    """The victims on one node, as callers with `nodeCacheCapable: false` send them."""
+
+    pods: list[Pod] = []
+    violations: int = 0
+
+
+class ExtenderPreemptionArgs(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """A preemptor, and the victims that kube-scheduler proposes on each node."""
+
+    pod: Pod
+    node_name_to_victims: dict[str, Victims] | None = None
+    node_name_to_meta_victims: dict[str, MetaVictims] | None = None

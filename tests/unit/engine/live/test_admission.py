@@ -162,3 +162,15 @@ def test_variables_and_the_runtime_class_are_added_as_the_configuration_says() -
         ("main", "ASCEND_VISIBLE_DEVICES", ""),
         ("side", "ASCEND_VISIBLE_DEVICES", ""),
     )
+
+
+@pytest.mark.parametrize(
+    ("gpu", "annotation", "is_allowed"),
+    [(0, "predicate-time", True), (1, "predicate-time", False), (0, "hami.io/vgpu-node", False)],
+)
+def test_a_pod_without_devices_may_have_annotations_that_other_schedulers_use(
+    gpu: int, annotation: str, *, is_allowed: bool
+) -> None:
+    wanted = pod("p", gpu=gpu, annotations={annotation: "1"})
+
+    assert admit(wanted, scheduler_name="volcano").is_allowed is is_allowed
