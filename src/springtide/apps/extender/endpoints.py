@@ -26,7 +26,7 @@ ABOUT: Final = About(
     title="springtide extender",
     version="v1",
     description=(
-        "The scheduler extender and admission webhook that `springtide extender` serves. /filter, /prioritize "
+        "The scheduler extender and admission webhook that `springtide extender` serves. /filter, /prioritize, /preempt "
         "and /bind speak the protocol of kube-scheduler (extender/v1), whose fields are spelled as Go names them, "
         "and /webhook that of the API server (admission.k8s.io). A call of theirs that cannot be understood "
         "is answered with status 200 as well, and says what is wrong in its body."

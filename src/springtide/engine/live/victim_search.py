@@ -35,6 +35,7 @@ class NodeTrial:
         self._row = row
         self._leaving = frozenset(leaving)
         self._removed: dict[str, Holding] = {}
+        self._has_devices = False
         self.steps = 0
 
     def __enter__(self) -> Self:
@@ -47,8 +48,16 @@ class NodeTrial:
         """Return the pod's placement once these victims are gone."""
         self.steps += 1
         self._remove_only(self._leaving.union(pod.uid for pod in victims))
+        # Most trials fail, and `allocate` shows that without refreshing the class's table.
+        if self._has_devices and not isinstance(
+            self._tables.allocate(self._pod_class, self._row), Placement
+        ):
+            return None
         placement = self._tables.place(self._pod_class, self._row)
-        return placement if isinstance(placement, Placement) else None
+        if not isinstance(placement, Placement):
+            return None
+        self._has_devices = True
+        return placement
 
     def smallest(self, pods: Sequence[Pod], budgets: EvictionBudgets) -> Victims | None:
         """Return the fewest of these pods that must go, or None if no permitted set is found."""
