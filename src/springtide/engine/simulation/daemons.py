@@ -33,8 +33,8 @@ def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[Daem
     """Return every DaemonSet, from the objects and from the pods of those that are missing."""
     found = {(item.namespace, item.name): item for item in objects}
     # During a rollout the pods of one DaemonSet differ; the newest shows what a new node gets.
-    daemons = (pod for pod in pods if pod.is_daemon)
-    for pod in sorted(daemons, key=lambda pod: (pod.created, pod.name), reverse=True):
+    daemons = sorted((pod for pod in pods if pod.is_daemon), key=lambda pod: pod.name)
+    for pod in sorted(daemons, key=lambda pod: pod.created, reverse=True):
         if pod.owner is None or pod.owner.kind != "DaemonSet" or pod.is_finished:
             continue
         key = (pod.namespace, pod.owner.name)

@@ -4,6 +4,7 @@ import pytest
 
 from springtide.wire.k8s.kinds import kinds_read
 from springtide.wire.k8s.resources import OF_FILES, RESOURCES, judged
+from springtide.wire.pools import POOL_KINDS
 
 
 def test_every_kind_that_is_read_of_files_is_read_of_a_cluster() -> None:
@@ -17,10 +18,11 @@ def test_what_is_nobodys_business_is_not_asked_for(kind: str) -> None:
     assert kind not in {each.kind for each in RESOURCES}
 
 
-def test_config_maps_are_chosen_by_their_label() -> None:
-    (config_maps,) = (each for each in RESOURCES if each.kind == "ConfigMap")
+def test_config_maps_are_chosen_by_their_label_or_name() -> None:
+    config_maps, status = (each for each in RESOURCES if each.kind == "ConfigMap")
 
     assert config_maps.selector == "app.kubernetes.io/component=hami-scheduler"
+    assert status.field_selector == "metadata.name=cluster-autoscaler-status"
 
 
 def test_a_plan_reads_only_what_it_judges() -> None:
@@ -29,7 +31,7 @@ def test_a_plan_reads_only_what_it_judges() -> None:
     assert {"nodes", "pods", "configmaps", "nodegroups.springtide.io"} < set(names)
     assert {
         (each.group, each.kind) for each in judged() if not each.group.startswith("spring")
-    } <= (kinds_read() | {("", "ConfigMap")})
+    } <= (kinds_read() | POOL_KINDS | {("", "ConfigMap")})
 
 
 def test_paths_are_those_of_the_api() -> None:
