@@ -134,7 +134,7 @@ def _unused(devices: DevicesReport) -> str:
 
 def _part(used: int, total: int, of: str) -> str:
     if not total:
-        return "none"
+        return "-"
     return f"{used * 100 // total}%" + (f" of {of}" if of else "")
 
 

@@ -104,7 +104,11 @@ def made(
         labels=making.labels,
         annotations=annotations,
     )
-    answer = making.device_models.admit(pod)
+    selector = making.device_models
+    if making.types and not making.labels and selector.opts_out(pod):
+        # The namespace is a placeholder, so its labels must not keep the pod from HAMi.
+        pod = replace(pod, spec=replace(pod.spec, scheduler_name=selector.hami_scheduler))
+    answer = selector.admit(pod)
     if isinstance(answer, Refusal):
         return Asked(name=name, source=source, text=text, pod=pod, denied=answer.text)
     return Asked(name=name, source=source, text=text, pod=answer, is_nobodys=True)

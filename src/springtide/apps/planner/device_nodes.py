@@ -1,6 +1,6 @@
 """Finds out which nodes and node groups run HAMi's device plugin, and which a stock one."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -10,7 +10,9 @@ from springtide.engine.placement.reasons import NODE_UNREGISTERED
 from springtide.engine.simulation.profiled import profile_of, promised
 from springtide.engine.simulation.sanitise import mirrored
 from springtide.engine.simulation.templates import Template, members
+from springtide.model.group import NodeGroup
 from springtide.model.node import Node
+from springtide.model.resources import AmountList
 from springtide.wire.documents import Input
 
 
@@ -37,10 +39,8 @@ class DeviceNodes:
                 self.hami_nodes[family].add(node.name)
             self.plain_resources.update(
                 name
-                for name, quantity in node.allocatable
-                if name in self.family_of
-                and quantity.nano
-                and self.family_of[name] not in hami_families
+                for name, _ in self._advertised(node)
+                if self.family_of[name] not in hami_families
             )
         self.hami_resources = {
             name for name, family in self.family_of.items() if self.hami_nodes[family]
@@ -63,17 +63,37 @@ class DeviceNodes:
     def _classify(self, found: Input) -> Iterator[tuple[Node, set[str]]]:
         """Yield every node and group template with the families that HAMi manages on it."""
         by_name = {node.name: self._evidence(node) for node in found.nodes}
+        is_mixed = any(by_name.values()) and any(
+            self._advertised(node) for node in found.nodes if not by_name[node.name]
+        )
         for group in found.groups:
-            nodes = members(group, found.nodes)
-            shared = {family for node in nodes for family in by_name[node.name]}
-            if group.profile and nodes:
-                shared |= self._evidence(nodes[0], group.profile)
-            if group.template is not None:
-                template = replace(group.template, labels=mirrored(group.template.labels))
-                shared |= self._evidence(template, group.profile)
-                yield template, shared
-            by_name.update((node.name, shared) for node in nodes)
+            if is_mixed or group.profile or group.template is not None:
+                yield from self._inherit(group, members(group, found.nodes), by_name)
         yield from ((node, by_name[node.name]) for node in found.nodes)
+
+    def _inherit(
+        self, group: NodeGroup, nodes: Sequence[Node], by_name: dict[str, set[str]]
+    ) -> Iterator[tuple[Node, set[str]]]:
+        """Extend a group's evidence to its nodes in `by_name`, and yield its template."""
+        shared = {family for node in nodes for family in by_name[node.name]}
+        # HAMi advertises slots and a stock plugin devices, so their amounts differ on equal hardware.
+        amounts = {self._advertised(node) for node in nodes if by_name[node.name]}
+        for node in nodes:
+            if group.profile:
+                by_name[node.name] |= self._evidence(node, group.profile)
+            if self._advertised(node) in amounts:
+                by_name[node.name] |= shared
+        if group.template is not None:
+            template = replace(group.template, labels=mirrored(group.template.labels))
+            yield template, shared | self._evidence(template, group.profile)
+
+    def _advertised(self, node: Node) -> AmountList:
+        """Return the node's allocatable device counts."""
+        return tuple(
+            (name, quantity.value())
+            for name, quantity in node.allocatable
+            if name in self.family_of and quantity.nano
+        )
 
     def _evidence(self, node: Node, profile_name: str = "") -> set[str]:
         """Return the families that the node registers or that its device profile describes."""

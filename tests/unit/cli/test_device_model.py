@@ -1,0 +1,329 @@
+"""`plan`, `why` and `headroom` select the device model for each pod and node."""
+
+import json
+import random
+from pathlib import Path
+
+import pytest
+
+from springtide.cli.main import run
+from tests.builders import REGISTRATION
+from tests.gpu_clusters import (
+    GPU,
+    GPU_MEMORY,
+    HAMI,
+    HAMI_CONFIG,
+    MIG,
+    dra_node,
+    hami_node,
+    manifest,
+    node_groups,
+    plain_node,
+    stored,
+)
+from tests.manifests import thing
+
+CASES = Path(__file__).resolve().parents[2] / "cases"
+MIXED = [plain_node("cpu-1"), plain_node("plain-1", {GPU: 4}), hami_node("hami-1", 2)]
+NPU = "huawei.com/Ascend910B3"
+OPTED_OUT = thing("Namespace", "default", labels={"hami.io/webhook": "ignore"})
+PROFILE = thing("DeviceProfile", "a10", version="springtide.io/v1alpha1") | {
+    "spec": {
+        "nodeSelector": {"matchLabels": {"profile": "a10"}},
+        "devices": [
+            {
+                "vendor": "NVIDIA",
+                "type": "NVIDIA-A10",
+                "count": 2,
+                "slots": 10,
+                "cores": 100,
+                "memoryMiB": 24576,
+            }
+        ],
+    }
+}
+
+
+@pytest.fixture
+def cli(capsys, tmp_path):
+    """Run a command on a case or a list of objects; return its report with the exit code."""
+
+    def call(command, source, *flags):
+        path = CASES / source if isinstance(source, str) else tmp_path / "cluster.yaml"
+        if not isinstance(source, str):
+            path.write_text("".join(f"---\n{json.dumps(each)}\n" for each in source))
+        arguments = ["-A", "-f", str(path)] if command == "why" else [str(path)]
+        code = run([command, *arguments, *flags, "-o", "json"])
+        out, err = capsys.readouterr()
+        assert out, err
+        return json.loads(out) | {"exit": code}
+
+    return call
+
+
+def added(plan):
+    return {
+        each["name"]: count
+        for each in plan["groups"]
+        if (count := each["sizeAfter"] - each["sizeBefore"])
+    }
+
+
+def fit_now(plan):
+    return len(plan["fitting"])
+
+
+def fitting_nodes(why):
+    return {node for each in why["pods"][0]["verdicts"] if each["fits"] for node in each["nodes"]}
+
+
+def replicas(count, resources, **spec):
+    return [manifest(f"p-{index}", resources, **spec) for index in range(count)]
+
+
+def ladder(headroom):
+    return {each["device"]: each["more"] for each in headroom["asks"] if each["portion"] == "1"}
+
+
+@pytest.mark.parametrize(
+    ("case", "fitting", "growth", "headroom"),
+    [
+        ("plain-gpu-free", 1, {}, 4),
+        ("plain-gpu-full", 0, {"gpu": 1}, 0),
+        ("plain-gpu-time-sliced", 4, {"gpu": 1}, 4),
+        ("plain-gpu-from-zero", 0, {"gpu": 2}, 0),
+        ("stock-plugin-time-slicing", 1, {"gpu": 1}, 1),
+    ],
+)
+def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, growth, headroom):
+    plan, why = cli("plan", case), cli("why", case)
+
+    assert (fit_now(plan), added(plan), plan["problems"]) == (fitting, growth, [])
+    assert why["exit"] == (0 if fitting else 1)
+    assert fitting or why["pods"][0]["verdicts"][0]["reason"] == f"Insufficient {GPU}"
+    assert cli("headroom", case, "--ask", "gpu=1")["asks"][0]["more"] == headroom
+
+
+@pytest.mark.parametrize("command", ["plan", "why", "headroom"])
+@pytest.mark.parametrize(
+    ("case", "vendor"),
+    [
+        ("other-vendor-false-yes", "Hygon DCU"),
+        ("other-vendor-false-no", "Hygon DCU"),
+        ("volcano-vgpu-two-cards", "Volcano vGPU"),
+    ],
+)
+def test_an_unsupported_vendor_makes_the_result_incomplete(cli, command, case, vendor):
+    report = cli(command, case)
+
+    assert f"{vendor} devices are not supported" in report["problems"][0]["message"]
+    assert report["exit"] != 0
+    assert cli(command, case, "--device-model", "plain")["problems"] == []
+
+
+def test_an_unsupported_device_does_not_fit_a_node_without_it(cli):
+    assert fit_now(cli("plan", "other-vendor-false-yes")) == 0
+
+
+@pytest.mark.parametrize(("scheduler", "problems"), [("default-scheduler", 0), (HAMI, 1)])
+def test_whole_amd_gpus_are_unsupported_only_under_hami(cli, scheduler, problems):
+    gpus = {"amd.com/gpu": 1}
+    objects = [plain_node("amd-1", gpus), stored("p", gpus, schedulerName=scheduler)]
+
+    assert len(cli("plan", objects)["problems"]) == problems
+
+
+def test_a_running_pod_without_an_allocation_is_reported(cli):
+    (problem,) = cli("plan", "unbooked-gpu-pod")["problems"]
+
+    assert problem["object"] == "Pod/ml/old"
+    assert "without a HAMi allocation" in problem["message"]
+
+
+def test_devices_of_a_stopped_plugin_are_unusable(cli):
+    case = "plugin-down-stale-registration"
+    why = cli("why", case)
+
+    assert why["exit"] == 1
+    assert (
+        f"the kubelet counts no {GPU} and the device plugin"
+        in why["pods"][0]["verdicts"][0]["reason"]
+    )
+    assert fit_now(cli("plan", case)) == 0
+    assert cli("headroom", case)["pools"][0]["devices"] == []
+
+
+def test_a_pod_that_missed_the_webhook_must_be_recreated(cli):
+    why, plan = cli("why", "missed-webhook"), cli("plan", "missed-webhook")
+
+    assert (why["exit"], added(plan)) == (1, {})
+    assert why["pods"][0]["verdicts"][0]["reason"] == f"Insufficient {GPU_MEMORY}"
+    assert f"recreate the pod so that it gets schedulerName: {HAMI}" in why["pods"][0]["remedy"]
+    assert "waits for HAMi's scheduler" in plan["summary"]
+
+
+@pytest.mark.parametrize(
+    ("cluster", "remedy"),
+    [
+        (MIXED, "webhook missed it"),
+        ([*MIXED, OPTED_OUT], "Remove the label"),
+        (MIXED[:2], "Install HAMi"),
+    ],
+)
+def test_the_pods_condition_shows_a_missing_extender(cli, cluster, remedy):
+    pod = stored("p", {GPU: 1, GPU_MEMORY: 1000})
+    message = f"0/3 nodes are available: 3 Insufficient {GPU_MEMORY}."
+    pod["status"]["conditions"] = [{"type": "PodScheduled", "status": "False", "message": message}]
+
+    assert remedy in cli("why", [*cluster, pod])["pods"][0]["remedy"]
+
+
+@pytest.mark.parametrize(
+    ("objects", "option", "nodes"),
+    [
+        ([stored("p", {GPU: 1})], "auto", {"plain-1", "hami-1"}),
+        ([manifest("p", {GPU: 1})], "auto", {"plain-1", "hami-1"}),
+        ([stored("p", {GPU: 3})], "auto", {"plain-1"}),
+        ([stored("p", {GPU: 5})], "auto", set()),
+        ([stored("p", {GPU: 1, GPU_MEMORY: 1000})], "auto", {"hami-1"}),
+        ([stored("p", {GPU: 1}, schedulerName=HAMI)], "auto", {"hami-1"}),
+        ([manifest("p", {GPU: 1}), HAMI_CONFIG], "auto", {"hami-1"}),
+        ([manifest("p", {GPU: 3}), HAMI_CONFIG, OPTED_OUT], "auto", {"plain-1", "hami-1"}),
+        ([stored("p", {GPU: 5}), HAMI_CONFIG], "auto", {"hami-1"}),
+        ([stored("p", {GPU: 1})], "hami", {"hami-1"}),
+        ([stored("p", {GPU: 1, GPU_MEMORY: 1000}), HAMI_CONFIG], "hami", {"hami-1"}),
+        ([stored("p", {GPU: 3}, schedulerName=HAMI), HAMI_CONFIG], "plain", {"plain-1", "hami-1"}),
+        ([manifest("p", {NPU: 3}), plain_node("npu-1", {NPU: 8})], "auto", {"npu-1"}),
+        ([manifest("p", {GPU: 6}), *dra_node("dra-1", 8)], "auto", {"dra-1"}),
+    ],
+)
+def test_where_a_pod_fits_in_a_mixed_cluster(cli, objects, option, nodes):
+    assert fitting_nodes(cli("why", [*MIXED, *objects], "--device-model", option)) == nodes
+
+
+def test_slots_of_a_hami_node_without_a_valid_registration_are_not_gpus(cli):
+    broken = hami_node("broken-1", 2)
+    broken["metadata"]["annotations"][REGISTRATION] = "[{"
+    starting = plain_node("hami-2", {GPU: 20})
+    objects = [*MIXED, broken, starting, node_groups(hami={}, broken={}), stored("p", {GPU: 5})]
+
+    plan = cli("plan", objects)
+
+    assert (fit_now(plan), added(plan)) == (0, {})
+
+
+def test_a_stock_plugin_in_a_hami_group_is_recognized_by_its_count(cli):
+    objects = [hami_node("gpu-1", 2), plain_node("gpu-2", {GPU: 2}), node_groups(gpu={})]
+
+    assert fitting_nodes(cli("why", [*objects, stored("p", {GPU: 1})])) == {"gpu-1", "gpu-2"}
+
+
+@pytest.mark.parametrize(("pool", "nodes"), [("plain", 3), ("hami", 6), ("dra", 4), ("cold", 6)])
+@pytest.mark.parametrize("has_dra", [False, True])
+def test_each_group_of_a_mixed_cluster_scales_by_its_own_model(cli, pool, nodes, has_dra):
+    third = dra_node("dra-1", 3) if has_dra else [plain_node("dra-1", {GPU: 3})]
+    cold = {"template": {"labels": {"profile": "a10"}, "capacity": {"cpu": "8", "memory": "8Gi"}}}
+    groups = node_groups(**{pool: cold if pool == "cold" else {}})
+
+    plan = cli("plan", [*MIXED, *third, PROFILE, groups, *replicas(21, {GPU: 1})])
+
+    assert (fit_now(plan), added(plan)) == (9, {pool: nodes})
+
+
+def test_why_suggests_fewer_plain_gpus(cli):
+    why = cli("why", [plain_node("gpu-1", {GPU: 4}), manifest("p", {GPU: 6})])
+
+    assert [(each["subject"], each["after"]) for each in why["pods"][0]["changes"]] == [(GPU, "4")]
+
+
+def test_headroom_reports_every_kind_of_gpu_separately(cli):
+    tainted = plain_node("t4-1", {GPU: 4}, {f"{GPU}.product": "T4", f"{GPU}.memory": "15360"})
+    tainted["spec"]["taints"] = [{"key": GPU, "effect": "NoSchedule"}]
+    objects = [
+        tainted,
+        hami_node("hami-1", 2),
+        plain_node("sliced-1", {GPU: 8}, {f"{GPU}.product": "L4-SHARED", f"{GPU}.replicas": "4"}),
+        plain_node(
+            "renamed-1", {f"{GPU}.shared": 6}, {f"{GPU}.product": "V100", f"{GPU}.replicas": "2"}
+        ),
+        plain_node("single-1", {GPU: 7}, {f"{GPU}.product": "A100-MIG-1g.5gb"}),
+        plain_node("mixed-1", {GPU: 0, MIG: 5}),
+        *dra_node("dra-1", 3),
+        stored("a", {GPU: 1}, nodeName="t4-1"),
+        stored("b", {GPU: 1}, nodeName="sliced-1"),
+    ]
+
+    report = cli("headroom", objects)
+
+    devices = {
+        each["type"]: (each["devices"], each["unused"], each["memoryUsedMib"])
+        for pool in report["pools"]
+        for each in pool["devices"]
+    }
+    assert devices == {
+        "T4": (4, 3, 15360),
+        "NVIDIA-A10": (2, 2, 0),
+        "L4": (2, 1, 0),
+        "V100": (3, 3, 0),
+        "A100-MIG-1g.5gb": (7, 7, 0),
+        MIG: (5, 5, 0),
+    }
+    assert ladder(report) == {
+        "T4": 3,
+        "A10": 2,
+        "L4 replica": 7,
+        "V100 replica": 6,
+        "A100-MIG-1g.5gb": 7,
+        MIG: 5,
+        f"{GPU} via DRA": 3,
+    }
+    assert ladder(cli("headroom", [*objects, HAMI_CONFIG, OPTED_OUT])) == ladder(report)
+    given = cli("headroom", objects, "--ask=gpu=1", "--ask=gpu=1,type=t4", "--ask=mig-1g.10gb=2")
+    assert [each["more"] for each in given["asks"]] == [22, 3, 2]
+
+
+@pytest.mark.parametrize(
+    "limit",
+    ["--max-devices-total=NVIDIA:6", "--max-devices-total=L4:6", f"--max-resource-total={GPU}:24"],
+)
+def test_device_limits_count_gpus_and_resource_limits_their_replicas(cli, limit):
+    node = plain_node("gpu-1", {GPU: 8}, {f"{GPU}.product": "L4-SHARED", f"{GPU}.replicas": "4"})
+
+    assert added(cli("plan", [node, node_groups(gpu={}), *replicas(40, {GPU: 1})], limit)) == {
+        "gpu": 2
+    }
+
+
+@pytest.mark.parametrize(
+    ("expander", "gpus"),
+    [
+        ("price", [plain_node("gpu-1", {GPU: 1})]),
+        ("price", dra_node("gpu-1", 1)),
+        ("least-waste", [plain_node("gpu-1", {MIG: 7})]),
+    ],
+)
+def test_expanders_prefer_cpu_nodes_for_cpu_pods(cli, expander, gpus):
+    groups = node_groups(gpu={"price": 1.0}, cpu={"price": 1.1})
+    objects = [*gpus, plain_node("cpu-1"), groups, *replicas(3, {"cpu": 20})]
+
+    assert added(cli("plan", objects, "--expander", expander)) == {"cpu": 1}
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_commands_agree_with_a_count_of_whole_gpus(cli, seed):
+    rng = random.Random(seed)
+    sizes, wanted = [rng.randint(1, 5) for _ in range(4)], rng.randint(1, 5)
+    nodes = [plain_node("cpu-1"), hami_node("down-1", 8, is_down=True)]
+    for index, size in enumerate(sizes):
+        name = f"gpu-{index}"
+        nodes.append(hami_node(name, size) if rng.random() < 0.5 else plain_node(name, {GPU: size}))
+    rng.shuffle(nodes)
+    objects = [*nodes, *replicas(21, {GPU: wanted})]
+    flags = rng.choice([(), ("--strict-hami",), ("--node-policy", "fragmentation")])
+    expected = sum(size // wanted for size in sizes)
+
+    assert fit_now(cli("plan", objects, *flags)) == expected
+    assert cli("headroom", objects, *flags)["asks"][0]["more"] == expected
+    assert fitting_nodes(cli("why", objects, "--all-nodes", *flags)) == {
+        f"gpu-{index}" for index, size in enumerate(sizes) if size >= wanted
+    }
