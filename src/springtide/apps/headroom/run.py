@@ -11,6 +11,7 @@ from springtide.apps.headroom.compose import Answered, compose
 from springtide.apps.headroom.plain_devices import plain_devices
 from springtide.apps.headroom.pools import pools
 from springtide.apps.headroom.report import HeadroomReport
+from springtide.apps.planner.completeness import missing_objects
 from springtide.apps.planner.device_problems import device_problems
 from springtide.apps.planner.gang_places import Standing
 from springtide.apps.planner.onlooker import NOBODY, Onlooker
@@ -71,7 +72,11 @@ def run(
         left_out=asked.left_out,
         gangs=gangs,
         read=input_report(found, notes),
-        problems=(*stage.problems, *device_problems(waiting, found, stage.device_models)),
+        problems=(
+            *stage.problems,
+            *missing_objects(found, ()),
+            *device_problems(waiting, found, stage.device_models),
+        ),
     )
 
 

@@ -3,6 +3,7 @@
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.planner.completeness import missing_objects
 from springtide.apps.planner.compose import compose
 from springtide.apps.planner.decisions import told_of
 from springtide.apps.planner.device_problems import device_problems, webhook_remedies
@@ -76,7 +77,11 @@ def run(
         answer,
         picture,
         read=input_report(found, notes),
-        problems=(*stage.problems, *device_problems(picture.waiting, found, stage.device_models)),
+        problems=(
+            *stage.problems,
+            *missing_objects(found, picture.waiting),
+            *device_problems(picture.waiting, found, stage.device_models),
+        ),
         extenders=account.reports,
         remedies=remedies(answer.obstacles, judges, stage.families, picture)
         | webhook_remedies(answer.obstacles, stage.device_models),

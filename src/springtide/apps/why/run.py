@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.planner.completeness import is_complete, missing_objects
 from springtide.apps.planner.compose import not_evaluated, problem_reports
 from springtide.apps.planner.device_problems import device_problems, webhook_remedy
 from springtide.apps.planner.families import Policies
@@ -59,14 +60,17 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
         *scheduler_notes(stage.judges, looked_at, found.selecting),
         *_first_come(answers, others=len(stage.picture.waiting) - 1),
     )
+    problems = (
+        *stage.problems,
+        *missing_objects(found, looked_at),
+        *device_problems(looked_at, found, stage.device_models),
+    )
     return WhyReport(
-        fits=all(each.fits for each in answers),
+        fits=is_complete(problems) and all(each.fits for each in answers),
         pods=answers,
         not_evaluated=not_evaluated(looked_at),
         extenders=account.reports,
-        problems=problem_reports(
-            (*stage.problems, *device_problems(looked_at, found, stage.device_models))
-        ),
+        problems=problem_reports(problems),
         input=input_report(found, (*notes, *account.notes)),
     )
 
