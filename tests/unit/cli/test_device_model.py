@@ -133,9 +133,12 @@ def test_whole_amd_gpus_are_unsupported_only_under_hami(cli, scheduler, problems
     assert len(cli("plan", objects)["problems"]) == problems
 
 
-def test_a_running_pod_without_an_allocation_is_reported(cli):
-    (problem,) = cli("plan", "unbooked-gpu-pod")["problems"]
+@pytest.mark.parametrize("command", ["plan", "why", "headroom"])
+def test_a_running_pod_without_an_allocation_is_reported(cli, command):
+    report = cli(command, "unbooked-gpu-pod")
+    (problem,) = report["problems"]
 
+    assert f"Pod/ml/old: {problem['message']}" in report["input"]["notes"]
     assert problem["object"] == "Pod/ml/old"
     assert "without a HAMi allocation" in problem["message"]
 
@@ -151,6 +154,15 @@ def test_devices_of_a_stopped_plugin_are_unusable(cli):
     )
     assert fit_now(cli("plan", case)) == 0
     assert cli("headroom", case)["pools"][0]["devices"] == []
+
+
+@pytest.mark.parametrize(("created", "code"), [("00:00:59", 0), ("00:01:00", 1)])
+def test_devices_that_were_never_counted_last_until_the_handshake_times_out(cli, created, code):
+    node, pod = hami_node("gpu-1", 1), stored("p", {GPU: 1})
+    del node["status"]["allocatable"][GPU]
+    pod["metadata"]["creationTimestamp"] = f"2025-01-01T{created}Z"
+
+    assert cli("why", [node, pod])["exit"] == code
 
 
 def test_a_pod_that_missed_the_webhook_must_be_recreated(cli):
@@ -223,6 +235,8 @@ def test_a_stock_plugin_in_a_hami_group_is_recognized_by_its_count(cli):
 def test_each_group_of_a_mixed_cluster_scales_by_its_own_model(cli, pool, nodes, has_dra):
     third = dra_node("dra-1", 3) if has_dra else [plain_node("dra-1", {GPU: 3})]
     cold = {"template": {"labels": {"profile": "a10"}, "capacity": {"cpu": "8", "memory": "8Gi"}}}
+    if has_dra:
+        cold["template"]["capacity"][GPU] = "20"
     groups = node_groups(**{pool: cold if pool == "cold" else {}})
 
     plan = cli("plan", [*MIXED, *third, PROFILE, groups, *replicas(21, {GPU: 1})])

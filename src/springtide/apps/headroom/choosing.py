@@ -44,8 +44,8 @@ class Subjects(msgspec.Struct, frozen=True, kw_only=True):
 
     picture: Picture
     pods: Sequence[Pod]
-    device_models: DeviceModelSelector
-    plain: PlainDevices
+    device_models: DeviceModelSelector | None = None
+    plain: PlainDevices = PlainDevices()
     given: frozenset[str] = frozenset()
     claiming: tuple[Pod, ...] = ()
 
@@ -68,15 +68,15 @@ def chosen(
     about = request.about or (("given",) if has_given else ("pods", "ladder"))
     ledger = subjects.picture.ledger
     pods = {pod.key: pod for pod in subjects.pods if asks.is_asking(pod)}.values()
+    # Without a configuration, the name of HAMi's scheduler would only exclude the plain nodes.
+    is_configured = subjects.device_models is None or bool(subjects.device_models.profiles)
     making = Making(
         families=families,
         types=ladder.device_types(ledger),
         tolerations=written.tolerations(ledger, subjects.plain.rows),
         device_models=subjects.device_models,
         plain=subjects.plain,
-        scheduler=_scheduler(pods, families)
-        if subjects.device_models.profiles
-        else DEFAULT_SCHEDULER,
+        scheduler=_scheduler(pods, families) if is_configured else DEFAULT_SCHEDULER,
     )
     of_pods = asks.of_pods(pods, classifier) if "pods" in about else []
     found: Mapping[About, Sequence[Asked]] = {

@@ -62,6 +62,7 @@ def run(
     waiting = [each.pod for each in asked.asks if each.source != "Ladder"]
     notes = (
         *claiming(subjects.pods),
+        *picture.device_notes,
         *scheduler_notes(stage.judges, waiting, found.selecting),
         *account.notes,
     )

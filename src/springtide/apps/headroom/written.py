@@ -20,6 +20,7 @@ from springtide.engine.placement.family import DeviceFamily, Portion
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Container, Pod, PodSpec
 from springtide.model.refusal import Refusal
+from springtide.wire.documents import Input
 from springtide.wire.k8s.specs import DEFAULT_SCHEDULER
 
 TYPE: Final = "type"
@@ -37,13 +38,18 @@ class Making(msgspec.Struct, frozen=True, kw_only=True):
     types: Mapping[str, tuple[str, ...]]
     tolerations: tuple[Toleration, ...]
     scheduler: str
-    device_models: DeviceModelSelector
-    plain: PlainDevices
+    device_models: DeviceModelSelector | None = None
+    plain: PlainDevices = PlainDevices()
     labels: Mapping[str, str] = {}
+
+    @property
+    def selector(self) -> DeviceModelSelector:
+        """Return the selector of device models; by default HAMi's rules apply to every pod."""
+        return self.device_models or DeviceModelSelector(Input(), self.families, "hami")
 
     def without_hami(self) -> "Making":
         """Return the settings for pods that stay with the default scheduler."""
-        if not self.device_models.managed and not self.types:
+        if not self.selector.managed and not self.types:
             return self
         return replace(self, scheduler=DEFAULT_SCHEDULER, labels={WEBHOOK_LABEL: WEBHOOK_IGNORE})
 
@@ -104,7 +110,7 @@ def made(
         labels=making.labels,
         annotations=annotations,
     )
-    selector = making.device_models
+    selector = making.selector
     if making.types and not making.labels and selector.opts_out(pod):
         # The namespace is a placeholder, so its labels must not keep the pod from HAMi.
         pod = replace(pod, spec=replace(pod.spec, scheduler_name=selector.hami_scheduler))

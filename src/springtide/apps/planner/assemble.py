@@ -14,7 +14,11 @@ from springtide.apps.planner.namespace_quotas import beyond_quota, charges_of, q
 from springtide.apps.planner.node_groups import add_node, registered_on, sized_groups, usable
 from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.pods_read import everyone, shares_of, sorted_out
-from springtide.apps.planner.registrations import close_stale_registrations, unbooked_pods
+from springtide.apps.planner.registrations import (
+    close_stale_registrations,
+    unbooked_note,
+    unbooked_pods,
+)
 from springtide.engine.dynamic_resources.copies import slices_by_node
 from springtide.engine.framework.ask import keys_read
 from springtide.engine.framework.default_selector import DefaultSelectors
@@ -48,7 +52,7 @@ def assemble(
     ledger.namespaces = found.namespaces
     ledger.quotas = quotas_of(found.quotas, families, problems=problems)
     registered = {node.name: add_node(ledger, node, families, problems) for node in found.nodes}
-    problems.extend(close_stale_registrations(ledger, families))
+    problems.extend(close_stale_registrations(ledger, families, found.pods))
     for group in found.groups:
         if group.template is not None:
             registered[group.template.name] = registered_on(group.template, families)
@@ -69,7 +73,8 @@ def assemble(
             if (row := ledger.rows.get(place)) is not None
         ]
     )
-    problems.extend(unbooked_pods(placed, ledger, selector))
+    unbooked = unbooked_pods(placed, ledger, selector)
+    problems.extend(unbooked)
     for pod, place in placed:
         if place not in ledger.rows:
             ledger.quotas.stand(pod.namespace, charges_of(pod, families, quotas=ledger.quotas))
@@ -103,6 +108,7 @@ def assemble(
         apart=tuple(apart),
         denied=tuple(denied),
         problems=tuple(_placed(problem, found.sources) for problem in problems),
+        device_notes=unbooked_note(unbooked),
         read_keys=read_keys,
         defaults=defaults,
         evictable=Evictable(residents=_residents(placed, ledger.rows), budgets=found.budgets),

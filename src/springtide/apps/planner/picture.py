@@ -27,6 +27,7 @@ class Picture(msgspec.Struct, frozen=True, kw_only=True):
     apart: tuple[tuple[Pod, str], ...]
     denied: tuple[tuple[Pod, str], ...]
     problems: tuple[Problem, ...]
+    device_notes: tuple[str, ...] = ()
     read_keys: frozenset[str] | None = None
     defaults: DefaultSelectors | None = None
     evictable: Evictable

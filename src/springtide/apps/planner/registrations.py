@@ -1,12 +1,13 @@
 """Checks HAMi's annotations against the kubelet's view: stopped plugins and unrecorded pods."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
 
 from msgspec.structs import replace
 
 from springtide.apps.planner.device_models import DeviceModelSelector
 from springtide.engine.placement.family import DeviceFamily, Registration
-from springtide.engine.placement.handshake import down_since
+from springtide.engine.placement.handshake import is_down
 from springtide.engine.placement.reasons import NODE_UNREGISTERED
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
@@ -15,21 +16,30 @@ from springtide.model.problem import Problem
 
 
 def close_stale_registrations(
-    ledger: Ledger, families: Mapping[str, DeviceFamily]
+    ledger: Ledger, families: Mapping[str, DeviceFamily], pods: Iterable[Pod]
 ) -> list[Problem]:
     """Remove the devices that the live extender would not use. The ledger must hold no pods yet."""
     problems = []
+    now_s = _newest_s(pods)
     for family in families.values():
         kinds = family.registrations()
         for row, node in enumerate(ledger.nodes):
             stale = [
                 kind
                 for kind in kinds
-                if kind.annotations[0] in node.annotations and down_since(kind, node) is not None
+                if kind.annotations[0] in node.annotations and is_down(kind, node, now_s=now_s)
             ]
             if stale:
                 problems.append(_remove_devices(ledger, row, family, stale))
     return problems
+
+
+def _newest_s(pods: Iterable[Pod]) -> float:
+    """Return when the newest pod was created, a lower bound for the time of the dump."""
+    try:
+        return datetime.fromisoformat(max(pod.created for pod in pods)).timestamp()
+    except ValueError:
+        return 0.0
 
 
 def _remove_devices(
@@ -76,6 +86,15 @@ def unbooked_pods(
             ):
                 problems.append(_unbooked(pod, name))
     return problems
+
+
+def unbooked_note(problems: Sequence[Problem]) -> tuple[str, ...]:
+    """Return a summary of `unbooked_pods` that is printed without --warnings."""
+    if not problems:
+        return ()
+    first = min(problems, key=lambda each: each.object)
+    others = f" --warnings lists all {len(problems)} such pods." if len(problems) > 1 else ""
+    return (f"{first.object}: {first.message}{others}",)
 
 
 def _unbooked(pod: Pod, resource: str) -> Problem:

@@ -68,6 +68,7 @@ def run(
     picture, judges, account = stage.picture, stage.judges, stage.heard.account()
     notes = (
         *stage.notes,
+        *picture.device_notes,
         *scheduler_notes(judges, picture.waiting, found.selecting),
         *idle_limits(request.bounds.quotas, picture),
         *overdrawn(picture.ledger.quotas),

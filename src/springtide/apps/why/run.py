@@ -57,6 +57,7 @@ def run(found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NO
     account = stage.heard.account()
     looked_at = [each.pod for each in pods if each.state in _LOOKED_AT]
     notes = (
+        *stage.picture.device_notes,
         *scheduler_notes(stage.judges, looked_at, found.selecting),
         *_first_come(answers, others=len(stage.picture.waiting) - 1),
     )

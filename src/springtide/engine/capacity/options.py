@@ -2,7 +2,7 @@
 
 An expander keeps some of the options and says of each, in a sentence part, what it looked at. A
 chain of expanders narrows the options until one is left; what is still equal then is decided by
-the order of the groups in the input.
+the fewest idle plain accelerators, then by the order of the groups in the input.
 """
 
 from collections.abc import Sequence
@@ -11,7 +11,9 @@ from typing import Protocol
 import msgspec
 
 from springtide.engine.capacity.estimate import Estimate
+from springtide.engine.framework.requests import pod_requests
 from springtide.engine.simulation.templates import Template
+from springtide.model.accelerators import plain_accelerators
 from springtide.model.group import NodeGroup
 
 
@@ -83,9 +85,25 @@ def choose(options: Sequence[Option], chain: Sequence[Expander]) -> Choice:
                 rejected.append((judgement.option, f"{expander.name}: {judgement.why}"))
     if not left:
         return Choice(None, "", tuple(rejected))
+    if len(left) > 1:
+        left.sort(key=_idle_accelerators)
     best, *equal = left
-    rejected += [
-        (option, f"as good as {best.group.name}, which is named first") for option in equal
-    ]
+    rejected += [(option, _tie_reason(option, best)) for option in equal]
     why = whys.get(best.group.name, "the only group that helps")
     return Choice(best, why, tuple(rejected), tuple(left))
+
+
+def _tie_reason(option: Option, best: Option) -> str:
+    is_equal = _idle_accelerators(option) == _idle_accelerators(best)
+    reason = "is named first" if is_equal else "leaves fewer accelerators idle"
+    return f"as good as {best.group.name}, which {reason}"
+
+
+def _idle_accelerators(option: Option) -> float:
+    """Return how many plain accelerators of the new nodes no pod requests."""
+    node, registered = option.template.node, dict(option.template.inventories)
+    idle = 0.0
+    for each, units in plain_accelerators(node.capacity, node.labels, hami_families=registered):
+        used = sum(pod_requests(pod.spec).get(each.resource, 0) for pod in option.estimate.placed)
+        idle += (units * option.node_count - used) / each.replicas
+    return idle

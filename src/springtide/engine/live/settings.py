@@ -4,6 +4,8 @@ from collections.abc import Mapping
 
 import msgspec
 
+from springtide.engine.placement import handshake
+
 MINUTE_S = 60.0
 
 
@@ -30,7 +32,7 @@ class LiveSettings(msgspec.Struct, frozen=True, kw_only=True):
     single_wait_s: float = 28.0
     reservation_timeout_s: float = 10 * MINUTE_S
     writes_at_bind: bool = False
-    handshake_timeout_s: float = MINUTE_S
+    handshake_timeout_s: float = handshake.TIMEOUT_S
     handshake_again_s: float = 15.0
     utc_offset_s: int = 0
     leaves_choice: bool = False

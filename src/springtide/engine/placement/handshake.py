@@ -9,6 +9,7 @@ from springtide.model.resources import lookup
 
 REQUESTING: Final = "Requesting"
 TIME_FORMAT: Final = "%Y-%m-%d %H:%M:%S"
+TIMEOUT_S: Final = 60.0
 
 
 def kubelet_count(kind: Registration, node: Node) -> int:
@@ -31,3 +32,15 @@ def down_since(kind: Registration, node: Node, *, offset_s: int = 0) -> float | 
     except ValueError:
         return None
     return moment.timestamp() - offset_s
+
+
+def is_down(kind: Registration, node: Node, *, now_s: float) -> bool:
+    """Return whether the plugin has stopped, from one observation made no earlier than `now_s`.
+
+    The kubelet lists 0 only for devices that it once counted. Like the live extender, this does not
+    wait for the timeout when devices have vanished.
+    """
+    since_s = down_since(kind, node)
+    if since_s is None:
+        return False
+    return lookup(node.allocatable, kind.count) is not None or now_s >= since_s + TIMEOUT_S

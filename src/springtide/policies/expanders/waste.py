@@ -2,7 +2,7 @@
 
 Cluster Autoscaler adds the unused parts of cpu and memory of the new nodes. Devices are what makes
 a node dear, so the unused parts of device memory and device cores are added too; a group without
-devices wastes none. An unused plain accelerator wastes both, so its part counts twice.
+devices wastes none.
 """
 
 from collections.abc import Sequence
@@ -12,7 +12,6 @@ import msgspec
 from springtide.base.names import CPU, MEMORY
 from springtide.engine.capacity.options import Judgement, Option
 from springtide.engine.framework.requests import pod_requests
-from springtide.model.accelerators import plain_accelerators
 from springtide.model.resources import amounts
 
 
@@ -23,19 +22,16 @@ class Waste(msgspec.Struct, frozen=True, kw_only=True):
     memory: float
     device_memory: float | None = None
     device_cores: float | None = None
-    accelerators: float | None = None
 
     @property
     def total(self) -> float:
         """Return the sum that is compared."""
-        shared = self.cpu + self.memory + (self.device_memory or 0) + (self.device_cores or 0)
-        return shared + 2 * (self.accelerators or 0)
+        return self.cpu + self.memory + (self.device_memory or 0) + (self.device_cores or 0)
 
     @property
     def text(self) -> str:
         """Return what stays free, in words: everything that is compared."""
         parts = (
-            ("accelerators", self.accelerators),
             ("device memory", self.device_memory),
             ("device cores", self.device_cores),
             ("cpu", self.cpu),
@@ -62,14 +58,9 @@ class LeastWaste:
 
 def waste(option: Option) -> Waste:
     """Return the unused parts of the option's new nodes."""
-    node, registered = option.template.node, dict(option.template.inventories)
-    capacity = amounts(node.capacity)
-    plain = {
-        each.resource: units
-        for each, units in plain_accelerators(node.capacity, node.labels, hami_families=registered)
-    }
+    capacity = amounts(option.template.node.capacity)
     count = option.node_count
-    wanted = dict.fromkeys((CPU, MEMORY, *plain), 0)
+    wanted = {CPU: 0, MEMORY: 0}
     for pod in option.estimate.placed:
         requests = pod_requests(pod.spec)
         for name in wanted:
@@ -85,9 +76,6 @@ def waste(option: Option) -> Waste:
         else None,
         device_cores=_unused(sum(item.cores_used for item in devices), cores_total)
         if cores_total
-        else None,
-        accelerators=_unused(sum(wanted[name] for name in plain), count * sum(plain.values()))
-        if plain
         else None,
     )
 
