@@ -6,13 +6,16 @@ VENV ?= .venv
 ARGS ?=
 JOBS ?= auto
 E2E_JOBS ?= 2
+MATRIX ?= 1.30 1.34
+CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/springtide
 
 BIN := $(VENV)/bin
 # Written last, so that an interrupted installation has no stamp and is done again from the start.
 LOCKED := $(VENV)/.locked
 INSTALLED := $(VENV)/.installed
 DEV_INSTALLED := $(VENV)/.dev-installed
-# Most installed modules are never imported, and compiling them takes longer than installing them.
+# Compiling every dependency takes longer than installing it, so the demo caches bytecode on first import.
+unexport PYTHONDONTWRITEBYTECODE
 PIP_INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --no-deps
 PYTEST := $(BIN)/python -m pytest
 COMPILE := $(BIN)/uv pip compile --universal --generate-hashes --no-annotate \
@@ -47,6 +50,7 @@ $(LOCKED): requirements/run.txt requirements/build.txt
 
 $(DEV_INSTALLED): $(LOCKED) requirements/dev.txt
 	$(PIP_INSTALL) --require-hashes -r requirements/dev.txt
+	@$(BIN)/python -m compileall -qq -j 0 -x /tests/ $(VENV)/lib || true
 	@touch $@
 
 $(INSTALLED): $(LOCKED) pyproject.toml
@@ -120,6 +124,18 @@ controlplane: setup ## Build the control plane for tests with Go, once, into a c
 .PHONY: e2e
 e2e: controlplane kubectl ## Run the tests against a real control plane, etcd and Prometheus (needs Go)
 	$(PYTEST) -n $(E2E_JOBS) -m e2e $(ARGS)
+
+$(CACHE)/kubernetes-%/bin/kube-apiserver:
+	micromamba create --quiet --yes --prefix $(CACHE)/kubernetes-$* --override-channels \
+		--channel conda-forge kubernetes-server=$* etcd
+
+.PHONY: e2e-matrix
+e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ## Run the extender's core scenarios on several Kubernetes versions (needs Go and micromamba)
+	for version in $(MATRIX); do \
+		KUBEBUILDER_ASSETS=$(CACHE)/kubernetes-$$version/bin SPRINGTIDE_KUBERNETES=$$version \
+			$(PYTEST) --fail-on-skip tests/e2e/test_matrix.py $(ARGS) || exit; \
+	done
+	$(PYTEST) --fail-on-skip tests/e2e/test_matrix.py $(ARGS)
 
 .PHONY: soak
 soak: controlplane kubectl ## Run the long tests: memory growth, mixed versions, long simulations

@@ -4,11 +4,13 @@ from typing import assert_never
 
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.planner import Onlooker
 from springtide.apps.planner.families import Policies
 from springtide.apps.why import Request, WhyReport, run
 from springtide.apps.why.asked import Names
 from springtide.base.clock import Clock
+from springtide.base.escaping import escape_controls
 from springtide.cli import asking, formats, why_table
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
@@ -36,6 +38,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     is_strict: bool = False
     device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
+    group_by_label: str = ""
     server: str = ""
     skips_verification: bool = False
     asks_extender: bool = False
@@ -59,6 +62,7 @@ def _explained(question: Question, clock: Clock, onlooker: Onlooker) -> tuple[Wh
     if told is not None:
         return told, Times(reading_s=clock.monotonic_s() - started_s, planning_s=0.0)
     found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
+    found = resolve_groups(found, label=question.group_by_label)
     read_s = clock.monotonic_s()
     report = run(found, _request(question), clock=clock, onlooker=onlooker)
     explained_s = clock.monotonic_s()
@@ -101,7 +105,10 @@ def _text(report: WhyReport, times: Times, view: View, terminal: Terminal) -> st
             return formats.as_yaml(report)
         case "name":
             return "\n".join(
-                f"pod/{name}" for each in report.pods if not each.fits for name in each.pods
+                f"pod/{escape_controls(name)}"
+                for each in report.pods
+                if not each.fits
+                for name in each.pods
             )
         case "table" | "wide":
             style = Style(

@@ -6,11 +6,12 @@ import sys
 from collections.abc import Mapping
 from typing import Final
 
-import click
 import msgspec
 
 from springtide.apps.snapshot import Choices, Snapshot, run
+from springtide.base.escaping import escape_lines
 from springtide.cli.options import STDIN, Cluster
+from springtide.cli.stderr import write_error
 from springtide.cli.watching import watched
 from springtide.edge.files import read, write
 from springtide.edge.machine import secret
@@ -38,15 +39,22 @@ def save(order: Order) -> None:
     """Write the snapshot, and say on standard error what it holds and what it does not."""
     snapshot = run(
         _sources(order),
-        Choices(keeps_arguments=order.keeps_arguments, key=_key() if order.is_anonymised else None),
+        Choices(
+            keeps_arguments=order.keeps_arguments,
+            key=_key() if order.is_anonymised else None,
+            # A fixed key promises the same names in later snapshots, which ranks would break.
+            keeps_order=not os.environ.get(KEY_VARIABLE),
+        ),
     )
     if order.output == STDIN:
-        sys.stdout.buffer.write(snapshot.data)
+        sys.stdout.buffer.write(escape_lines(snapshot.data.decode()).encode())
     else:
         is_packed = order.output.endswith(".gz")
         # Without the time of day, the same cluster gives the same file.
         write(order.output, gzip.compress(snapshot.data, mtime=0) if is_packed else snapshot.data)
-    click.echo(_account(snapshot, order.output), err=True)
+    for note in snapshot.notes:
+        write_error(note)
+    write_error(_account(snapshot, order.output))
 
 
 def _sources(order: Order) -> list[Source]:
@@ -59,7 +67,7 @@ def _sources(order: Order) -> list[Source]:
     with watched(order.verbosity) as onlooker:
         harvest = live.read(order.cluster, RESOURCES, onlooker=onlooker)
     for note in live.notes(harvest):
-        click.echo(f"Warning: {note}", err=True)
+        write_error(f"Warning: {note}")
     return [*files, *harvest.sources]
 
 

@@ -2,6 +2,7 @@
 
 import logging
 import sys
+import traceback
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, Protocol, TextIO
@@ -9,6 +10,7 @@ from typing import Final, Protocol, TextIO
 import msgspec
 
 from springtide.base.clock import Calendar
+from springtide.base.escaping import escape_controls
 
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 
@@ -17,8 +19,20 @@ class Log(Protocol):
     """Takes one event of a process; who writes it down adds the time."""
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets."""
+        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets.
+
+        A fact named `level` overrides the level, as in `level="warning"`.
+        """
         ...
+
+
+def log_exception(log: Log, where: str, error: BaseException, /, **facts: object) -> None:
+    """Log an unexpected exception with its traceback."""
+    log("bug", is_fault=True, where=where, **facts, message=repr(error), **_traceback(error))
+
+
+def _traceback(error: BaseException | None) -> dict[str, str]:
+    return {} if error is None else {"traceback": "".join(traceback.format_exception(error))}
 
 
 class JsonLines:
@@ -40,7 +54,7 @@ class JsonLines:
             **facts,
         }
         with suppress(OSError, ValueError):
-            stream.write(f"{_ENCODER.encode(line).decode()}\n")
+            stream.write(f"{escape_controls(_ENCODER.encode(line).decode())}\n")
             stream.flush()
 
     def _now(self) -> str:
@@ -62,4 +76,5 @@ class Forwarding(logging.Handler):
             is_fault=record.levelno >= logging.ERROR,
             logger=record.name,
             message=record.getMessage(),
+            **_traceback(record.exc_info[1] if record.exc_info else None),
         )

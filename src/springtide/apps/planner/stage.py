@@ -12,6 +12,7 @@ from springtide.apps.planner.consulting import Consulted, consulted
 from springtide.apps.planner.device_models import DeviceModelSelector
 from springtide.apps.planner.families import Policies, policy_table
 from springtide.apps.planner.learning import learn
+from springtide.apps.planner.mig_geometries import missing_geometries
 from springtide.apps.planner.onlooker import NOBODY, Onlooker, looking_at
 from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.schedulers import Claimable, Schedulers, schedulers
@@ -53,6 +54,7 @@ def staged(
     clock: Clock,
     namespace: str = "",
     onlooker: Onlooker = NOBODY,
+    probes: frozenset[str] = frozenset(),
 ) -> Iterator[Stage]:
     """Give the stage; extenders, if there are calls for them, are there as long as it is used.
 
@@ -67,7 +69,9 @@ def staged(
     claimable = Claimable(storage=found.storage, devices=found.device_objects, selectors=selectors)
     judges = schedulers(found.scheduler, kinds, claimable)
     device_models = DeviceModelSelector(found, kinds, policies.device_model)
-    picture = assemble(found, kinds, spreading=judges.spreading, selector=device_models)
+    picture = assemble(
+        found, kinds, spreading=judges.spreading, selector=device_models, probes=probes
+    )
     notes: tuple[str, ...] = ()
     if namespace:
         picture, notes = within(picture, namespace)
@@ -102,6 +106,7 @@ def staged(
                 *found.problems,
                 *inspection.inspected(found),
                 *selector_faults(found, selectors),
+                *missing_geometries(found, picture.ledger),
                 *picture.problems,
                 *judges.problems,
                 *heard.problems,

@@ -1,18 +1,21 @@
 """What is read from a live cluster: kinds with their places in the API, and nothing else.
 
 The table is the whole list, so that whoever grants the rights can see it: no Secrets, no Events. Of
-ConfigMaps only those that carry the label of HAMi's scheduler are asked for.
+ConfigMaps only those that carry the label of HAMi's scheduler, and Cluster Autoscaler's status, are
+requested.
 """
 
 from typing import Final
 
 import msgspec
 
+from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
 from springtide.wire.k8s.kinds import reads
+from springtide.wire.pools import STATUS_CONFIG_MAP, is_pool_kind
 
 
 class Resource(msgspec.Struct, frozen=True, kw_only=True):
-    """One kind of object. `versions` are tried in order until the server knows one.
+    """One kind of object. `versions` are the known ones, preferred first; discovery adds newer ones.
 
     Without the `is_essential` ones there is no answer at all. An `is_optional` one is there
     only if somebody installed or enabled it, so its absence is nothing to speak of.
@@ -23,6 +26,7 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
     group: str = ""
     versions: tuple[str, ...] = ("v1",)
     selector: str = ""
+    field_selector: str = ""
     is_essential: bool = False
     is_optional: bool = False
 
@@ -46,6 +50,19 @@ OURS: Final = "springtide.io"
 HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 """What HAMi's chart writes on the ConfigMaps of its scheduler, whatever the release is called."""
 
+
+def _custom(group: str, kind: str, versions: tuple[str, ...]) -> Resource:
+    return Resource(
+        kind=kind, plural=f"{kind.lower()}s", group=group, versions=versions, is_optional=True
+    )
+
+
+QUEUED_WORKLOADS: Final = (
+    *(_custom(row.group, row.kind, row.versions) for row in TABLE),
+    Resource(kind="Job", plural="jobs", group="batch"),
+)
+"""Workloads that can wait for capacity without having any pod."""
+
 RESOURCES: Final = (
     Resource(kind="Node", plural="nodes", is_essential=True),
     Resource(kind="Pod", plural="pods", is_essential=True),
@@ -56,6 +73,8 @@ RESOURCES: Final = (
     Resource(kind="ReplicaSet", plural="replicasets", group="apps"),
     Resource(kind="StatefulSet", plural="statefulsets", group="apps"),
     Resource(kind="DaemonSet", plural="daemonsets", group="apps"),
+    *QUEUED_WORKLOADS,
+    *(_custom(group, kind, ("v1alpha1",)) for group, kind in RUNTIME_KINDS),
     Resource(kind="PriorityClass", plural="priorityclasses", group="scheduling.k8s.io"),
     Resource(kind="RuntimeClass", plural="runtimeclasses", group="node.k8s.io"),
     Resource(kind="PodDisruptionBudget", plural="poddisruptionbudgets", group="policy"),
@@ -86,7 +105,7 @@ RESOURCES: Final = (
         kind="PodGroup",
         plural="podgroups",
         group="scheduling.k8s.io",
-        versions=("v1alpha2", "v1alpha1"),
+        versions=("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"),
         is_optional=True,
     ),
     Resource(
@@ -112,6 +131,12 @@ RESOURCES: Final = (
     ),
     Resource(kind="ConfigMap", plural="configmaps", selector=HAMI_SELECTOR),
     Resource(
+        kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={STATUS_CONFIG_MAP}"
+    ),
+    _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
+    _custom("cluster.x-k8s.io", "MachineDeployment", ("v1beta2", "v1beta1")),
+    _custom("cluster.x-k8s.io", "MachinePool", ("v1beta2", "v1beta1")),
+    Resource(
         kind="NodeGroups",
         plural="nodegroups",
         group=OURS,
@@ -127,8 +152,8 @@ RESOURCES: Final = (
     ),
 )
 
-OF_FILES: Final = frozenset({("apps", "Deployment"), ("batch", "Job")})
-"""Kinds that only stand for pods that nobody has made yet: in a live cluster these are there."""
+OF_FILES: Final = frozenset({("apps", "Deployment")})
+"""Kinds that are not listed in a live cluster, where their ReplicaSets represent them."""
 
 
 def judged() -> tuple[Resource, ...]:
@@ -136,5 +161,8 @@ def judged() -> tuple[Resource, ...]:
     return tuple(
         each
         for each in RESOURCES
-        if reads(each.group, each.kind) or each.group == OURS or each.kind == "ConfigMap"
+        if reads(each.group, each.kind)
+        or is_pool_kind(each.group, each.kind)
+        or each.group == OURS
+        or each.kind == "ConfigMap"
     )
