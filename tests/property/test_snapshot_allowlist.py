@@ -56,8 +56,8 @@ def compare(tmp_path, capsys):
         "anonymise-leaks",
         "groups-from-eksctl",
         "groups-from-labels",
-        "plain-gpu-time-sliced",
-        "other-vendor-false-yes",
+        "text-registration",
+        "npu-spread-splits-networks",
     ],
 )
 def test_cases_plan_alike_without_private_text(case, compare):

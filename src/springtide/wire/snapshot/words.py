@@ -45,13 +45,14 @@ _KEY_PARTS: Final = word_set("""
     ai alibabacloud amazon amazonaws amd aws azure birentech cambricon cloud com eks eksctl enflame
     gitee gke google habana hami huawei hygon iluvatar intel io k8s karpenter kops kserve kubeflow
     kubernetes kunlunxin metax mindxdl mthreads nvidia org ray sh sigs springtide tech vastaitech
-    volcano x
+    volcano x cilium efs
 
-    accelerator agentpool allocate allocated allocations alpha app apps arch ascend attachable
+    accelerator agent agentpool allocate allocated allocations alpha app apps arch ascend attachable
     autoscaler batch beta bind biren bound by capacity capacitytype category class clients
     cloudprovider cluster completed component compute config control controller cordon core cores
     count cpu criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum
-    deletioncandidateofclusterautoscaler device deviceclass devices disk domain driver drs ds ebs
+    deletioncandidateofclusterautoscaler device deviceclass devices disk disrupted disruption
+    domain driver drs ds ebs
     ephemeral failure family fluentd gang gaudi gcu generation gpu gpucores gpumem gputype gpuuuid
     group handshake hash hostname hugepages hypervisor id ignore impending index instance
     instancegroup job kubescheduler limits lock major manufacturer master max me member memory
@@ -61,7 +62,8 @@ _KEY_PARTS: Final = word_set("""
     provisioner pv ready region register release replicas requests resource restriction revision
     role scheduler scheduling score scoring selected sgpu shared shutdown simulated size smlu source
     spec spot startup statefulset status storage taint task template termination tier time to
-    tobedeletedbyclusterautoscaler topology tpu type uid unavailable uninitialized unreachable
+    tobedeletedbyclusterautoscaler topology tpu type uid unavailable unregistered
+    uninitialized unreachable
     unschedulable use uuid va vcore version vgpu vmem vmemory vmlu vnpu volume volumes vxpu webhook
     weights xe xpu zone
 """)
