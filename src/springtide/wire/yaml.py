@@ -18,6 +18,7 @@ from springtide.wire.errors import MalformedDocument
 from springtide.wire.scalars import Scalar, as_json, as_key, resolved
 
 DEPTH_MAX: Final = 200
+NODES_MAX: Final = 10_000_000
 ALIAS_BYTES_MAX: Final = 32 << 20
 """How much aliases may add to the input: each value counts `_VALUE_BYTES`, plus its text."""
 _VALUE_BYTES: Final = 16
@@ -222,6 +223,9 @@ class _Builder:
         return isinstance(frame.value, dict) and frame.key is None and not frame.is_merging
 
     def _put(self, value: Plain, line: int) -> None:
+        if len(self._lines) > NODES_MAX:
+            reason = f"the document has more than {NODES_MAX:,} values."
+            raise _malformed(self._source, line, reason, "Split it, or convert it to JSON.")
         if not self._open:
             self._root, self._line = _in_json(value), line
             return

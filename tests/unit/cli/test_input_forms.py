@@ -102,13 +102,11 @@ SUSPECTS = {
 
 
 @pytest.mark.parametrize("name", SUSPECTS)
-def test_a_skipped_file_that_may_hold_a_workload_blocks_the_result(name, folder):
+def test_a_skipped_file_that_may_hold_a_workload_blocks_the_result(name, folder, capsys):
     (folder / name).write_text(SUSPECTS[name])
 
-    (problem,) = decode(files.read([str(folder)], io.BytesIO())).problems
-
-    assert problem.is_blocking
-    assert name in problem.source
+    assert run(["plan", str(folder)]) == 1
+    assert capsys.readouterr().out.startswith(f"Incomplete: {folder / name}")
 
 
 def test_a_linked_directory_blocks_the_result_unless_it_is_named(folder, tmp_path):
@@ -168,6 +166,13 @@ def test_aliases_count_towards_nesting():
 
     with pytest.raises(DocumentFault, match="line 200: maps and lists are nested more than 200"):
         decode([Source("a.yaml", text.encode())])
+
+
+def test_the_number_of_yaml_values_is_limited(monkeypatch):
+    monkeypatch.setattr("springtide.wire.yaml.NODES_MAX", 3)
+
+    with pytest.raises(DocumentFault, match="more than 3 values"):
+        decode([Source("a.yaml", b"many: [1, 2, 3, 4, 5]")])
 
 
 def test_all_files_share_one_alias_budget():
