@@ -141,7 +141,7 @@ class _Reading:
             raws=objects.raws,
             sources={**objects.sources, **ours.sources},
             problems=(*self.reader.problems, *objects.problems, *ours.problems, *problems),
-            notes=(*self.reader.notes, *_notes(objects.ignored)),
+            notes=(*self.reader.notes, *objects.notes, *_notes(objects.ignored)),
             counts=dict(sorted((objects.read + objects.ignored).items())),
             ignored=dict(sorted(objects.ignored.items())),
         )
@@ -161,7 +161,7 @@ class _Reading:
             self._route(data, origin)
             return
         if listed.kind.endswith("List"):
-            self._objects.add_list(listed, origin.label)
+            self._objects.add_list(listed, origin.label, data)
         else:
             self._route(data, origin)
 
@@ -215,7 +215,9 @@ class _Reading:
             case _, "":
                 self._take_kindless(plain(data), origin)
             case _:
-                self._objects.ignore(kind)
+                self._objects.add_unknown(
+                    data, group=group, kind=kind, source=origin.label, at=origin.place
+                )
 
     def _take_kindless(self, value: object, origin: Origin) -> None:
         if isinstance(value, dict) and configurations.is_device_config(value):
