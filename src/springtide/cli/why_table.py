@@ -44,6 +44,7 @@ def render(report: WhyReport, times: Times, style: Style) -> str:
     left_out = sum(len(each.pods) for each in asked[len(shown) :])
     more = f"{left_out} more pods; -o wide tells all of them." if left_out else ""
     sections = (
+        [] if report.pods else ["There is no pending pod to explain."],
         *(lines for each in shown for lines in _pod(each, style)),
         paragraph(more, width=style.width),
         _settled(settled, style),
@@ -167,9 +168,10 @@ def _groups(item: PodWhy, style: Style) -> list[str]:
 
 
 def _messages(item: PodWhy, style: Style) -> list[str]:
-    told = [("The scheduler says", item.message)]
-    if item.last_message and (item.fits or style.is_wide):
-        told.append(("The cluster's scheduler said last", item.last_message))
+    source = "The scheduler says" if item.message else "The cluster's scheduler said last"
+    told = [(source, item.last_message)]
+    if not item.last_message or style.is_wide:
+        told.append(("Predicted scheduler message", item.message))
     return [
         line
         for what, text in told
