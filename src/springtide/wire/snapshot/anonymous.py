@@ -69,7 +69,7 @@ class _Anonymizer:
         return self._config_map(value) if value.get("kind") == "ConfigMap" else self._map(value)
 
     def _map(self, value: Object, field: str = "") -> Object:
-        result = {}
+        result: Object = {}
         key = value.get("key")
         for name, each in value.items():
             if name == "values" and isinstance(each, list):
