@@ -78,7 +78,9 @@ def explain(pod: Pod, scene: Scene) -> Explained:
             refusal=refusal,
             sentence=sentence(pod, pod_class, refusal, rows, tables=tables, residents=residents),
         )
-        for refusal, rows in sorted(refused.items(), key=lambda item: -len(item[1]))
+        for refusal, rows in sorted(
+            refused.items(), key=lambda item: (-len(item[1]), item[0].is_unresolvable)
+        )
     ]
     found = Explained(pod_class=pod_class, verdicts=tuple(verdicts), residents=residents)
     if fitting:
