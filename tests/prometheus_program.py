@@ -16,12 +16,19 @@ from tests.exporting import exported
 
 
 @contextmanager
-def real(program: str, folder: Path, text: str, *, every: str = "200ms") -> Iterator[str]:
+def real(
+    program: str, folder: Path, text: str, *, every: str = "200ms", honor_labels: bool = False
+) -> Iterator[str]:
     """Run a real Prometheus that has scraped a page."""
     port = free_port()
     with exported(text) as target:
-        scrape = {"job_name": "pods", "scrape_interval": every, "scrape_timeout": every}
-        scrape["static_configs"] = [{"targets": [target]}]  # type: ignore[assignment]
+        scrape = {
+            "job_name": "pods",
+            "scrape_interval": every,
+            "scrape_timeout": every,
+            "honor_labels": honor_labels,
+            "static_configs": [{"targets": [target]}],
+        }
         folder.joinpath("prometheus.json").write_text(json.dumps({"scrape_configs": [scrape]}))
         process = subprocess.Popen(
             [

@@ -17,12 +17,15 @@ from springtide.replicas.snapshot import Complained, Tally
 
 COMPLAINTS_MAX = 20
 """So many of the latest are kept to be shown."""
+TIMED_OUT = "The store did not respond before the deadline."
+"""The reason logged for a TimeoutError, which has no message."""
 
 
 class Identity(msgspec.Struct, frozen=True, kw_only=True):
     """Who this member is. `index` is the number of a pod; where it is None, the order of all says it.
 
     `address` is where others of the application reach it, and `labels` what the application adds.
+    `namespace` is the pod's Kubernetes namespace; queries exclude series from other namespaces.
     """
 
     name: str
@@ -31,6 +34,7 @@ class Identity(msgspec.Struct, frozen=True, kw_only=True):
     service: str = ""
     address: str = ""
     labels: dict[str, str] = {}
+    namespace: str = ""
 
     @property
     def has_ordinal(self) -> bool:
@@ -102,7 +106,7 @@ class Context:
     def count_backend_error(self, operation: str, why: str) -> None:
         """Count and tell that the store did not do something."""
         self._backend_errors[operation] += 1
-        self.log("store_failed", is_fault=True, operation=operation, why=why)
+        self.log("store_failed", is_fault=True, operation=operation, why=why or TIMED_OUT)
 
     def count_exit(self, kind: str) -> None:
         """Count how this member ended."""

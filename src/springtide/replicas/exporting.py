@@ -12,7 +12,7 @@ import msgspec
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.usage import MachineUsage
 from springtide.engine.replicas.export import EXPECT, EXPECT_OBSERVED, STATEFUL_INDEX
-from springtide.engine.replicas.names import label_name, metric_name
+from springtide.engine.replicas.names import label_name, series_name
 from springtide.engine.replicas.pulling import received_ago_ms_max
 from springtide.engine.replicas.setup import policies
 from springtide.model.replicas.policy import MetricKind, Policy
@@ -202,7 +202,7 @@ def _by_metric(listed: Iterable[Policy]) -> dict[str, Policy]:
     """Return policies by what their metrics are called; of two for one metric the first observes."""
     found: dict[str, Policy] = {}
     for each in listed:
-        found.setdefault(metric_name(each.name, unit=each.unit, kind=each.kind), each)
+        found.setdefault(series_name(each), each)
     return found
 
 

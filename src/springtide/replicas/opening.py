@@ -72,6 +72,7 @@ def identity(document: ReplicasDocument, here: Here, *, log: Log) -> Identity:
         index=index,
         service=document.workload.service or document.workload.name,
         address=document.application.address or here.pod_ip,
+        namespace=here.namespace,
     )
 
 
@@ -152,6 +153,7 @@ async def _kubernetes(
         selector=entry.selector,
         ordinals_start=here.ordinals_start,
         port=entry.port,
+        container=entry.container,
         is_observing=settings.knobs.mode is Mode.OBSERVE,
     )
     pace = Pace(clock=machine.clock, calendar=machine.calendar, rng=machine.rng)
@@ -159,7 +161,7 @@ async def _kubernetes(
     cluster = kube.KubeCluster(connection, waiting=waiting)
     found = KubernetesStore(cluster, access, pace=pace)
     start = await _until_told(found.ordinals_start, machine)
-    return found, replace(here, ordinals_start=start)
+    return found, replace(here, ordinals_start=start, namespace=access.namespace)
 
 
 async def _until_told(ask: Callable[[], Awaitable[int]], machine: Machine) -> int:

@@ -162,7 +162,9 @@ class Pulls:
 
     def add(self, policy: Policy) -> PolicyPull:
         """Take one policy more, in the place of one of the same name."""
-        pull = PolicyPull(policy, joint_query(policy, asking(self._context.settings)))
+        namespace = self._context.identity.namespace
+        shared = msgspec.structs.replace(asking(self._context.settings), namespace=namespace)
+        pull = PolicyPull(policy, joint_query(policy, shared))
         self.pulls = {**self.pulls, policy.name: pull}
         return pull
 

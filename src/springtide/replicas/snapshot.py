@@ -26,8 +26,8 @@ class PolicyShown(msgspec.Struct, frozen=True, kw_only=True):
     down_unknown: str = ""
     words: str = ""
     is_checked: bool = True
-    up_per_replica: int = 0
-    down_per_replica: int = 0
+    up_per_replica: float = 0
+    down_per_replica: float = 0
     unknown_counts: dict[str, int] = {}
 
 

@@ -5,6 +5,7 @@ belongs. An error that still carries data is an error. Numbers beyond what a flo
 before anything is computed with them.
 """
 
+from collections.abc import Iterable
 from decimal import Decimal, InvalidOperation
 from http import HTTPStatus
 from typing import Final
@@ -38,6 +39,7 @@ class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
     error_type: str = ""
     error: str = ""
     warnings: list[str] | None = None
+    is_partial: bool = False
 
 
 class _Odd(Exception):
@@ -55,6 +57,15 @@ def read_answer(status: int, body: bytes) -> Answer:
     if envelope is None:
         return Unreadable("it is no envelope of Prometheus")
     return _refusal(envelope) or _content(envelope)
+
+
+def data_warnings(warnings: Iterable[str] | None, *, is_partial: bool) -> tuple[str, ...]:
+    """Return the warnings that mean data may be missing.
+
+    Thanos lists informational notes as warnings; VictoriaMetrics sets `isPartial` instead of warning.
+    """
+    found = tuple(each for each in warnings or () if not each.startswith("PromQL info:"))
+    return (*found, "the response is partial (isPartial)") if is_partial else found
 
 
 def _failure(status: int, body: bytes) -> Refused | HttpFailed:
@@ -82,7 +93,9 @@ def _content(envelope: _Envelope) -> Answered | Unreadable:
         series = _series(envelope.data)
     except _Odd as odd:
         return Unreadable(str(odd))
-    return Answered(series=series, warnings=tuple(envelope.warnings or ()))
+    return Answered(
+        series=series, warnings=data_warnings(envelope.warnings, is_partial=envelope.is_partial)
+    )
 
 
 def _series(data: object) -> tuple[Series, ...]:

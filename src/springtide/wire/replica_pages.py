@@ -36,8 +36,8 @@ class InputPage(_Page, frozen=True, kw_only=True):
     policy: str
     value: float | None = None
     at: str = ""
-    up_per_replica: int = 0
-    down_per_replica: int = 0
+    up_per_replica: int | float = 0
+    down_per_replica: int | float = 0
     up_unknown: str = ""
     down_unknown: str = ""
     why: str = ""

@@ -145,7 +145,7 @@ def _moving(scope: Scope) -> Iterator[Alert]:
         expression=f"max by ({WHOSE}, instance) ({scope.of('hpa_drain_overdue_seconds')}) > {DRAIN_OVERDUE_S_MAX}",
         summary=f"{_MEMBER} has not handed over for {{{{ $value | humanizeDuration }}}}.",
         description="It stays until it has, and so do all members below it. Look at what it still holds; if nothing can be "
-        "saved any more, release its protection by the operator's command.",
+        "saved any more, make its stateful check return false.",
     )
     yield Alert(
         name="SpringtideReplicasIndexAboveLimit",
@@ -165,9 +165,14 @@ def _moving(scope: Scope) -> Iterator[Alert]:
     )
 
 
+def _count_pods(series: str) -> str:
+    return f"count by ({WHOSE}) (count by ({WHOSE}, instance) ({series}))"
+
+
 def _seeing(scope: Scope) -> Iterator[Alert]:
-    pods = f"count by ({WHOSE}) ({scope.of('up')})"
-    spoken = f"count by ({WHOSE}) ({scope.of(_INDEX)})"
+    # `up` exists for every scrape target, and a pod may have several targets.
+    targets = scope.of("up") if scope.name else f'up{{{TARGET_NAME}!=""}}'
+    pods, spoken = _count_pods(targets), _count_pods(scope.of(_INDEX))
     yield Alert(
         name="SpringtideReplicasNumberMissing",
         expression=f"{pods} unless on ({WHOSE}) {scope.of(_EXPECTED)}",

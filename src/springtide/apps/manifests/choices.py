@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.errors import SpringtideError
+from springtide.engine.replicas import selectors
 from springtide.model.replicas.settings import ReplicaSettings
 from springtide.wire.k8s.scaled import Placed
 from springtide.wire.k8s.scaled_schema import Container, Workload
@@ -15,7 +16,7 @@ from springtide.wire.k8s.scaled_schema import Container, Workload
 Document = dict[str, Any]
 Version = tuple[int, int]
 
-NAMESPACE_LABEL: Final = "k8s_namespace_name"
+NAMESPACE_LABEL: Final = selectors.NAMESPACE_LABEL
 """The label by which the adapter knows the namespace of a sample."""
 TOLERANCE_SINCE: Final[Version] = (1, 33)
 TOLERANCE_ON_SINCE: Final[Version] = (1, 35)

@@ -9,6 +9,7 @@ import ssl
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from typing import Final
+from urllib.parse import urlsplit
 
 import httpx2
 import msgspec
@@ -54,7 +55,8 @@ class Prometheus(ClosesClient):
     def __init__(self, access: Access) -> None:
         self._access = access
         self._turns = asyncio.Semaphore(access.queries_max)
-        self._url = access.url.rstrip("/") + _PATH
+        url = urlsplit(access.url)
+        self._url = url._replace(path=url.path.rstrip("/") + _PATH).geturl()
         self.asked = 0
         limits = httpx2.Limits(
             max_connections=access.queries_max, max_keepalive_connections=access.queries_max

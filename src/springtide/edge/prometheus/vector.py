@@ -9,6 +9,7 @@ from typing import Annotated, Final
 import msgspec
 
 from springtide.edge.prometheus.errors import Malformed, Refused
+from springtide.wire.prometheus import data_warnings
 
 SERIES_MAX: Final = 200_000
 _OK: Final = 200
@@ -41,6 +42,7 @@ class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
     error_type: str = ""
     error: str = ""
     warnings: tuple[str, ...] | None = None
+    is_partial: bool = False
 
 
 _ENVELOPE: Final = msgspec.json.Decoder(_Envelope)
@@ -65,7 +67,9 @@ def read_vector(body: bytes, *, status: int = _OK) -> Vector:
         elements = _elements(envelope.data)
     except (msgspec.DecodeError, UnicodeDecodeError) as fault:
         raise Malformed(f"Prometheus answered values that cannot be read: {fault}.") from fault
-    return Vector(elements=elements, warnings=envelope.warnings or ())
+    return Vector(
+        elements=elements, warnings=data_warnings(envelope.warnings, is_partial=envelope.is_partial)
+    )
 
 
 def _elements(data: _Data) -> list[Element]:

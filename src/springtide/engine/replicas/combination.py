@@ -19,8 +19,8 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     policy: str
     up_total: Decimal | None = None
     down_total: Decimal | None = None
-    up_per_replica: int = 0
-    down_per_replica: int = 0
+    up_per_replica: float = 0
+    down_per_replica: float = 0
     is_required: bool = True
 
 

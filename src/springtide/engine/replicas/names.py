@@ -7,7 +7,7 @@ replaced here alike, so that a query finds what was exported.
 import re
 from typing import Final
 
-from springtide.model.replicas.policy import MetricKind
+from springtide.model.replicas.policy import MetricKind, Policy
 
 _NO_LABEL: Final = re.compile(r"[^A-Za-z0-9]+")
 _NO_METRIC: Final = re.compile(r"[^A-Za-z0-9:]+")
@@ -34,6 +34,13 @@ def metric_name(name: str, *, unit: str = "", kind: MetricKind = MetricKind.GAUG
     if word and not base.endswith(f"_{word}"):
         base = f"{base}_{word}"
     return base + total
+
+
+def series_name(policy: Policy) -> str:
+    """Return the name under which a policy's metric is exported and queried."""
+    if policy.has_exact_names:
+        return policy.name
+    return metric_name(policy.name, unit=policy.unit, kind=policy.kind)
 
 
 def _clean(name: str) -> str:

@@ -5,15 +5,16 @@ row that is absent is none: Prometheus drops the count and the age when the last
 the value lives on for as long as the query looks back.
 """
 
+import re
 from decimal import Decimal
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
-from springtide.engine.replicas.names import label_name, metric_name
-from springtide.engine.replicas.selectors import selector, selectors
-from springtide.model.replicas.matcher import Matcher
+from springtide.engine.replicas.names import label_name, series_name
+from springtide.engine.replicas.selectors import NAMESPACE_LABEL, quote, selector, selectors
+from springtide.model.replicas.matcher import Matcher, MatchOperator
 from springtide.model.replicas.policy import (
     Aggregation,
     Operator,
@@ -27,6 +28,8 @@ ROW_LABEL: Final = "hpa_q"
 VALUE_ROW: Final = "v"
 COUNT_ROW: Final = "n"
 AGE_ROW: Final = "age"
+FRESH_ROW: Final = "fresh"
+"""The value without stale members; present only while some heartbeat is stale."""
 HEARTBEAT: Final = "hpa_heartbeat_timestamp_seconds"
 BUILT_IN_LABELS: Final = ("deployment_environment_name", "service_namespace", "service_name")
 LOOK_BACK_PERMILLE: Final = 4500
@@ -44,6 +47,7 @@ class Asking(msgspec.Struct, frozen=True, kw_only=True):
     instance_label: str = "service_instance_id"
     export_interval_s: int = 10
     look_back_permille: int = LOOK_BACK_PERMILLE
+    namespace: str = ""
 
     @property
     def look_back_s(self) -> int:
@@ -57,13 +61,10 @@ def with_defaults(policy: Policy, asking: Asking) -> Policy:
     if policy.query:
         return policy
     labels = tuple(each for each in BUILT_IN_LABELS if each in _labels(policy, asking))
-    is_plain = policy.aggregation.operator is Operator.NONE
-    if is_plain and not labels:
-        return policy
     if not policy.functions and asking.look_back_s > 0:
         last = Wrapping(RangeFunction.LAST, asking.look_back_s)
         policy = replace(policy, functions=(last,))
-    if is_plain:
+    if policy.aggregation.operator is Operator.NONE:
         policy = replace(policy, aggregation=Aggregation(operator=Operator.SUM, by=labels))
     return policy
 
@@ -73,7 +74,7 @@ def value_query(policy: Policy, asking: Asking) -> str:
     if policy.query:
         return policy.query
     wrapped = _wrapped(_selector(policy, asking), policy.functions)
-    return _aggregated(wrapped, policy.aggregation)
+    return _aggregated(wrapped, policy)
 
 
 def joint_query(policy: Policy, asking: Asking) -> str:
@@ -85,6 +86,9 @@ def joint_query(policy: Policy, asking: Asking) -> str:
     if not count and not age:
         return value_query(policy, asking)
     rows = [(_living_query(policy, asking), VALUE_ROW), (count, COUNT_ROW), (age, AGE_ROW)]
+    if policy.has_heartbeat and not policy.query:
+        is_stale = f"{age} > {_age_max_s(policy)}"
+        rows.append((f"{_fresh_query(policy, asking)} and on () ({is_stale})", FRESH_ROW))
     return " or ".join(
         f'label_replace({query},"{ROW_LABEL}","{row}","","")' for query, row in rows if query
     )
@@ -99,37 +103,76 @@ def _living_query(policy: Policy, asking: Asking) -> str:
     back_s = sum(each.range_s for each in policy.functions)
     if policy.query or not policy.has_heartbeat or back_s <= 0:
         return value_query(policy, asking)
-    heartbeat = selector(HEARTBEAT, _matchers(policy, asking))
+    heartbeat = _heartbeat(policy, asking)
     member = f"on ({label_name(asking.instance_label)})"
     ended = f"(last_over_time({heartbeat}[{_duration(back_s)}]) unless {member} {heartbeat})"
     wrapped = _wrapped(_selector(policy, asking), policy.functions)
-    return _aggregated(f"{wrapped} unless {member} {ended}", policy.aggregation)
+    return _aggregated(f"{wrapped} unless {member} {ended}", policy)
+
+
+def _fresh_query(policy: Policy, asking: Asking) -> str:
+    """Return the query of the value over the members with a fresh heartbeat."""
+    wrapped = _wrapped(_selector(policy, asking), policy.functions)
+    member = label_name(asking.instance_label)
+    return _aggregated(f"{wrapped} and on ({member}) {_alive(policy, asking)}", policy)
 
 
 def _checks(policy: Policy, asking: Asking) -> tuple[str, str]:
     if policy.query:
         return policy.coverage_query, policy.age_query
-    per_member = f"count by ({label_name(asking.instance_label)})"
     if policy.has_heartbeat:
-        heartbeat = selector(HEARTBEAT, _matchers(policy, asking))
-        age_s_max = Decimal(policy.validity.data_age_max_ms) / 1000
-        alive = f"{heartbeat} > (time()-{age_s_max:f})"
-        return f"count({per_member}({alive}))", f"time()-min({heartbeat})"
+        return _coverage(policy, asking), f"time()-min({_heartbeat(policy, asking)})"
     raw = _selector(policy, asking)
-    return f"count({per_member}({raw}))", f"time()-min(timestamp({raw}))"
+    return _count(raw, label_name(asking.instance_label)), f"time()-min(timestamp({raw}))"
+
+
+def _coverage(policy: Policy, asking: Asking) -> str:
+    """Return the query that counts members with both a fresh heartbeat and a sample."""
+    member, alive = label_name(asking.instance_label), _alive(policy, asking)
+    if policy.validity.is_sparse or policy.validity.is_empty_zero:
+        return _count(alive, member)
+    samples = _selector(policy, asking)
+    if policy.functions:
+        # A range outlives a failed scrape, and a rate needs two samples: require both.
+        samples = f"({samples} and {_wrapped(samples, policy.functions)})"
+    joined = _count(f"{alive} and on ({member}) {samples}", member)
+    # An application that does not share its sidecar's member label is counted by scrape target.
+    targets = _count(samples, ",".join(sorted({member, "instance"})))
+    return f"{joined} or clamp_max({_count(alive, member)},scalar({targets} or vector(0)))"
+
+
+def _count(series: str, labels: str) -> str:
+    return f"count(count by ({labels})({series}))"
+
+
+def _age_max_s(policy: Policy) -> str:
+    return f"{Decimal(policy.validity.data_age_max_ms) / 1000:f}"
+
+
+def _alive(policy: Policy, asking: Asking) -> str:
+    return f"{_heartbeat(policy, asking)} > (time()-{_age_max_s(policy)})"
+
+
+def _heartbeat(policy: Policy, asking: Asking) -> str:
+    """Return the heartbeat selector, without labels that only the policy's metric has."""
+    shared = {NAMESPACE_LABEL, *BUILT_IN_LABELS, *_labels(replace(policy, selectors=()), asking)}
+    return selector(HEARTBEAT, (each for each in _matchers(policy, asking) if each.label in shared))
 
 
 def _selector(policy: Policy, asking: Asking) -> str:
-    name = metric_name(policy.name, unit=policy.unit, kind=policy.kind)
-    return selector(name, _matchers(policy, asking))
+    return selector(series_name(policy), _matchers(policy, asking))
 
 
 def _matchers(policy: Policy, asking: Asking) -> tuple[Matcher, ...]:
-    return selectors(
-        asking.workload,
-        added=(*asking.selectors, *policy.selectors),
-        without=(*asking.without_selectors, *policy.without_selectors),
-    )
+    shared = asking.selectors
+    if asking.namespace:
+        # The empty alternative keeps series from scrape jobs that add no namespace label.
+        own = f"{re.escape(asking.namespace)}|"
+        shared = (Matcher(label=NAMESPACE_LABEL, value=own, operator=MatchOperator.REGEX), *shared)
+    without = (*asking.without_selectors, *policy.without_selectors)
+    if policy.has_exact_names:
+        return selectors(asking.workload, added=shared, exact=policy.selectors, without=without)
+    return selectors(asking.workload, added=(*shared, *policy.selectors), without=without)
 
 
 def _labels(policy: Policy, asking: Asking) -> set[str]:
@@ -145,24 +188,27 @@ def _wrapped(inner: str, functions: tuple[Wrapping, ...]) -> str:
     return inner
 
 
-def _aggregated(inner: str, aggregation: Aggregation) -> str:
+def _aggregated(inner: str, policy: Policy) -> str:
+    aggregation = policy.aggregation
     match aggregation.operator:
         case Operator.NONE:
             return inner
         case Operator.COUNT_VALUES:
             label = aggregation.value_label
-            return f'count_values("{label}", {inner})' if label else inner
+            return f"count_values({quote(label)}, {inner})" if label else inner
         case Operator.TOPK | Operator.BOTTOMK as operator:
             return f"{operator}({aggregation.k}, {inner})" if aggregation.k > 0 else inner
         case operator:
-            return f"{operator}{_grouping(aggregation)}({inner})"
+            return f"{operator}{_grouping(policy)}({inner})"
 
 
-def _grouping(aggregation: Aggregation) -> str:
+def _grouping(policy: Policy) -> str:
+    aggregation = policy.aggregation
     word, labels = ("by", aggregation.by) if aggregation.by else ("without", aggregation.without)
     if not labels:
         return ""
-    return f" {word} ({','.join(label_name(each) for each in labels)}) "
+    names = labels if policy.has_exact_names else map(label_name, labels)
+    return f" {word} ({','.join(names)}) "
 
 
 def _duration(seconds: int) -> str:

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.replicas.queries import AGE_ROW, COUNT_ROW, ROW_LABEL, VALUE_ROW
+from springtide.engine.replicas.queries import AGE_ROW, COUNT_ROW, FRESH_ROW, ROW_LABEL, VALUE_ROW
 from springtide.model.replicas.answer import Answered, Series
 from springtide.model.replicas.policy import Reduction
 
@@ -22,6 +22,7 @@ class Rows(msgspec.Struct, frozen=True, kw_only=True):
     count: Decimal | None = None
     age_s: Decimal | None = None
     warnings: tuple[str, ...] = ()
+    fresh_values: tuple[Decimal, ...] = ()
 
 
 def rows_of(answer: Answered, reduction: Reduction) -> Rows:
@@ -33,6 +34,9 @@ def rows_of(answer: Answered, reduction: Reduction) -> Rows:
         count=_least(_labelled(answer.series, COUNT_ROW)),
         age_s=_largest(_labelled(answer.series, AGE_ROW)),
         warnings=answer.warnings,
+        fresh_values=tuple(
+            reduced(each, reduction) for each in _labelled(answer.series, FRESH_ROW)
+        ),
     )
 
 

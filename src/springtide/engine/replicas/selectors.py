@@ -15,17 +15,23 @@ from springtide.model.replicas.matcher import Matcher, MatchOperator
 from springtide.model.replicas.workload import Workload
 
 TARGET_NAME: Final = "hpa_target_name"
+NAMESPACE_LABEL: Final = "k8s_namespace_name"
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
 
 
 def selectors(
-    workload: Workload, *, added: Iterable[Matcher] = (), without: Iterable[str] = ()
+    workload: Workload,
+    *,
+    added: Iterable[Matcher] = (),
+    exact: Iterable[Matcher] = (),
+    without: Iterable[str] = (),
 ) -> tuple[Matcher, ...]:
-    """Return the matchers of a query, by label."""
+    """Return the matchers of a query, by label; the labels of `exact` are not normalized."""
     found = {each.label: each for each in _automatic(workload)}
     for each in added:
         label = label_name(each.label)
         found[label] = msgspec.structs.replace(each, label=label)
+    found.update((each.label, each) for each in exact)
     omitted = {label_name(each) for each in without}
     return tuple(found[label] for label in sorted(found) if label not in omitted)
 
@@ -40,10 +46,13 @@ def is_scoped(matchers: Iterable[Matcher]) -> bool:
 
 def selector(name: str, matchers: Iterable[Matcher]) -> str:
     """Return an instant selector: the metric's name, and its conditions if there are any."""
-    conditions = ",".join(
-        f'{each.label}{each.operator}"{each.value.translate(_ESCAPES)}"' for each in matchers
-    )
+    conditions = ",".join(f"{each.label}{each.operator}{quote(each.value)}" for each in matchers)
     return f"{name}{{{conditions}}}" if conditions else name
+
+
+def quote(text: str) -> str:
+    """Return a PromQL string literal."""
+    return f'"{text.translate(_ESCAPES)}"'
 
 
 def _automatic(workload: Workload) -> Iterable[Matcher]:

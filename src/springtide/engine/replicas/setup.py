@@ -122,6 +122,6 @@ def policy_windows_after_reload(
     return windows if _thresholds(before) == _thresholds(after) else PolicyWindows()
 
 
-def _thresholds(settings: ReplicaSettings) -> list[tuple[str, int, int]]:
+def _thresholds(settings: ReplicaSettings) -> list[tuple[str, float, float]]:
     listed = (*settings.built_in, *settings.custom)
     return [(each.name, each.up_per_replica, each.down_per_replica) for each in listed]

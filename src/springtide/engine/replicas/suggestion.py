@@ -10,19 +10,23 @@ from decimal import Decimal
 from springtide.model.replicas.rules import REPLICAS_MAX
 
 
-def suggest(total: Decimal, per_replica: int) -> int:
+def suggest(total: Decimal, per_replica: float) -> int:
     """Return the replicas that carry a total of at least zero; never less than one."""
     assert per_replica > 0
     assert total >= 0
     numerator, denominator = total.as_integer_ratio()
-    return _bounded(-(-numerator // (denominator * per_replica)), least=1)
+    # str() recovers the decimal that was configured: 2.1 / 0.7 is exactly 3.
+    threshold, scale = Decimal(str(per_replica)).as_integer_ratio()
+    return _bounded(-(-numerator * scale // (denominator * threshold)), least=1)
 
 
-def suggest_truncated(total: Decimal, per_replica: int) -> int:
+def suggest_truncated(total: Decimal, per_replica: float) -> int:
     """Return the replicas by the formula of older fleets; zero says that it does not know."""
     assert per_replica > 0
+    if per_replica != int(per_replica):
+        return suggest(total, per_replica)  # Truncation is defined for whole thresholds only.
     below = int(total) - 1
-    quotient = abs(below) // per_replica
+    quotient = abs(below) // int(per_replica)
     return _bounded((quotient if below >= 0 else -quotient) + 1, least=0)
 
 

@@ -87,12 +87,13 @@ def judge(policy: Policy, answer: Answer, circumstance: Circumstance) -> Judged:
         fault = _fault(answer)
         return Judged(up=fault, down=fault)
     rows = rows_of(answer, policy.reduction)
-    value = _value(policy, rows)
-    if isinstance(value, Unknown):
-        return Judged(up=value, down=value)
+    fresh = rows
+    if rows.fresh_values:
+        # Collectors repeat a dead member's last sample. The other members still justify a scale-up.
+        fresh = msgspec.structs.replace(rows, values=rows.fresh_values, age_s=Decimal(0))
     return Judged(
-        up=_judged(policy, value, rows, circumstance, Direction.UP),
-        down=_judged(policy, value, rows, circumstance, Direction.DOWN),
+        up=_judged(policy, fresh, circumstance, Direction.UP),
+        down=_judged(policy, rows, circumstance, Direction.DOWN),
     )
 
 
@@ -135,8 +136,11 @@ def _value(policy: Policy, rows: Rows) -> Verdict:
 
 
 def _judged(
-    policy: Policy, value: Decimal, rows: Rows, circumstance: Circumstance, direction: Direction
+    policy: Policy, rows: Rows, circumstance: Circumstance, direction: Direction
 ) -> Verdict:
+    value = _value(policy, rows)
+    if isinstance(value, Unknown):
+        return value
     doubts = (
         *_doubts_of_value(policy.validity, value),
         *_doubts_of_time(policy, rows, circumstance),
@@ -147,7 +151,10 @@ def _judged(
 
 
 def _doubts_of_value(validity: Validity, value: Decimal) -> Iterator[Unknown]:
-    least, most = validity.value_min, validity.value_max
+    least, most = (
+        None if each is None else Decimal(str(each))
+        for each in (validity.value_min, validity.value_max)
+    )
     if value < 0:
         yield Unknown(UnknownReason.NEGATIVE, f"The total is {value}, below zero.")
     if (least is not None and value < least) or (most is not None and value > most):

@@ -92,12 +92,13 @@ class Validity(msgspec.Struct, frozen=True, kw_only=True):
     clock_skew_max_ms: int = 30_000
     coverage_up_permille: int = 500
     coverage_down_permille: int = 1000
-    value_min: int | None = None
-    value_max: int | None = None
+    value_min: float | None = None
+    value_max: float | None = None
     is_empty_zero: bool = False
     is_zero_unknown: bool = False
     do_warnings_block_up: bool = False
     do_warnings_block_down: bool = True
+    is_sparse: bool = False
 
 
 class Fallback(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -121,8 +122,8 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     coverage_query: str = ""
     age_query: str = ""
     has_heartbeat: bool = True
-    up_per_replica: int = 0
-    down_per_replica: int = 0
+    up_per_replica: float = 0
+    down_per_replica: float = 0
     step_up_max: int = 0
     step_down_max: int = 0
     window_up_ms: int = 0
@@ -133,6 +134,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     reduction: Reduction = Reduction.LAST
     validity: Validity = Validity()
     fallback: Fallback = Fallback()
+    has_exact_names: bool = False
 
     @property
     def is_counted(self) -> bool:

@@ -224,9 +224,7 @@ def check_metric(metric: MetricEntry, path: Path, origin: Origin) -> None:
         reason = f"{len(metric.names)} names are too many; write at most {SERIES_MAX}."
         raise origin.fault((*path, "series"), reason)
     for each in metric.names:
-        if not _SERIES.fullmatch(each):
-            reason = f'"{each}" is no series of Prometheus; write letters, digits, _ and :.'
-            raise origin.fault((*path, "series"), reason)
+        check_series(each, (*path, "series"), origin)
     _check_labels(metric, path, origin)
     for name, text in (
         ("maxAge", metric.max_age), ("hold", metric.hold), ("refresh", metric.refresh),
@@ -240,6 +238,20 @@ def check_metric(metric: MetricEntry, path: Path, origin: Origin) -> None:
         raise origin.fault((*path, "aggregator"), reason)
 
 
+def check_label(label: str, path: Path, origin: Origin) -> None:
+    """Raise InvalidDocument for an invalid Prometheus label name."""
+    if not _LABEL.fullmatch(label):
+        reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
+        raise origin.fault(path, reason)
+
+
+def check_series(name: str, path: Path, origin: Origin) -> None:
+    """Raise InvalidDocument for an invalid Prometheus metric name."""
+    if not _SERIES.fullmatch(name):
+        reason = f'"{name}" is no series of Prometheus; write letters, digits, _ and :.'
+        raise origin.fault(path, reason)
+
+
 def _check_labels(metric: MetricEntry, path: Path, origin: Origin) -> None:
     given = [
         ("namespaceLabel", metric.namespace_label),
@@ -247,9 +259,8 @@ def _check_labels(metric: MetricEntry, path: Path, origin: Origin) -> None:
         *(("requiredSelector", each) for each in metric.required_selector),
     ]
     for name, label in given:
-        if label and not _LABEL.fullmatch(label):
-            reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
-            raise origin.fault((*path, name), reason)
+        if label:
+            check_label(label, (*path, name), origin)
     if not all(metric.required_selector) or not metric.required_selector:
         reason = "without one, samples of all workloads would count as one; name a label."
         raise origin.fault((*path, "requiredSelector"), reason)

@@ -76,8 +76,8 @@ class FunctionEntry(_Strict, frozen=True, kw_only=True):
 class ThresholdsEntry(_Strict, frozen=True, kw_only=True):
     """What one replica may carry before it grows, and below which it shrinks; zero is unused."""
 
-    up: int = 0
-    down: int = 0
+    up: int | float = 0
+    down: int | float = 0
 
 
 class StepsEntry(_Strict, frozen=True, kw_only=True):
@@ -101,12 +101,13 @@ class ValidityEntry(_Strict, frozen=True, kw_only=True):
     clock_skew_max: str = "30s"
     coverage_up_permille: int = 500
     coverage_down_permille: int = 1000
-    value_min: int | None = None
-    value_max: int | None = None
+    value_min: int | float | None = None
+    value_max: int | float | None = None
     empty_means: Literal["unknown", "zero"] = "unknown"
     zero_means: Literal["", "unknown", "zero"] = ""
     warnings_block_up: bool = False
     warnings_block_down: bool = True
+    sparse: bool = False
 
 
 class FallbackEntry(_Strict, frozen=True, kw_only=True):
@@ -130,6 +131,7 @@ class PolicyEntry(_Strict, frozen=True, kw_only=True):
     coverage_query: str = ""
     age_query: str = ""
     heartbeat: bool = True
+    exact_names: bool = False
     thresholds: ThresholdsEntry = ThresholdsEntry()
     step_max: StepsEntry = StepsEntry()
     window: WindowsEntry = WindowsEntry()

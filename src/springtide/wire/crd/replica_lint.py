@@ -107,6 +107,13 @@ def _of_policy(entry: PolicyEntry, path: Path) -> Iterator[tuple[Path, str]]:
             (*path, "functions"),
             "A counter only ever grows; take its rate or increase over a range.",
         )
+    grouping = (*entry.aggregation.by, *entry.aggregation.without) if entry.aggregation else ()
+    for name in (entry.metric, *entry.selectors, *grouping):
+        if "__" in name and not (entry.exact_names or entry.query):
+            yield (
+                (*path, "exactNames"),
+                f'Repeated underscores in "{name}" are collapsed; set this to true to keep them.',
+            )
     if _QUANTILE_OF_EACH.search(entry.query):
         yield (
             (*path, "query"),

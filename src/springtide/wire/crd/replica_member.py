@@ -48,6 +48,7 @@ class KubernetesEntry(_Strict, frozen=True, kw_only=True):
     kubeconfig: str = ""
     context: str = ""
     port: int = 0
+    container: str = ""
 
 
 class StoreEntry(_Strict, frozen=True, kw_only=True):

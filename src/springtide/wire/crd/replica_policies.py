@@ -4,6 +4,7 @@ A mean over members is no total: divided by what one replica carries it says not
 refused unless the document says that it is one.
 """
 
+import math
 import re
 from collections.abc import Mapping
 from typing import Final
@@ -21,6 +22,7 @@ from springtide.model.replicas.policy import (
     Wrapping,
 )
 from springtide.model.replicas.rules import REPLICAS_MAX
+from springtide.wire.crd.adapter import check_label, check_series
 from springtide.wire.crd.replica_entries import (
     FunctionEntry,
     MatcherEntry,
@@ -76,6 +78,8 @@ def read_policy(entry: PolicyEntry, reading: Reading, built_in: BuiltIn | None =
     _check_steps(entry, reading)
     _check_fallback(entry, reading)
     aggregation = _aggregation(entry, reading)
+    if entry.exact_names:
+        _check_exact_names(entry, aggregation, reading)
     return Policy(
         name=name,
         unit=entry.unit or (built_in.unit if built_in is not None else ""),
@@ -91,6 +95,7 @@ def read_policy(entry: PolicyEntry, reading: Reading, built_in: BuiltIn | None =
         coverage_query=entry.coverage_query,
         age_query=entry.age_query,
         has_heartbeat=entry.heartbeat,
+        has_exact_names=entry.exact_names,
         up_per_replica=entry.thresholds.up,
         down_per_replica=entry.thresholds.down,
         step_up_max=entry.step_max.up,
@@ -156,6 +161,15 @@ def _check_thresholds(entry: PolicyEntry, reading: Reading) -> None:
         raise origin.fault((*reading.path, *field), reason)
 
 
+def _check_exact_names(entry: PolicyEntry, aggregation: Aggregation, reading: Reading) -> None:
+    origin, path = reading.origin, reading.path
+    check_series(entry.metric, (*path, "metric"), origin)
+    for label in entry.selectors:
+        check_label(label, (*path, "selectors", Key(label)), origin)
+    for label in (*aggregation.by, *aggregation.without):
+        check_label(label, (*path, "aggregation"), origin)
+
+
 def _check_steps(entry: PolicyEntry, reading: Reading) -> None:
     for name, number in (("up", entry.step_max.up), ("down", entry.step_max.down)):
         if not 0 <= number <= REPLICAS_MAX:
@@ -188,6 +202,8 @@ def _aggregation(entry: PolicyEntry, reading: Reading) -> Aggregation:
     if found.operator is Operator.COUNT_VALUES and not found.value_label:
         reason = "count_values needs a label for the values; name one."
         raise reading.origin.fault((*path, "valueLabel"), reason)
+    if found.operator is Operator.COUNT_VALUES:
+        check_label(found.value_label, (*path, "valueLabel"), reading.origin)
     return Aggregation(
         operator=found.operator,
         by=found.by,
@@ -211,6 +227,9 @@ def _validity(entry: ValidityEntry, reading: Reading, built_in: BuiltIn | None) 
         if not 0 <= permille <= PERMILLE:
             raise origin.fault((*path, name), f"{permille} is not from 0 to 1000; correct it.")
     least, most = entry.value_min, entry.value_max
+    for name, bound in (("valueMin", least), ("valueMax", most)):
+        if isinstance(bound, float) and math.isnan(bound):
+            raise origin.fault((*path, name), "NaN is not a bound; write a number.")
     if least is not None and most is not None and least > most:
         raise origin.fault((*path, "valueMin"), f"{least} is above valueMax, {most}; lower it.")
     age_ms = max(EXPORTS_MISSED * reading.export_interval_ms, DATA_AGE_MIN_MS)
@@ -228,6 +247,7 @@ def _validity(entry: ValidityEntry, reading: Reading, built_in: BuiltIn | None) 
         value_max=most,
         is_empty_zero=entry.empty_means == "zero",
         is_zero_unknown=is_zero_unknown,
+        is_sparse=entry.sparse,
         do_warnings_block_up=entry.warnings_block_up,
         do_warnings_block_down=entry.warnings_block_down,
     )

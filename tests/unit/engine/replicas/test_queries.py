@@ -74,10 +74,8 @@ def test_functions_of_ones_own_stay_alone() -> None:
     assert found == "sum without (pod) (max_over_time(x[1h]))"
 
 
-def test_without_a_label_to_sum_by_a_policy_stays_as_it_is() -> None:
-    policy = Policy(name="x")
-
-    assert with_defaults(policy, BARE) == policy
+def test_a_built_in_policy_is_summed_without_grouping_labels() -> None:
+    assert value_query(with_defaults(Policy(name="x"), BARE), BARE) == "sum(last_over_time(x[45s]))"
 
 
 def test_a_query_of_ones_own_is_taken_as_it_stands() -> None:
@@ -126,12 +124,17 @@ def test_value_count_and_age_are_asked_for_together() -> None:
     asking = Asking(workload=Workload(name="W"))
     scope = '{hpa_target_name="W"}'
     heartbeat = f"hpa_heartbeat_timestamp_seconds{scope}"
+    alive, member = f"{heartbeat} > (time()-60)", "(service_instance_id)"
 
     assert joint_query(Policy(name="x"), asking) == (
         f'label_replace(x{scope},"hpa_q","v","","") or '
-        f"label_replace(count(count by (service_instance_id)({heartbeat} > (time()-60))),"
+        f"label_replace(count(count by {member}({alive} and on {member} x{scope})) or "
+        f"clamp_max(count(count by {member}({alive})),"
+        f"scalar(count(count by (instance,service_instance_id)(x{scope})) or vector(0))),"
         '"hpa_q","n","","") or '
-        f'label_replace(time()-min({heartbeat}),"hpa_q","age","","")'
+        f'label_replace(time()-min({heartbeat}),"hpa_q","age","","") or '
+        f"label_replace(x{scope} and on {member} {alive} and on () (time()-min({heartbeat}) > 60),"
+        '"hpa_q","fresh","","")'
     )
 
 

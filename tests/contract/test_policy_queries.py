@@ -1,0 +1,120 @@
+"""Generated policy queries and alerts, evaluated by a real Prometheus."""
+
+import asyncio
+import shutil
+
+import pytest
+from msgspec.structs import replace
+
+from springtide.apps.manifests.alerts import Scope, alerts
+from springtide.edge.machine import MachineCalendar
+from springtide.edge.prometheus import Access, Prometheus
+from springtide.engine.replicas.queries import HEARTBEAT, joint_query
+from springtide.engine.replicas.setup import asking, policies
+from springtide.engine.replicas.verdicts import Circumstance, Unknown, judge
+from tests.manifesting import settings
+from tests.prometheus_program import asked, real
+
+
+def samples(metric, values, *, workload="chat", member="service_instance_id", **labels):
+    """Return one sample per member in the exposition format."""
+    labels |= {"hpa_target_name": workload}
+    shared = ",".join(f'{name}="{value}"' for name, value in labels.items())
+    return "".join(
+        f'{metric}{{{shared},{member}="m{index}"}} {value}\n' for index, value in enumerate(values)
+    )
+
+
+@pytest.fixture(scope="module")
+def url(tmp_path_factory):
+    program = shutil.which("prometheus")
+    if program is None:
+        pytest.skip("there is no prometheus on the path")
+    now = MachineCalendar().unix_s()
+    page = [
+        samples(HEARTBEAT, [now] * 3),
+        samples("partial", [90] * 2),
+        samples("rooms", [10] * 3, kind="voice"),
+        samples("rooms", [5] * 3, kind="text"),
+        samples("by_target", [90] * 3, member="instance"),
+        samples("by_target_partial", [90] * 2, member="instance"),
+        samples("shared", [1] * 3, k8s_namespace_name="my-staging"),
+        samples("shared", [600] * 3, k8s_namespace_name="prod"),
+        samples("a__b", [2] * 3, c__d="e"),
+        samples("hpa_rule_cpu_permillage", [500] * 3),
+        samples(HEARTBEAT, [now, now, now - 200], workload="crashed"),
+        samples("rooms", [150, 150, 90], workload="crashed"),
+    ]
+    for workload, indexes in (("chat", [1, 2, 3]), ("crashed", [1, 2])):
+        pods = {"workload": workload, "member": "instance"}
+        page += [samples("up", [1] * 3, job=job, **pods) for job in ("sidecar", "application")]
+        page += [
+            samples(name, indexes, **pods) for name in ("hpa_stateful_index", "hpa_expect_replicas")
+        ]
+    with real(
+        program, tmp_path_factory.mktemp("prometheus"), "".join(page), honor_labels=True
+    ) as found:
+        yield found
+
+
+def verdicts(url, configured, workload="chat"):
+    """Return the total or the rejection reason, for scaling up and down."""
+    found = settings(workload={"name": workload, "kind": "", "apiVersion": ""}, policies=configured)
+    (policy,) = policies(found)
+
+    async def query():
+        async with Prometheus(Access(url=url, timeout_s=20)) as client:
+            return await client.answer(
+                joint_query(policy, replace(asking(found), namespace="my-staging"))
+            )
+
+    answer = asyncio.run(query())
+    judged = judge(
+        policy,
+        answer,
+        Circumstance(now_ms=int(MachineCalendar().unix_s() * 1000), members_expected=3),
+    )
+    return tuple(
+        each.label if isinstance(each, Unknown) else each for each in (judged.up, judged.down)
+    )
+
+
+def summed(metric, **fields):
+    return {"custom": [{"metric": metric, "aggregation": {"operator": "sum"}, **fields}]}
+
+
+LAST = [{"name": "last_over_time", "range": "1m"}]
+CASES = {
+    "a member lacks the metric": (summed("partial"), (180, "coverage")),
+    "a member lacks it over a range": (summed("partial", functions=LAST), (180, "coverage")),
+    "sparse": (summed("partial", validity={"sparse": True}), (180, 180)),
+    "empty means zero": (summed("nothing", validity={"emptyMeans": "zero"}), (0, 0)),
+    "no member label": (summed("by_target"), (270, 270)),
+    "no member label, a target is down": (summed("by_target_partial"), (180, "coverage")),
+    "selector on the metric's own label": (summed("rooms", selectors={"kind": "voice"}), (30, 30)),
+    "another namespace": (summed("shared"), (3, 3)),
+    "all namespaces": (summed("shared", withoutSelectors=["k8s_namespace_name"]), (1803, 1803)),
+    "exact names": (summed("a__b", selectors={"c__d": "e"}, exactNames=True), (6, 6)),
+    "built-in": ({"cpu": {}}, (1500, 1500)),
+}
+
+
+@pytest.mark.parametrize(("configured", "expected"), CASES.values(), ids=CASES)
+def test_policy_verdicts(url, configured, expected):
+    assert verdicts(url, configured) == expected
+
+
+def test_fresh_members_justify_a_scale_up_while_one_is_stale(url):
+    assert verdicts(url, summed("rooms"), "crashed") == (300, "stale")
+
+
+@pytest.mark.parametrize(("scope", "expected"), [(Scope(), ["crashed"]), (Scope(name="chat"), [])])
+def test_alerts_ignore_unrelated_targets_and_second_ports(url, scope, expected):
+    firing = {
+        alert.name.removeprefix("SpringtideReplicas"): [
+            each.metric.get("hpa_target_name") for each in asked(url, alert.expression).elements
+        ]
+        for alert in alerts(scope)
+    }
+
+    assert (firing["NumberMissing"], firing["IndexMissing"]) == ([], expected)
