@@ -50,7 +50,10 @@ def container(**fields: Any) -> Json:
         "name": "chat",
         "image": "registry.invalid/chat:1",
         "ports": [{"name": "metrics", "containerPort": 9100}],
-        "env": [{"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+        "env": [
+            {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+            {"name": "POD_NAMESPACE", "value": NAMESPACE},
+        ],
         "lifecycle": {"preStop": HOOK},
         **fields,
     }

@@ -1,5 +1,5 @@
 # Put the authority that signed tls.crt into caBundle, as base64. A cluster has one server of external metrics only:
-# where there is one already, name it as `upstream` in the configuration before this replaces it.
+# if KEDA or another server owns it, read "Running with KEDA" in docs/adapter.md before applying this file.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:

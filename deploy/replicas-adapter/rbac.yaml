@@ -82,3 +82,7 @@ subjects:
   - kind: ServiceAccount
     name: horizontal-pod-autoscaler
     namespace: kube-system
+  # An `upstream` such as KEDA authorizes the adapter's own account.
+  - kind: ServiceAccount
+    name: springtide-replicas-adapter
+    namespace: kube-system

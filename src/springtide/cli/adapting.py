@@ -88,5 +88,6 @@ def _other(entry: UpstreamEntry, origin: Origin) -> Other:
         url=entry.url,
         timeout_s=seconds(entry.timeout, ("upstream", "timeout"), origin=origin),
         token_file=entry.token_file,
+        server_name=entry.tls.server_name,
         tls=client_tls(entry.url, entry.tls, ("upstream", "tls"), origin=origin),
     )

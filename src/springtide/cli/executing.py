@@ -197,5 +197,6 @@ def _hook(entry: WebhookEntry, workload: str, timeout_s: float, origin: Origin) 
         timeout_s=timeout_s,
         token_file=entry.token_file,
         headers=entry.headers,
+        server_name=entry.tls.server_name,
         tls=client_tls(url, entry.tls, path, origin=origin),
     )

@@ -107,6 +107,8 @@ def _choices(wanted: Mapping[str, Any], given: Given) -> Choices:
     store, process = given.document.store, given.document.process
     cluster = None if store is None else store.kubernetes
     is_elsewhere = store is not None and cluster is None
+    application = given.document.application
+    port = "" if wanted["prestop_port"] else process.metrics_bind_address.rpartition(":")[2]
     return Choices(
         namespace=wanted["namespace"],
         selector=_selector(wanted["selector"], "--selector"),
@@ -115,6 +117,10 @@ def _choices(wanted: Mapping[str, Any], given: Given) -> Choices:
         reaches=store is None or process.prestop_on_metrics or bool(wanted["prestop_port"]),
         service_account=wanted["service_account"],
         container=wanted["container"],
+        is_sidecar=bool(application.ready or application.stateful or application.events),
+        app_containers=tuple(dict.fromkeys(wanted["app_container"])),
+        prestop_number=int(port) if port.isdecimal() else 0,
+        uses_custom_metrics=wanted["metrics_api"] == "custom",
         ordinals_start=wanted["ordinals_start"],
         kubernetes=_version(wanted["kubernetes_version"]),
         fallback=None if fallback is None else Fallback(fallback),

@@ -71,6 +71,20 @@ REPLICAS_MAX: Final = 2**31 - 1
     help="The container of the member.",
 )
 @click.option(
+    "--app-container",
+    multiple=True,
+    metavar="NAME",
+    show_default="all others, if the member is a sidecar",
+    help="A container that must keep running until the member has drained. May be repeated.",
+)
+@click.option(
+    "--metrics-api",
+    type=NearestChoice(("external", "custom")),
+    default="external",
+    show_default=True,
+    help="The metrics API that the autoscaler reads. Use custom if KEDA serves external metrics.",
+)
+@click.option(
     "--ordinals-start",
     type=click.IntRange(0, REPLICAS_MAX),
     show_default="what the workload says, or 0",
@@ -132,7 +146,7 @@ REPLICAS_MAX: Final = 2**31 - 1
     default="",
     metavar="NAME",
     show_default="the port of the metrics",
-    help="The port that answers /hpa/prestop.",
+    help="Name or number of the port that serves /hpa/prestop.",
 )
 @click.option(
     "--stop-time",

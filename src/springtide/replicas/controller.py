@@ -16,7 +16,7 @@ import msgspec
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.lines import Log
 from springtide.edge.store import Store, StoreFault
-from springtide.engine.replicas.label_messages import StopAsked
+from springtide.engine.replicas.label_messages import AvailabilityChanged, StopAsked
 from springtide.engine.replicas.phases import Phase
 from springtide.engine.replicas.protection import Recovered
 from springtide.model.replicas.knobs import Mode
@@ -134,6 +134,16 @@ class ReplicaController:
     ) -> None:
         """Ask this whether the member still holds state: objects, requests in flight, connections."""
         self._context.checks.set_stateful(_callback(check, is_blocking, timeout_s))
+
+    def set_available(self, *, is_available: bool) -> None:
+        """Withdraw Target while the application cannot take state; Ready and the floor stay."""
+        self._parts.labelling.tell(
+            AvailabilityChanged(is_available=is_available, cause="application")
+        )
+
+    async def report(self, message: str) -> None:
+        """Report a problem in the log, in the status and as a `complaint` event."""
+        await self._context.complain(message)
 
     def subscribe(
         self,

@@ -18,6 +18,7 @@ from springtide.edge.store import (
 )
 from springtide.engine.replicas.label_messages import StatusKnown, StatusLost
 from springtide.engine.replicas.leadership import StandingSeen
+from springtide.engine.replicas.losses import LossDetector
 from springtide.engine.replicas.members import first_leader, living
 from springtide.engine.replicas.protection import MemberLost, MembersSeen, RecordsSeen
 from springtide.engine.replicas.recovery import Source
@@ -34,6 +35,7 @@ from springtide.replicas.recovering import Recovering
 
 TOLD_MAX: Final = 100_000
 """So much may be told and not yet taken; a store tells some tens a second at most."""
+LOSS_POLL_S: Final = 0.25
 
 
 class Following:
@@ -62,6 +64,7 @@ class Following:
         self._numbering = numbering
         self._discoveries = discoveries
         self._told: asyncio.Queue[StoreTold] = asyncio.Queue(TOLD_MAX)
+        self._losses = LossDetector(context.boot)
         self.everybody: tuple[Member, ...] = ()
         self.members: tuple[Member, ...] = ()
         self.leader = ""
@@ -75,8 +78,16 @@ class Following:
     async def run(self) -> Never:
         """Take what was told, until cancelled."""
         while True:
-            await self._take(await self._told.get())
-            self._context.stirred.set()
+            try:
+                async with asyncio.timeout(LOSS_POLL_S if self._losses.has_suspects else None):
+                    told = await self._told.get()
+            except TimeoutError:
+                pass
+            else:
+                await self._take(told)
+                self._context.stirred.set()
+            if self._told.empty() and not self.away_why:
+                await self._report_losses()
 
     def stand(self) -> None:
         """Tell the election whether this member may lead, and its place."""
@@ -123,7 +134,7 @@ class Following:
                 await self._take_members(members)
             case RecordsRead(records=records):
                 event = RecordsSeen(records=records, cause="store")
-                await self._take_losses(self._labelling.tell_records(event))
+                self._suspect(self._labelling.tell_records(event))
             case LockRead(token=token, holder=holder):
                 self.leader = holder
                 self._electing.see_lock(token)
@@ -135,16 +146,21 @@ class Following:
                 assert_never(told)
 
     def _confirmed(self) -> None:
+        if self.away_why:
+            self._pause_losses()
         self.away_why = ""
         self.confirmed_ms = self._context.times.now_ms()
         self._recovering.note(Source.STORE, is_away=False)
 
     async def _take_status(self, told: StatusRead | StatusDamaged) -> None:
         self._confirmed()
+        had_status = self._leading.status is not None
         await self._leading.see(told)
         status = self._leading.status
         if isinstance(told, StatusRead) and told.status is None:
             self._labelling.tell(StatusLost(cause="deleted"))
+            if had_status:
+                self._pause_losses()
         elif status is not None:
             self._labelling.tell(StatusKnown(status=status, cause="store"))
         self.stand()
@@ -163,22 +179,33 @@ class Following:
             self.leader = "" if first is None else first.name
             self._electing.see_lock(ABSENT if self._order.is_ours else OTHERS)
         seen = MembersSeen(living=living(self.members), cause="store")
-        losses = self._labelling.tell_records(seen)
+        if context.boot in self._labelling.protection.living - seen.living:
+            context.log("registration_lost", is_fault=True)
+            self._pause_losses()
+        self._suspect(self._labelling.tell_records(seen))
         self.stand()
         await context.listeners.tell(occurrences.MembersChanged(everybody))
-        await self._take_losses(losses)
 
-    async def _take_losses(self, commands: tuple[object, ...]) -> None:
+    def _suspect(self, commands: tuple[object, ...]) -> None:
         for command in commands:
             if isinstance(command, MemberLost):
-                words = (
-                    f"Number {command.index} is gone and may hold state: "
-                    f"{command.record.member} did not drain."
-                )
-                await self._context.complain(words)
-                await self._context.listeners.tell(
-                    occurrences.MemberLost(index=command.index, record=command.record)
-                )
+                self._losses.suspect(command, now_ms=self._context.times.steady_ms())
+
+    def _pause_losses(self) -> None:
+        context = self._context
+        self._losses.pause(now_ms=context.times.steady_ms(), lease_ms=context.settings.lease_ttl_ms)
+
+    async def _report_losses(self) -> None:
+        context = self._context
+        for loss in self._losses.confirm(
+            self._labelling.protection, now_ms=context.times.steady_ms()
+        ):
+            await context.complain(
+                f"Number {loss.index} is gone and may hold state: {loss.record.member} did not drain."
+            )
+            await context.listeners.tell(
+                occurrences.MemberLost(index=loss.index, record=loss.record)
+            )
 
     def _place(self) -> int:
         """Return how many living members are to lead before this one."""

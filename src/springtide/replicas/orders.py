@@ -51,7 +51,19 @@ class Orders:
         self._parts.labelling.tell(ShutdownPlanned(at_ms=at_ms, cause=CAUSE))
 
     async def release(self, index: int, *, operator: str) -> str:
-        """Give up the record of a number whose state is lost or elsewhere; return what was said of it."""
+        """Give up the record of a number whose state is lost or elsewhere; return what was said of it.
+
+        Raises ValueError while the member is running and Ready, because it would restore the record.
+        """
+        record = self._parts.labelling.protection.records.get(index)
+        if record is not None and any(
+            each.boot == record.boot and each.is_alive and each.is_ready
+            for each in self._parts.following.members
+        ):
+            raise ValueError(
+                f"Member {record.member} is still registered and Ready, so index {index} stays protected. "
+                "Make its stateful check return false, or stop it and release the index once it is reported lost."
+            )
         event = Released(index=index, operator=operator, cause=CAUSE)
         commands = self._parts.labelling.tell_records(event)
         words = " ".join(each.words for each in commands if isinstance(each, Audit))

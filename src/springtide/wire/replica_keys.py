@@ -5,6 +5,7 @@ own; the records are the same, as who may hold state does not depend on who deci
 """
 
 from typing import Final
+from urllib.parse import quote
 
 import msgspec
 
@@ -88,9 +89,19 @@ def value_key(place: Place, key: ValueKey) -> str:
     return f"{base}/{key.subkey}" if key.subkey else base
 
 
-def member_keys(discovery: str, *, name: str, id: int, type_id: int, type_name: str) -> list[str]:  # noqa: A002
-    """Return all keys under which a member is found; each holds the same."""
+def member_keys(
+    discovery: str,
+    *,
+    name: str,
+    id: int,  # noqa: A002
+    type_id: int,
+    type_name: str,
+    environment: str | None = None,
+) -> list[str]:
+    """Return all keys of a member, in the subfolder of an environment if one is given."""
     leaf = f"{name}-{id}"
+    if environment is not None:
+        leaf = f"env={quote(environment, safe='')}/{leaf}"
     folders = ["by_id", "by_name"]
     folders += [f"by_type_id/{type_id}"] if type_id else []
     folders += [f"by_type_name/{type_name}"] if type_name else []

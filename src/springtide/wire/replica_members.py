@@ -22,6 +22,7 @@ _OURS: Final = frozenset({TARGET_LABEL, READY_LABEL, HAS_ORDINAL, NAME, KIND, AP
 _INDEX: Final = "hpa_member_index"
 _STARTED: Final = "hpa_member_started_ms"
 _STOPPING: Final = "hpa_member_stopping"
+_ENVIRONMENT: Final = "hpa_member_environment"
 _WHOLE: Final = {False: "0", True: "1"}
 _ID_MAX: Final = 2**64 - 1
 
@@ -59,7 +60,7 @@ def write_member(member: Member, workload: Workload, *, type_id: int = 0) -> byt
         api_version=workload.api_version,
         kind=workload.kind,
         labels=_labels(member, workload),
-        annotations=_annotations(member),
+        annotations={**_annotations(member), _ENVIRONMENT: workload.environment},
     )
     return msgspec.json.encode(
         _Document(
@@ -96,6 +97,14 @@ def read_member(data: bytes) -> Member:
         is_ready=labels.get(READY_LABEL) == "1",
         labels={key: value for key, value in labels.items() if key not in _OURS},
     )
+
+
+def read_environment(data: bytes) -> str | None:
+    """Return a member's environment; None if its document does not record one."""
+    try:
+        return _decoded(data, _Document, "member").metadata.annotations.get(_ENVIRONMENT)
+    except MalformedObject:
+        return None
 
 
 def write_record(record: Record) -> bytes:

@@ -34,6 +34,7 @@ class Other(msgspec.Struct, frozen=True, kw_only=True):
     timeout_s: float = 3.0
     token_file: str = ""
     tls: ssl.SSLContext | None = None
+    server_name: str = ""
 
 
 class Upstream(ClosesClient):
@@ -44,7 +45,14 @@ class Upstream(ClosesClient):
         limits = httpx2.Limits(
             max_connections=CONNECTIONS_MAX, max_keepalive_connections=CONNECTIONS_MAX
         )
-        super().__init__(opened({"Accept": "application/json"}, tls=other.tls, limits=limits))
+        super().__init__(
+            opened(
+                {"Accept": "application/json"},
+                tls=other.tls,
+                limits=limits,
+                server_name=other.server_name,
+            )
+        )
 
     async def ask(self, namespace: str, metric: str, query: Sequence[tuple[str, str]]) -> Reply:
         """Return what the other server answers, or raise Apart."""

@@ -20,25 +20,36 @@ PERIOD_S: Final = 15
 def autoscaler(settings: ReplicaSettings, choices: Choices) -> Document:
     """Return the autoscaler of a workload."""
     workload = settings.workload
+    metric = _object_metric if choices.uses_custom_metrics else _metric
     return {
         "apiVersion": "autoscaling/v2",
         "kind": "HorizontalPodAutoscaler",
         "metadata": {"name": workload.name, "namespace": choices.namespace},
         "spec": {
-            "scaleTargetRef": {
-                "apiVersion": workload.api_version,
-                "kind": workload.kind,
-                "name": workload.name,
-            },
+            "scaleTargetRef": _reference(settings),
             "minReplicas": settings.limits.least,
             "maxReplicas": settings.limits.most,
-            "metrics": [_metric(each, settings) for each in METRICS],
+            "metrics": [metric(each, settings) for each in METRICS],
             "behavior": {
                 "scaleUp": _scale_up(settings, choices),
                 "scaleDown": _scale_down(choices),
             },
         },
     }
+
+
+def _reference(settings: ReplicaSettings) -> Document:
+    workload = settings.workload
+    return {"apiVersion": workload.api_version, "kind": workload.kind, "name": workload.name}
+
+
+def _object_metric(name: str, settings: ReplicaSettings) -> Document:
+    metric = {
+        "name": name,
+        "selector": {"matchLabels": {"hpa_target_kind": settings.workload.kind}},
+    }
+    source = {"describedObject": _reference(settings), "metric": metric, "target": dict(TARGET)}
+    return {"type": "Object", "object": source}
 
 
 def _metric(name: str, settings: ReplicaSettings) -> Document:

@@ -55,6 +55,9 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
     cluster. A container that `has_hook` keeps its own preStop. Members that do not meet in the cluster
     and are not coordinated there are not `in_cluster` and need no rights; a hook `reaches` them unless
     their process keeps it to itself.
+
+    If the member `is_sidecar`, its `app_containers` need the preStop hook too, except for the `hooked_containers`
+    that have one. They use `prestop_number`, because the kubelet resolves port names per container.
     """
 
     namespace: str = ""
@@ -76,6 +79,12 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
     grace_s_min: int = 0
     monitor_labels: Mapping[str, str] = {}
     ca_bundle: bytes = b""
+    is_sidecar: bool = False
+    is_native_sidecar: bool = False
+    app_containers: tuple[str, ...] = ()
+    hooked_containers: tuple[str, ...] = ()
+    prestop_number: int = 0
+    uses_custom_metrics: bool = False
 
     @property
     def has_tolerance(self) -> bool:
@@ -93,6 +102,11 @@ def settled(
     chosen = container_of(manifest, choices.container)
     account = "" if pod.service_account_name in NO_ACCOUNTS else pod.service_account_name
     start = choices.ordinals_start
+    port = choices.prestop_port or choices.metrics_port
+    others = tuple(
+        each.name for each in pod.containers if each is not chosen and choices.is_sidecar
+    )
+    app_containers = choices.app_containers or others
     return replace(
         choices,
         namespace=_namespace(choices.namespace, manifest, name),
@@ -100,15 +114,30 @@ def settled(
         service_account=choices.service_account or account or name,
         container=choices.container or (chosen.name if chosen is not None else name),
         ordinals_start=manifest.spec.ordinals.start if start is None else start,
-        prestop_port=choices.prestop_port or choices.metrics_port,
+        prestop_port=port,
+        prestop_number=_port_number(chosen, port, choices.prestop_number) if app_containers else 0,
+        is_native_sidecar=chosen in pod.init_containers,
+        app_containers=app_containers,
+        hooked_containers=tuple(each.name for each in pod.containers if each.lifecycle.pre_stop),
         has_hook=chosen is not None and bool(chosen.lifecycle.pre_stop),
     )
 
 
 def container_of(manifest: Workload, name: str) -> Container | None:
     """Return the container of the member: that of the name, or the first."""
-    every = manifest.spec.template.spec.containers
+    every = manifest.spec.template.spec.long_running
     return next((each for each in every if not name or each.name == name), None)
+
+
+def _port_number(member: Container | None, port: str, default: int) -> int:
+    declared = {each.name: each.container_port for each in member.ports} if member else {}
+    number = int(port) if port.isdecimal() else declared.get(port, default)
+    if not number:
+        raise Unchosen(
+            f'The preStop hook of the application needs the number of the port "{port}": '
+            "pass it with --prestop-port."
+        )
+    return number
 
 
 def _namespace(chosen: str, manifest: Workload, name: str) -> str:

@@ -40,7 +40,7 @@ def _all(settings: ReplicaSettings, choices: Choices) -> Iterator[Document]:
     yield monitor(settings, choices)
     yield prometheus_rule(settings, choices)
     if choices.ca_bundle:
-        yield registration(choices.ca_bundle)
+        yield registration(choices.ca_bundle, is_custom=choices.uses_custom_metrics)
     # Two that scale one workload would fight.
     if choices.fallback is not Fallback.EXECUTOR:
         yield autoscaler(settings, choices)

@@ -17,6 +17,7 @@ class Rule(StrEnum):
     ACCOUNT = "account"
     PRESTOP = "preStop"
     NAME = "name"
+    NAMESPACE = "namespace"
     ORDINALS = "ordinals"
     PORT = "port"
     MAX = "max"

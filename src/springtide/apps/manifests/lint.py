@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from springtide.apps.manifests.choices import TOLERANCE_ON_SINCE, Choices
+from springtide.apps.manifests.choices import NAMESPACE_LABEL, TOLERANCE_ON_SINCE, Choices
 from springtide.apps.manifests.finding import Finding, Rule, warning
 from springtide.apps.manifests.lint_autoscaler import lint_autoscaler
 from springtide.apps.manifests.lint_workload import lint_workload
@@ -63,6 +63,9 @@ def _all(
     yield from _configuration(settings, choices, origin)
     if target is not None:
         yield from lint_workload(target, settings, choices)
+    elif choices.is_sidecar and not choices.app_containers:
+        reason = "the patch cannot add a preStop hook to the application; pass --workload or --app-container."
+        yield warning(origin, Rule.PRESTOP, ("application",), reason)
     for each in scaled.autoscalers:
         if _is_about(each.value, settings, choices):
             yield from lint_autoscaler(each, settings, choices)
@@ -74,6 +77,10 @@ def _configuration(
     if settings.knobs.mode is Mode.OBSERVE:
         reason = "nobody says how many replicas are wanted, so an autoscaler holds; write active in the second step."
         yield warning(origin, Rule.OBSERVE, ("mode",), reason)
+    for policy in (*settings.built_in, *settings.custom):
+        if policy.query and "namespace" not in policy.query:
+            reason = f'the query of {policy.name} spans all namespaces; add {NAMESPACE_LABEL}="{choices.namespace}".'
+            yield warning(origin, Rule.NAMESPACE, ("policies",), reason)
     if not choices.reaches:
         reason = "a preStop hook asks /hpa/prestop beside the metrics, where it is not; write true."
         yield warning(origin, Rule.REACH, ("process", "prestopOnMetrics"), reason)

@@ -88,8 +88,8 @@ def _bounds(
 def _metric(
     found: Placed[Autoscaler], metric: Metric, path: Path, workload: str
 ) -> Iterator[Finding]:
-    name = metric.external.metric.name
-    if metric.type != "External" or name not in METRICS:
+    name = metric.source.metric.name
+    if metric.type not in {"External", "Object"} or name not in METRICS:
         what = name or metric.type
         reason = (
             f"{what} is no number of replicas that is wanted or needed, and the largest counts; "
@@ -97,9 +97,13 @@ def _metric(
         )
         yield _mended(found, Rule.FOREIGN, path, reason)
         return
-    inner: Path = (*path, "external")
-    yield from _target(found, metric.external, (*inner, "target"))
-    yield from _selector(found, metric.external, (*inner, "metric", "selector"), workload)
+    inner: Path = (*path, metric.type.lower())
+    yield from _target(found, metric.source, (*inner, "target"))
+    if metric.type == "External":
+        yield from _selector(found, metric.external, (*inner, "metric", "selector"), workload)
+    elif metric.object.described_object != found.value.spec.scale_target_ref:
+        reason = "this is not the workload being scaled; make it equal to scaleTargetRef."
+        yield _mended(found, Rule.SCOPE, (*inner, "describedObject"), reason)
 
 
 def _target(found: Placed[Autoscaler], external: External, path: Path) -> Iterator[Finding]:
@@ -128,7 +132,7 @@ def _selector(
 
 
 def _missing(found: Placed[Autoscaler]) -> Iterator[Finding]:
-    given = {each.external.metric.name for each in found.value.spec.metrics}
+    given = {each.source.metric.name for each in found.value.spec.metrics}
     for name in METRICS:
         if name not in given:
             reason = f"{name} is missing, and only both together keep what holds state; add it."

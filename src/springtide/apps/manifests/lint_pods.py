@@ -1,11 +1,11 @@
 """Lint of what a workload makes its pods of: time to hand over, who they are, and whose labels are whose."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from springtide.apps.manifests.choices import NO_ACCOUNTS, Choices, container_of
 from springtide.apps.manifests.finding import Finding, Printed, Rule, fault, warning
-from springtide.apps.manifests.patch import ORDINALS_START, POD_NAME, PRESTOP
+from springtide.apps.manifests.patch import ORDINALS_START, POD_NAME, POD_NAMESPACE, PRESTOP
 from springtide.apps.manifests.times import drain_s, grace_s
 from springtide.model.replicas.member import READY_LABEL, TARGET_LABEL
 from springtide.model.replicas.settings import ReplicaSettings
@@ -24,21 +24,51 @@ def lint_pods(
     yield from _labels(target)
     yield from _grace(target, settings, choices)
     yield from _account(target, choices)
+    pod = target.value.spec.template.spec
     container = container_of(target.value, choices.container)
     if container is None:
-        known = ", ".join(each.name for each in target.value.spec.template.spec.containers)
-        yield fault(
-            target.origin,
-            Rule.CONTAINER,
-            (*_POD, "containers"),
-            f'none is called "{choices.container}", which --container names; there are {known}.',
-        )
+        yield _unknown_container(target, "--container", choices.container, pod.long_running)
         return
-    index = target.value.spec.template.spec.containers.index(container)
-    place: Path = (*_POD, "containers", index)
+    place: Path
+    if container in pod.containers:
+        place = (*_POD, "containers", pod.containers.index(container))
+    else:
+        place = (*_POD, "initContainers", pod.init_containers.index(container))
     yield from _hook(target, container, place)
     yield from _environment(target, container, (*place, "env"), choices)
     yield from _port(target, choices)
+    others = {each.name: each for each in pod.containers if each is not container}
+    for name in choices.app_containers:
+        if name in others:
+            yield from _application_hook(target, others[name])
+        else:
+            yield _unknown_container(target, "--app-container", name, others.values())
+
+
+def _unknown_container(
+    target: Placed[Workload], option: str, name: str, candidates: Iterable[Container]
+) -> Finding:
+    known = ", ".join(each.name for each in candidates) or "no others"
+    reason = f'none is called "{name}", which {option} names; there are {known}.'
+    return fault(target.origin, Rule.CONTAINER, (*_POD, "containers"), reason)
+
+
+def _application_hook(target: Placed[Workload], container: Container) -> Iterator[Finding]:
+    place: Path = (*_POD, "containers", target.value.spec.template.spec.containers.index(container))
+    path: Path = (*place, "lifecycle", "preStop")
+    match container.lifecycle.pre_stop:
+        case hook if not hook:
+            reason = (
+                f"{container.name} gets SIGTERM before the member has drained; call {PRESTOP} here."
+            )
+            yield warning(target.origin, Rule.PRESTOP, path, reason, mended_by=Printed.PATCH)
+        case {"httpGet": {"port": str(port)}} if all(each.name != port for each in container.ports):
+            reason = (
+                f'{container.name} has no port named "{port}", so the hook fails; use the number.'
+            )
+            yield warning(target.origin, Rule.PRESTOP, (*path, "httpGet", "port"), reason)
+        case _:
+            yield from _hook(target, container, place)
 
 
 def _labels(target: Placed[Workload]) -> Iterator[Finding]:
@@ -129,6 +159,17 @@ def _environment(
             f"a member does not learn the name of its pod; add {POD_NAME} from metadata.name.",
             mended_by=Printed.PATCH,
         )
+    if POD_NAMESPACE not in given:
+        yield warning(
+            target.origin,
+            Rule.NAMESPACE,
+            path,
+            (
+                "load from a workload of the same name in another namespace would be counted; "
+                f"add {POD_NAMESPACE} from metadata.namespace."
+            ),
+            mended_by=Printed.PATCH,
+        )
     start = choices.ordinals_start or 0
     told = given.get(ORDINALS_START, "") or "0"
     if told != str(start):
@@ -145,7 +186,7 @@ def _environment(
 
 
 def _port(target: Placed[Workload], choices: Choices) -> Iterator[Finding]:
-    containers = target.value.spec.template.spec.containers
+    containers = target.value.spec.template.spec.long_running
     if all(port.name != choices.metrics_port for each in containers for port in each.ports):
         yield warning(
             target.origin,

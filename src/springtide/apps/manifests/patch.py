@@ -23,13 +23,23 @@ PRESTOP: Final = "/hpa/prestop"
 def patch(settings: ReplicaSettings, choices: Choices) -> Document:
     """Return the patch of a workload."""
     workload = settings.workload
-    hook = {"lifecycle": {"preStop": {"httpGet": _prestop(settings, choices)}}}
+    port = choices.prestop_port
+    hook = _hook(settings, choices, int(port) if port.isdecimal() else port)
     container = {
         "name": choices.container,
         "env": list(environment(settings, choices)),
         # A hook can be of one kind only, and to replace another would take something away.
         **({} if choices.has_hook else hook),
     }
+    # The kubelet stops containers in parallel, and a hook delays only its own container.
+    applications = [
+        {"name": name, **_hook(settings, choices, choices.prestop_number, "&exit=true")}
+        for name in choices.app_containers
+        if name not in choices.hooked_containers
+    ]
+    lists = {"containers": [container, *applications]}
+    if choices.is_native_sidecar:
+        lists = {"initContainers": [container], "containers": applications}
     return {
         "apiVersion": workload.api_version,
         "kind": workload.kind,
@@ -39,7 +49,7 @@ def patch(settings: ReplicaSettings, choices: Choices) -> Document:
                 "spec": {
                     "serviceAccountName": choices.service_account,
                     "terminationGracePeriodSeconds": grace_s(settings, choices),
-                    "containers": [container],
+                    **{name: each for name, each in lists.items() if each},
                 }
             }
         },
@@ -60,6 +70,9 @@ def _from_field(name: str, path: str) -> Document:
     return {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}
 
 
-def _prestop(settings: ReplicaSettings, choices: Choices) -> Document:
+def _hook(
+    settings: ReplicaSettings, choices: Choices, port: str | int, query: str = ""
+) -> Document:
     waits_s = max(drain_s(settings), grace_s(settings, choices) - choices.stop_s)
-    return {"path": f"{PRESTOP}?timeout={waits_s}", "port": choices.prestop_port}
+    request = {"path": f"{PRESTOP}?timeout={waits_s}{query}", "port": port}
+    return {"lifecycle": {"preStop": {"httpGet": request}}}

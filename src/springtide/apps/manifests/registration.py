@@ -14,15 +14,16 @@ GROUP: Final = "external.metrics.k8s.io"
 VERSION: Final = "v1beta1"
 
 
-def registration(ca_bundle: bytes) -> Document:
+def registration(ca_bundle: bytes, *, is_custom: bool = False) -> Document:
     """Return the registration, with the authority that signed the adapter's certificate as PEM."""
+    group, version = ("custom.metrics.k8s.io", "v1beta2") if is_custom else (GROUP, VERSION)
     return {
         "apiVersion": "apiregistration.k8s.io/v1",
         "kind": "APIService",
-        "metadata": {"name": f"{VERSION}.{GROUP}"},
+        "metadata": {"name": f"{version}.{group}"},
         "spec": {
-            "group": GROUP,
-            "version": VERSION,
+            "group": group,
+            "version": version,
             "groupPriorityMinimum": 100,
             "versionPriority": 100,
             "caBundle": base64.b64encode(ca_bundle).decode(),

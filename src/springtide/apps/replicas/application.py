@@ -12,6 +12,7 @@ from typing import Any, Final, Never, assert_never
 
 import msgspec
 
+from springtide.apps.replicas.liveness import probe_application
 from springtide.apps.replicas.pages import member_page
 from springtide.edge.http import Calling, HttpFault
 from springtide.edge.lines import Log
@@ -65,6 +66,15 @@ class Application:
             self._woken.clear()
             while self._news:
                 await self._tell(self._news.popleft())
+
+    async def probe(self, controller: ReplicaController) -> None:
+        """Probe the application until cancelled, if it has a check."""
+        if self._entry.ready or self._entry.stateful:
+            await probe_application(controller, self._is_ready)
+
+    async def _is_ready(self) -> bool:
+        answer = await self._calling.yes_or_no(self._entry.ready or self._entry.stateful)
+        return answer or not self._entry.ready
 
     def _check(self, url: str) -> Callable[[], Any]:
         return lambda: self._calling.yes_or_no(url)

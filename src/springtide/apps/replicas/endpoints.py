@@ -85,7 +85,10 @@ PRESTOP: Final = Endpoint(
         400: Content(media_type=TEXT, description="The time makes no sense."),
         **_STRANGER,
     },
-    parameters=(Parameter(name="timeout", description="In seconds; 60 if it is left out."),),
+    parameters=(
+        Parameter(name="timeout", description="In seconds; 60 if it is left out."),
+        Parameter(name="exit", description="If true, the process exits after draining."),
+    ),
 )
 REPLICAS: Final = _order("/v1/replicas", "Expect so many replicas, whatever the load", OrderAsked)
 SCHEDULE: Final = _order("/v1/schedule", "Let the running round come later", ScheduleAsked)

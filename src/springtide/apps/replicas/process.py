@@ -1,6 +1,7 @@
 """One member as a process beside its application: it follows, is served, and ends when it is drained."""
 
 import asyncio
+import signal
 from typing import Final
 
 import msgspec
@@ -23,6 +24,7 @@ from springtide.replicas import ReplicaController
 from springtide.replicas.stopping import until_told
 
 BODIES_BYTES: Final = 1 << 20
+SIGTERM_WAIT_S: Final = 10.0
 
 
 class Endpoints(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,15 +62,30 @@ class Process:
         async with asyncio.TaskGroup() as group:
             for server, socket in zip(servers, sockets, strict=True):
                 group.create_task(server.serve(sockets=[socket]))
-            news = group.create_task(self._application.run())
+            background = [
+                group.create_task(self._application.run()),
+                group.create_task(self._application.probe(self._controller)),
+                group.create_task(self._exit_after_drain()),
+            ]
             await self._controller.start()
             self._log("serving", host=endpoints.calls.host, port=endpoints.calls.port)
             was_drained = await until_told(self._controller, grace_s=self._grace_s)
             for server in servers:
                 server.should_exit = True
-            news.cancel()
+            for task in background:
+                task.cancel()
         self._log("stopped", was_drained=was_drained)
         return was_drained
+
+    async def _exit_after_drain(self) -> None:
+        """Exit if the kubelet stopped only the application, as it does after a failed liveness probe.
+
+        A drain is final, so the member needs a restart to serve again.
+        """
+        await self._surface.exit_requested.wait()
+        await self._controller.drained()
+        await asyncio.sleep(SIGTERM_WAIT_S)
+        signal.raise_signal(signal.SIGTERM)
 
     def _server(self, routes: tuple[Route, ...], guard: Guard) -> uvicorn.Server:
         application = Application(

@@ -1,12 +1,13 @@
 """Numbers as calls of a server, which says which members there are and makes it so many.
 
-An order carries a key of workload, generation and number: a server that remembers keys does nothing twice. A
+An order carries an idempotency key that only its retries share: a server that remembers keys does nothing twice. A
 call whose answer does not come may have had its effect, and so may one that ends with a fault of the server.
 Redirects are not followed, so that no token goes anywhere else.
 """
 
 import asyncio
 import ssl
+import uuid
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Final
@@ -26,6 +27,8 @@ from springtide.wire.observations import read_observation
 ANSWER_BYTES_MAX: Final = 1 << 20
 CONNECTIONS_MAX: Final = 2
 KEY: Final = "Idempotency-Key"
+ACCEPTED_MAX: Final = 6
+"""An order that was accepted this often without taking effect is placed again under a new key."""
 _SUCCESS: Final = range(200, 300)
 _REFUSED: Final = range(300, 500)
 _MAYBE: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT})
@@ -41,6 +44,7 @@ class Hook(msgspec.Struct, frozen=True, kw_only=True):
     token_file: str = ""
     headers: Mapping[str, str] = {}
     tls: ssl.SSLContext | None = None
+    server_name: str = ""
 
 
 class _Body(msgspec.Struct, frozen=True):
@@ -51,14 +55,25 @@ class _Body(msgspec.Struct, frozen=True):
     keep: tuple[int, ...]
 
 
+class _PendingOrder(msgspec.Struct, kw_only=True):
+    """An order whose effect has not been observed yet; `gap` is how many members it is away."""
+
+    name: str
+    desired: int
+    gap: int
+    nonce: str = msgspec.field(default_factory=lambda: uuid.uuid4().hex[:12])
+    accepted: int = 0
+
+
 class Webhook(ClosesClient):
     """One server, to be closed by leaving its block."""
 
     def __init__(self, hook: Hook) -> None:
         self._hook = hook
+        self._pending: _PendingOrder | None = None
         limits = httpx2.Limits(max_connections=CONNECTIONS_MAX, max_keepalive_connections=0)
         headers = {"Accept": "application/json", **hook.headers}
-        super().__init__(opened(headers, tls=hook.tls, limits=limits))
+        super().__init__(opened(headers, tls=hook.tls, limits=limits, server_name=hook.server_name))
 
     async def observe(self) -> Observation:
         """Return what the server says there is."""
@@ -70,17 +85,28 @@ class Webhook(ClosesClient):
         if status not in _SUCCESS:
             raise Unobservable(f"{url} answered with code {status}.")
         try:
-            return read_observation(body)
+            observation = read_observation(body)
         except MalformedObject as fault:
             raise Unobservable(f"What {url} answers cannot be read: {fault}") from fault
+        if (pending := self._pending) is not None:
+            before, pending.gap = pending.gap, abs(pending.desired - len(observation.members))
+            if not 0 < pending.gap <= before:
+                self._pending = None
+        return observation
 
     async def scale(self, order: ScaleOrder) -> None:
         """Tell the server how many there are to be."""
         hook = self._hook
         body = _Body(hook.workload, order.generation, order.desired, order.current, order.keep)
-        key = f"{quote(hook.workload, safe='')}/{order.generation}/{order.desired}"
+        name = f"{quote(hook.workload, safe='')}/{order.generation}/{order.desired}"
+        pending = self._pending
+        if pending is None or pending.name != name or pending.accepted >= ACCEPTED_MAX:
+            gap = abs(order.desired - order.current)
+            pending = self._pending = _PendingOrder(name=name, desired=order.desired, gap=gap)
+        key = f"{name}/{pending.nonce}"
         status, _ = await self._sent("POST", hook.url, body=msgspec.json.encode(body), key=key)
         if status in _SUCCESS:
+            pending.accepted += 1
             return
         what = f"{hook.url} answered with code {status}."
         if status in _REFUSED and status not in _MAYBE:

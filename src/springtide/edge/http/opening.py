@@ -27,14 +27,20 @@ def opened(
     tls: ssl.SSLContext | None,
     limits: httpx2.Limits,
     timeout: httpx2.Timeout = UNTIMED,
+    server_name: str = "",
 ) -> httpx2.AsyncClient:
     """Return a client; raises ValueError, ImportError or InvalidURL for a proxy that cannot be one."""
+
+    async def set_server_name(request: httpx2.Request) -> None:
+        request.extensions["sni_hostname"] = server_name
+
     return httpx2.AsyncClient(
         headers={**AGENT, **headers},
         verify=tls or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
         limits=limits,
         mounts=LOOPBACK,
         timeout=timeout,
+        event_hooks={"request": [set_server_name]} if server_name else None,
     )
 
 
@@ -58,6 +64,9 @@ class ClosesClient:
 
 def words(fault: BaseException) -> str:
     """Return what happened in the words of the lowest layer that has any."""
+    if isinstance(fault, httpx2.LocalProtocolError):
+        # Its message quotes the header value, which may be a secret.
+        return "the request is not valid HTTP; check headers and token files for line breaks"
     layers = [fault]
     while (below := layers[-1].__cause__ or layers[-1].__context__) is not None:
         layers.append(below)

@@ -47,6 +47,7 @@ class Access(msgspec.Struct, frozen=True, kw_only=True):
     headers: Mapping[str, str] = {}
     tls: ssl.SSLContext | None = None
     queries_max: int = QUERIES_MAX
+    server_name: str = ""
 
 
 class Prometheus(ClosesClient):
@@ -61,7 +62,9 @@ class Prometheus(ClosesClient):
         limits = httpx2.Limits(
             max_connections=access.queries_max, max_keepalive_connections=access.queries_max
         )
-        super().__init__(opened(access.headers, tls=access.tls, limits=limits))
+        super().__init__(
+            opened(access.headers, tls=access.tls, limits=limits, server_name=access.server_name)
+        )
 
     async def query(self, text: str, *, unix_s: float | None = None) -> Vector:
         """Return what a query comes to, now or at some time; or raise PrometheusFault."""

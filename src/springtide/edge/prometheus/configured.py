@@ -16,6 +16,7 @@ def prometheus_access(
         timeout_s=seconds(entry.timeout, (*path, "timeout"), origin=origin),
         token_file=entry.token_file,
         headers=entry.headers,
+        server_name=entry.tls.server_name,
         tls=client_tls(entry.url, entry.tls, (*path, "tls"), origin=origin),
         queries_max=entry.queries,
     )

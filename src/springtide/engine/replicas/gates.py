@@ -39,6 +39,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     stop_target_ms: int | None = None
     stop_ready_ms: int | None = None
     shutdown_ms: int | None = None
+    is_available: bool = True
 
     @property
     def is_stopping(self) -> bool:
@@ -70,9 +71,12 @@ def gates(rules: LabelRules, plan: Plan, look: Looked) -> Gates:
     ready_left_ms = _earliest(_leaving_ready(rules, plan, is_held=is_held))
     is_let_in = look.ready in {Check.YES, Check.ABSENT}
     return Gates(
-        may_be_target=stays and not is_held and is_past(_start_ms(rules, plan)),
+        may_be_target=stays
+        and plan.is_available
+        and not is_held
+        and is_past(_start_ms(rules, plan)),
         may_be_ready=stays and not is_held and is_let_in and is_past(_ready_ms(rules, plan, look)),
-        has_target_left=is_past(target_left_ms),
+        has_target_left=is_past(target_left_ms) or not plan.is_available,
         has_ready_left=is_past(ready_left_ms),
         ready_left_ms=ready_left_ms,
     )

@@ -63,6 +63,13 @@ class ShutdownPlanned(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     cause: str
 
 
+class AvailabilityChanged(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """The application became unreachable, or is back."""
+
+    is_available: bool
+    cause: str
+
+
 class PublishLabels(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """Write both labels, before anybody is told."""
 
@@ -98,7 +105,15 @@ class WarnUnprotected(msgspec.Struct, frozen=True, gc=False):
     """Tell an operator, once, that nothing says whether this member holds state."""
 
 
-Event: TypeAlias = Looked | StatusKnown | StatusLost | IndexKnown | StopAsked | ShutdownPlanned
+Event: TypeAlias = (
+    Looked
+    | StatusKnown
+    | StatusLost
+    | IndexKnown
+    | StopAsked
+    | ShutdownPlanned
+    | AvailabilityChanged
+)
 Command: TypeAlias = (
     PublishLabels | TargetChanged | ReadyChanged | Protect | Drained | WarnUnprotected
 )

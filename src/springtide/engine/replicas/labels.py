@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from springtide.engine.replicas.gates import Gates, LabelRules, Plan, gates
 from springtide.engine.replicas.label_messages import (
+    AvailabilityChanged,
     Check,
     Command,
     Drained,
@@ -61,18 +62,21 @@ def step(rules: LabelRules, state: Labels, event: Event) -> Stepped:
     match event:
         case Looked():
             return _looked(rules, state, event)
-        case StatusKnown(status=status):
-            return _planned(state, replace(state.plan, status=status, is_status_known=True)), ()
-        case StatusLost():
-            return _planned(state, replace(state.plan, is_status_known=False)), ()
         case IndexKnown(index=index):
             return _numbered(state, index)
+        case StatusKnown(status=status):
+            plan = replace(state.plan, status=status, is_status_known=True)
+        case StatusLost():
+            plan = replace(state.plan, is_status_known=False)
         case ShutdownPlanned(at_ms=at_ms):
-            return _planned(state, replace(state.plan, shutdown_ms=at_ms)), ()
+            plan = replace(state.plan, shutdown_ms=at_ms)
+        case AvailabilityChanged(is_available=is_available):
+            plan = replace(state.plan, is_available=is_available)
         case StopAsked():
-            return _planned(state, _stopping(rules, state.plan, event)), ()
+            plan = _stopping(rules, state.plan, event)
         case _:
             assert_never(event)
+    return _planned(state, plan), ()
 
 
 def _planned(state: Labels, plan: Plan) -> Labels:

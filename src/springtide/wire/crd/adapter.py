@@ -14,7 +14,7 @@ import msgspec
 from springtide.base.durations import SECOND_NS, MalformedDuration, parse_duration_ns
 from springtide.wire import strict
 from springtide.wire.origin import Origin
-from springtide.wire.validation import Path
+from springtide.wire.validation import Key, Path
 
 API_VERSION: Final = "springtide.io/v1alpha1"
 KIND: Final = "ReplicasAdapterConfiguration"
@@ -25,6 +25,8 @@ QUERIES_MAX: Final = 1000
 _METRIC: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?")
 _SERIES: Final = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*")
 _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_HEADER_NAME: Final = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
+_HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
 
 
 class Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
@@ -181,6 +183,18 @@ def check_server(entry: PrometheusEntry | UpstreamEntry, path: Path, origin: Ori
     """Raise InvalidDocument for what is wrong about a server."""
     check_address(entry.url, (*path, "url"), origin)
     check_positive(entry.timeout, (*path, "timeout"), origin)
+    if isinstance(entry, PrometheusEntry):
+        check_headers(entry.headers, (*path, "headers"), origin)
+
+
+def check_headers(headers: Mapping[str, str], path: Path, origin: Origin) -> None:
+    """Raise InvalidDocument for a header that cannot be sent, without quoting its value."""
+    for name, value in headers.items():
+        if not _HEADER_NAME.fullmatch(name):
+            raise origin.fault(path, "a header name is invalid; use letters, digits and hyphens.")
+        if not _HEADER_VALUE.fullmatch(value):
+            reason = "the value must be printable ASCII; remove line breaks and surrounding spaces."
+            raise origin.fault((*path, Key(name)), reason)
 
 
 def check_address(url: str, path: Path, origin: Origin) -> None:

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from springtide.wire.crd.adapter import ClientTlsEntry, PrometheusEntry
+from springtide.wire.crd.adapter import ClientTlsEntry, PrometheusEntry, check_headers
 from springtide.wire.crd.replica_times import second_ms, whole_ms
 from springtide.wire.origin import Origin
 from springtide.wire.validation import Path
@@ -121,6 +121,7 @@ def check_member(entry: Member, origin: Origin) -> None:
     if entry.prometheus is not None:
         _check_url(entry.prometheus.url, ("prometheus", "url"), origin)
         whole_ms(entry.prometheus.timeout, origin, ("prometheus", "timeout"), least_ms=100)
+        check_headers(entry.prometheus.headers, ("prometheus", "headers"), origin)
 
 
 def check_etcd(entry: EtcdEntry, origin: Origin, path: Path) -> None:

@@ -112,6 +112,9 @@ class _Status(msgspec.Struct, frozen=True):
     conditions: tuple[_Condition, ...] = ()
     pod_ip: str = msgspec.field(default="", name="podIP")
     containers: tuple[_Container, ...] = msgspec.field(default=(), name="containerStatuses")
+    init_containers: tuple[_Container, ...] = msgspec.field(
+        default=(), name="initContainerStatuses"
+    )
 
 
 class _Pod(msgspec.Struct, frozen=True):
@@ -131,6 +134,7 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
     if not metadata.name:
         raise MalformedObject("metadata.name", "the pod has no name; give it one.")
     ours = [each for each in status.containers if container in ("", each.name)]
+    ours += [each for each in status.init_containers if each.name == container]
     labels = {key: metadata.labels.get(key, "") for key in (TARGET_LABEL, READY_LABEL)}
     return ReplicaPod(
         name=metadata.name,

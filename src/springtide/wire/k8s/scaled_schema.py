@@ -24,6 +24,7 @@ class Port(Read, frozen=True):
     """A port of a container."""
 
     name: str = ""
+    container_port: int = 0
 
 
 class Container(Read, frozen=True):
@@ -33,6 +34,7 @@ class Container(Read, frozen=True):
     env: tuple[EnvVar, ...] = ()
     ports: tuple[Port, ...] = ()
     lifecycle: Lifecycle = Lifecycle()
+    restart_policy: str = ""
 
 
 class PodSpec(Read, frozen=True):
@@ -41,6 +43,13 @@ class PodSpec(Read, frozen=True):
     containers: tuple[Container, ...] = ()
     service_account_name: str = ""
     termination_grace_period_seconds: int = 30
+    init_containers: tuple[Container, ...] = ()
+
+    @property
+    def long_running(self) -> tuple[Container, ...]:
+        """Return the regular containers, then the native sidecars."""
+        sidecars = (each for each in self.init_containers if each.restart_policy == "Always")
+        return (*self.containers, *sidecars)
 
 
 class Template(Read, frozen=True):
@@ -129,11 +138,23 @@ class External(Read, frozen=True):
     target: Target = Target()
 
 
+class ObjectMetric(External, frozen=True):
+    """A metric of the custom metrics API that describes one object."""
+
+    described_object: Reference = Reference()
+
+
 class Metric(Read, frozen=True):
     """One of the metrics that an autoscaler takes the largest of."""
 
     type: str = ""
     external: External = External()
+    object: ObjectMetric = ObjectMetric()
+
+    @property
+    def source(self) -> External:
+        """Return the name and target of an External or Object metric."""
+        return self.object if self.type == "Object" else self.external
 
 
 class Rules(Read, frozen=True):

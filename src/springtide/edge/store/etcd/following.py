@@ -92,6 +92,7 @@ class Following:
                     self._confirm(),
                     self._membership.keep(),
                     self._until_other(looked_at),
+                    self._until_failover(),
                 ):
                     group.create_task(work)
         except* Compacted:
@@ -103,6 +104,10 @@ class Following:
     async def _until_other(self, looked_at: frozenset[Folder]) -> Never:
         await self._looking.until_other(looked_at)
         raise Dropped("Other values are to be watched.")
+
+    async def _until_failover(self) -> Never:
+        await self._gateway.wait_for_failover()
+        raise Dropped("The endpoint of the watch failed.")
 
     async def _watch(self) -> Never:
         stream = watched(self._gateway, self._mirror.spans, self._mirror.seen)
@@ -118,6 +123,7 @@ class Following:
             self._mirror.reach(told.watch_id - FIRST_WATCH, each.kv.mod_revision)
         self._watched_to = max(self._watched_to, revision)
         self._know(told.header)
+        self._membership.seen(self._mirror)
         self._teller.changed(changed)
 
     async def _confirm(self) -> Never:

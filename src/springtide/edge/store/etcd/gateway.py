@@ -1,12 +1,12 @@
 """Calls to etcd's JSON gateway, at whichever endpoint answers.
 
-One that cannot be connected to is left for the next; a call that was sent is not sent again, as nobody
+One that cannot be connected to is left for the next; a write that was sent is not sent again, as nobody
 knows whether it was done. A token that is not taken is renewed once, and so are certificates that changed.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
 from typing import Final, TypeVar
 
 import httpx2
@@ -17,13 +17,14 @@ from springtide.edge.store.errors import StoreFault, Unreachable
 from springtide.edge.store.etcd import refusals
 from springtide.edge.store.etcd.access import EtcdAccess
 from springtide.edge.store.etcd.credentials import Credentials
-from springtide.edge.store.etcd.shapes import Fields, Token, decoded, encoded
+from springtide.edge.store.etcd.shapes import Fields, Kept, Token, decoded, encoded
 
 T = TypeVar("T")
 
 ANSWER_BYTES_MAX: Final = 64 << 20
 CONNECTIONS_MAX: Final = 8
 KEPT_S: Final = 60.0
+_AUTHENTICATE: Final = "/v3/auth/authenticate"
 _OK: Final = 200
 # The time for connecting is that of each try, the time for all of it that of the call.
 _NOT_SENT: Final = (httpx2.ConnectError, httpx2.ConnectTimeout)
@@ -39,6 +40,7 @@ class Gateway:
         self._client = self._made()
         self.has_user = bool(access.user)
         self.asked = 0
+        self._failed_over = asyncio.Event()
 
     async def close(self) -> None:
         """Close all connections."""
@@ -46,11 +48,27 @@ class Gateway:
 
     async def ask(self, path: str, fields: Fields, kind: type[T]) -> T:
         """Return what is answered, or raise StoreFault."""
+        token = self._credentials.token
         try:
             return await self._asked(path, fields, kind)
         except refusals.Unknown:
-            await self._show()
+            await self._show(token)
             return await self._asked(path, fields, kind)
+
+    async def with_failover(self, call: Callable[[], Awaitable[T]], *, after_s: float) -> T:
+        """Run an idempotent call, and retry it at the next endpoint if this one fails or hangs."""
+        if len(self._access.endpoints) > 1:
+            at = self._at
+            with suppress(TimeoutError, Unreachable):
+                async with asyncio.timeout(after_s):
+                    return await call()
+            self._turn(at)
+        return await call()
+
+    async def wait_for_failover(self) -> None:
+        """Wait until calls move to another endpoint."""
+        self._failed_over.clear()
+        await self._failed_over.wait()
 
     @asynccontextmanager
     async def stream(self, path: str, request: bytes) -> AsyncIterator[AsyncGenerator[bytes]]:
@@ -64,73 +82,73 @@ class Gateway:
 
     async def _asked(self, path: str, fields: Fields, kind: type[T]) -> T:
         seconds, request = self._access.timeout_s, encoded(fields)
+        at = self._at
         try:
             async with asyncio.timeout(seconds), self._posted(path, request) as response:
-                return decoded(await _whole(response), kind, path)
+                answer = decoded(await _whole(response), kind, path)
         except TimeoutError as fault:
-            self._turn()
+            self._turn(at)
             raise Unreachable(f"etcd gave no whole answer within {seconds:g} s.") from fault
+        if isinstance(answer, Kept) and answer.error is not None:
+            raise refusals.told(answer.error.words, has_user=self.has_user)
+        return answer
 
-    async def _show(self) -> None:
+    async def _show(self, before: str) -> None:
         """Show the password, and keep what is to be shown instead of it."""
-        before = self._credentials.token
         async with self._credentials.renewing:
             if self._credentials.token != before:
                 return
             shown = self._credentials.shown()
-            self._credentials.token = ""
-            answer = await self._asked("/v3/auth/authenticate", shown, Token)
+            answer = await self._asked(_AUTHENTICATE, shown, Token)
             self._credentials.token = answer.token
 
     @asynccontextmanager
     async def _posted(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
         """Post to the first endpoint that can be connected to, beginning with the last good one."""
         for tries_left in reversed(range(len(self._access.endpoints))):
+            at = self._at
             try:
                 async with self._sent(path, request) as response:
                     yield response
                     return
             except _NOT_SENT as fault:
-                await self._missed()
+                await self._missed(at)
                 if not tries_left:
                     raise self._unreachable(fault) from fault
             except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
-                await self._missed()
+                await self._missed(at)
                 raise self._unreachable(fault) from fault
 
     @asynccontextmanager
     async def _sent(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
         self.asked += 1
-        url = self._access.endpoints[self._at].rstrip("/") + path
+        at = self._at
+        url = self._access.endpoints[at].rstrip("/") + path
         token = self._credentials.token
-        headers = {"Authorization": token} if token else {}
-        name = self._access.tls.server_name if self._access.tls else ""
-        async with self._client.stream(
-            "POST",
-            url,
-            content=request,
-            headers=headers,
-            extensions={"sni_hostname": name} if name else {},
-        ) as response:
+        headers = {"Authorization": token} if token and path != _AUTHENTICATE else {}
+        async with self._client.stream("POST", url, content=request, headers=headers) as response:
             if response.status_code != _OK:
-                raise self._refused(response.status_code, await _whole(response), path)
+                raise self._refused(response.status_code, await _whole(response), path, at)
             yield response
 
-    def _refused(self, status: int, body: bytes, path: str) -> StoreFault:
+    def _refused(self, status: int, body: bytes, path: str, at: int) -> StoreFault:
         fault = refusals.fault(status, body, path, has_user=self.has_user)
         if isinstance(fault, Unreachable):
-            self._turn()
+            self._turn(at)
         return fault
 
-    async def _missed(self) -> None:
+    async def _missed(self, at: int) -> None:
         """Turn to the next endpoint, with new certificates if there are any."""
-        self._turn()
+        self._turn(at)
         if self._credentials.are_new():
             before, self._client = self._client, self._made()
             await before.aclose()
 
-    def _turn(self) -> None:
-        self._at = (self._at + 1) % len(self._access.endpoints)
+    def _turn(self, failed: int) -> None:
+        """Move past a failed endpoint once, however many concurrent calls failed there."""
+        if self._at == failed and len(self._access.endpoints) > 1:
+            self._at = (failed + 1) % len(self._access.endpoints)
+            self._failed_over.set()
 
     def _unreachable(self, fault: BaseException) -> Unreachable:
         where = ", ".join(self._access.endpoints)
@@ -141,6 +159,7 @@ class Gateway:
         return opened(
             {"Content-Type": "application/json"},
             tls=client_context(tls) if tls else None,
+            server_name=tls.server_name if tls else "",
             limits=httpx2.Limits(
                 max_connections=CONNECTIONS_MAX,
                 max_keepalive_connections=CONNECTIONS_MAX,

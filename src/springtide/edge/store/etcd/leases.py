@@ -1,5 +1,6 @@
 """Leases of etcd: what hangs on one goes with it."""
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from math import ceil
 from typing import Final, TypeVar
@@ -13,6 +14,8 @@ from springtide.edge.store.etcd.shapes import Fields, Kept, Lease
 T = TypeVar("T")
 
 TXN: Final = "/v3/kv/txn"
+_FAILOVER_PARTS: Final = 9
+"""A renewal may take a third of the TTL; the first endpoint gets a third of that."""
 
 
 class _Revoked(msgspec.Struct, frozen=True):
@@ -41,6 +44,10 @@ class Leases:
         except LeaseGone:
             return False
         return kept.result.ttl_s > 0
+
+    async def with_failover(self, renew: Callable[[], Awaitable[T]], *, ttl_s: float) -> T:
+        """Run a renewal so that one hung endpoint does not cost the lease."""
+        return await self._gateway.with_failover(renew, after_s=ttl_s / _FAILOVER_PARTS)
 
     async def revoke(self, lease: int) -> None:
         """End it now."""

@@ -19,6 +19,7 @@ class Lock:
         self._leases = leases
         self._key = key
         self._held: dict[int, int] = {}
+        self._ttl_s = 0.0
 
     def is_held(self, token: int) -> list[Fields]:
         """Return the conditions under which a token holds the lock.
@@ -31,7 +32,8 @@ class Lock:
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> Held | None:
         """Take it if it is free."""
-        lease = await self._leases.grant(ttl_ms / _S_MS)
+        self._ttl_s = ttl_ms / _S_MS
+        lease = await self._leases.grant(self._ttl_s)
         put = shapes.put(self._key, holder, lease=lease)
         taking = shapes.txn([put], compare=[shapes.is_absent(self._key)])
         answer = await self._leases.ask(taking, TxnAnswer)
@@ -44,6 +46,9 @@ class Lock:
 
     async def renew(self, token: int) -> None:
         """Begin its time anew; a lease that lives does not hold a key that somebody deleted."""
+        await self._leases.with_failover(lambda: self._renew(token), ttl_s=self._ttl_s)
+
+    async def _renew(self, token: int) -> None:
         lease = self._held.get(token)
         if lease is None or not await self._leases.keep(lease):
             raise _deposed()

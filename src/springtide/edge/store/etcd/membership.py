@@ -14,12 +14,12 @@ from springtide.edge.store.etcd.refusals import LeaseGone
 from springtide.edge.store.etcd.shapes import TxnAnswer
 from springtide.model.replicas.member import Member
 from springtide.model.replicas.workload import Workload
-from springtide.wire.replica_keys import member_keys
-from springtide.wire.replica_members import write_member
+from springtide.wire.replica_keys import member_keys, members_prefix
+from springtide.wire.replica_members import read_environment, write_member
 
 KEEP_PARTS: Final = 3
 """So many times in its life a lease is kept alive."""
-_TRIES_MAX: Final = 2
+_TRIES_MAX: Final = 3
 
 
 class Found(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,6 +41,7 @@ class Membership:
         self._written: dict[str, bytes] = {}
         self._written_at = 0
         self._lease = 0
+        self._environment_folder: str | None = None
         self._writing = asyncio.Lock()
         self._is_lost = asyncio.Event()
 
@@ -108,7 +109,9 @@ class Membership:
         if self._wanted is None:
             return
         lease = self._lease
-        if lease and not await self._leases.keep(lease):
+        if lease and not await self._leases.with_failover(
+            lambda: self._leases.keep(lease), ttl_s=self._ttl_s
+        ):
             self._forget(lease)
         await self._write()
 
@@ -116,17 +119,21 @@ class Membership:
         async with self._writing:
             for _ in range(_TRIES_MAX):
                 try:
-                    return await self._written_once()
+                    if await self._written_once():
+                        return
                 except LeaseGone:
                     self._forget(self._lease)
-        raise Unreachable("The lease of this member ran out as soon as it was granted.")
+        raise Unreachable(
+            "This member could not register: its lease or its keys changed on every attempt."
+        )
 
-    async def _written_once(self) -> None:
-        if self._wanted is None:
-            return
-        wanted = self._documents(self._wanted)
-        if wanted == self._written and self._lease:
-            return
+    async def _written_once(self) -> bool:
+        """Write the keys that changed; return False after a concurrent write to them."""
+        member = self._wanted
+        if member is None or (self._lease and self._documents(member) == self._written):
+            return True
+        compare = await self._choose_keys(member)
+        wanted = self._documents(member)
         lease = self._lease = self._lease or await self._leases.grant(self._ttl_s)
         puts = [
             shapes.put(key, value, lease=lease)
@@ -135,14 +142,35 @@ class Membership:
         ]
         gone = [shapes.delete(key) for key in self._written if key not in wanted]
         try:
-            answer = await self._leases.ask(shapes.txn([*puts, *gone]), TxnAnswer)
+            answer = await self._leases.ask(shapes.txn([*puts, *gone], compare=compare), TxnAnswer)
         except StoreFault:
             # Nobody knows what is written by now, so all is written next time.
             self._written = {}
             raise
+        if not answer.succeeded:
+            return False
         # Meanwhile the lease may have been found to be gone; then this is gone as well.
         self._written_at = answer.header.revision
         self._written = wanted if lease == self._lease else {}
+        return True
+
+    async def _choose_keys(self, member: Member) -> list[shapes.Fields]:
+        """Use a subfolder if another environment holds the usual keys; return the write's conditions."""
+        if self._environment_folder is not None:
+            return []
+        own, prefix = self._found.workload.environment, members_prefix(self._found.discovery)
+        usual, separate = (
+            next(key for key in self._keys(member, folder) if key.startswith(prefix))
+            for folder in (None, own)
+        )
+        reading = shapes.txn([shapes.get(usual), shapes.get(separate)])
+        held, previous_run = (await self._leases.ask(reading, TxnAnswer)).found
+        if previous_run.kvs or any(
+            read_environment(kv.value) not in {None, own} for kv in held.kvs
+        ):
+            self._environment_folder, self._written = own, {}
+            return []
+        return [shapes.is_at(usual, held.kvs[0].mod_revision if held.kvs else 0)]
 
     def _forget(self, lease: int) -> None:
         if lease == self._lease:
@@ -151,11 +179,15 @@ class Membership:
     def _documents(self, member: Member) -> dict[str, bytes]:
         found = self._found
         value = write_member(member, found.workload, type_id=found.type_id)
-        keys = member_keys(
+        return dict.fromkeys(self._keys(member, self._environment_folder), value)
+
+    def _keys(self, member: Member, environment: str | None) -> list[str]:
+        found = self._found
+        return member_keys(
             found.discovery,
             name=member.name,
             id=member.id,
             type_id=found.type_id,
             type_name=member.service,
+            environment=environment,
         )
-        return dict.fromkeys(keys, value)

@@ -5,6 +5,7 @@ member), and what is older than what is known changes nothing.
 """
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from enum import Enum, auto
 
 import msgspec
@@ -23,9 +24,10 @@ from springtide.edge.store.told import (
 )
 from springtide.model.replicas.member import Member, Record
 from springtide.model.replicas.values import Folder, within
+from springtide.model.replicas.workload import Workload
 from springtide.wire.errors import MalformedObject
 from springtide.wire.replica_keys import Keys
-from springtide.wire.replica_members import read_member, read_record
+from springtide.wire.replica_members import read_environment, read_member, read_record
 from springtide.wire.replica_status import read_status
 
 
@@ -51,7 +53,10 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
 class Mirror:
     """The keys, and what they mean; `seen` is up to which revision each span is known."""
 
-    def __init__(self, keys: Keys, looked_at: tuple[Span, ...]) -> None:
+    def __init__(
+        self, keys: Keys, looked_at: tuple[Span, ...], workload: Workload | None = None
+    ) -> None:
+        self._workload = workload
         self._keys = keys
         self._fixed = looked_at
         self._folders: dict[Folder, str] = {}
@@ -188,10 +193,18 @@ class Mirror:
         held[key] = msgspec.structs.replace(kv, value=b"") if is_member else kv
         if not is_member:
             return
-        try:
-            self._members[key] = read_member(kv.value)
-        except MalformedObject:
-            self._members.pop(key, None)
+        self._members.pop(key, None)
+        with suppress(MalformedObject):
+            member = read_member(kv.value)
+            if self._is_visible(member, read_environment(kv.value)):
+                self._members[key] = member
+
+    def _is_visible(self, member: Member, environment: str | None) -> bool:
+        own = self._workload
+        if own is None or environment in {None, own.environment}:
+            return True
+        # A different workload without an environment, such as a gateway, is shared by all.
+        return member.target != own.name and not (environment and own.environment)
 
     def _place(self, key: str) -> int | None:
         return next((at for at, span in enumerate(self.spans) if span.holds(key)), None)

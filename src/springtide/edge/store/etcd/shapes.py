@@ -64,12 +64,6 @@ class Lease(msgspec.Struct, frozen=True, kw_only=True):
     ttl_s: int = msgspec.field(default=0, name="TTL")
 
 
-class Kept(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to one keepalive."""
-
-    result: Lease = Lease()
-
-
 class Token(msgspec.Struct, frozen=True, kw_only=True):
     """What is shown instead of a password."""
 
@@ -77,15 +71,22 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
-    """Why something was not done, under one of two names."""
+    """Why something was not done, under one of two names; streaming calls nest it in `error`."""
 
     message: str = ""
-    error: str = ""
+    error: "str | Fault" = ""
 
     @property
     def words(self) -> str:
         """Return etcd's own words."""
-        return self.message or self.error
+        return self.message or (self.error if isinstance(self.error, str) else self.error.words)
+
+
+class Kept(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to one keepalive."""
+
+    result: Lease = Lease()
+    error: Fault | None = None
 
 
 class Happened(msgspec.Struct, frozen=True, kw_only=True):

@@ -46,6 +46,7 @@ class EtcdStore:
     ) -> None:
         self._access = checked(access)
         self._rng = rng
+        self._workload = workload
         place = Place(
             workload=workload,
             prefix=access.prefix,
@@ -80,7 +81,7 @@ class EtcdStore:
     async def follow(self, deliver: Deliver) -> Never:
         """Tell what there is and then what changes, until cancelled."""
         looked_at = spans(self._keys, members_prefix(self._access.discovery))
-        mirror = Mirror(self._keys, looked_at)
+        mirror = Mirror(self._keys, looked_at, self._workload)
         teller = Teller(mirror, deliver, gather_s=self._access.pace.gather_s)
         following = Following(
             self._gateway,

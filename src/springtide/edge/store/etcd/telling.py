@@ -48,6 +48,9 @@ class Teller:
 
     def changed(self, parts: set[Part]) -> None:
         """Tell what changed; members a little later, with others that change meanwhile."""
+        if Part.RECORDS in parts:
+            # A record must not be compared with an older list of members.
+            self._tell(Part.MEMBERS, self._now(Part.MEMBERS))
         for part in Part:
             if part in parts and part is not Part.MEMBERS:
                 self._tell(part, self._now(part))
