@@ -12,10 +12,11 @@ from springtide.cli import formats, headroom_chart, headroom_rows, headroom_svg,
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
 from springtide.cli.terminal import Terminal, standard_output
-from springtide.cli.warning import warn
+from springtide.cli.warning import print_problems
 from springtide.cli.watching import watched
 from springtide.edge.files import read, write
 from springtide.edge.machine import MachineClock
+from springtide.model.device_model import DeviceModelOption
 from springtide.model.pod import Pod
 from springtide.wire.documents import decode
 
@@ -34,6 +35,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     node_policy: str
     device_policy: str
     is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
 
 
@@ -52,8 +54,7 @@ def answer(question: Question, view: View) -> HeadroomReport:
     """Print the answer and return it."""
     with watched(view.verbosity) as onlooker:
         report, times = answered(question, onlooker)
-    if view.has_warnings:
-        warn(report.problems)
+    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
     if view.svg is not None:
         write(view.svg, headroom_svg.drawn(report).encode())
     terminal = standard_output()
@@ -81,6 +82,7 @@ def answered(
             node=question.node_policy,
             device=question.device_policy,
             is_strict=question.is_strict,
+            device_model=question.device_model,
         ),
     )
     report = run(found, request, clock=clock, manifests=manifests, onlooker=onlooker)

@@ -70,8 +70,10 @@ def _unsure(tables: Tables, pod_class: PodClass, rows: Rows) -> Rows:
         return rows
     is_sure = np.ones(len(rows), np.bool_)
     for ask in tables.asks_of(pod_class):
-        columns = tables.ledger.devices[ask.family]
-        is_sure &= tables.families[ask.family].evaluate(ask, columns, rows).is_exact
+        registered = tables.ledger.is_registered(ask.family, rows)
+        if registered.any():
+            columns, family = tables.ledger.devices[ask.family], tables.families[ask.family]
+            is_sure[registered] &= family.evaluate(ask, columns, rows[registered]).is_exact
     unsure: Rows = rows[~is_sure]
     return unsure
 
@@ -100,14 +102,14 @@ def devices_on(tables: Tables, pod_class: PodClass, row: int) -> Iterator[Device
 
 
 def cells_of(tables: Tables, pod_class: PodClass, family: str, rows: Sequence[int]) -> Cells | None:
-    """Return the devices of rows that refuse by this family, None where nobody knows any."""
+    """Return the devices of rows that this family rejects, or None if no device was evaluated."""
     columns = tables.ledger.devices.get(family)
     ask = next((each for each in pod_class.asks if each.family == family), None)
-    if columns is None or ask is None:
+    table = tables.told(pod_class)
+    if columns is None or ask is None or not _is_by_devices(table, rows[0]):
         return None
     at = np.array(rows, np.intp)
-    codes = tables.told(pod_class).device_codes[at]
-    codes = codes[:, : columns.width]
+    codes = table.device_codes[at, : columns.width]
     present = np.arange(codes.shape[1]) < columns.count[at][:, None]
     reasons = reasons_of(tables, ask, frozenset(distinct(codes[present]).tolist()), fits=False)
     return Cells(columns=columns, rows=at, codes=codes, mask=present, reasons=reasons)
