@@ -40,7 +40,7 @@ groups:
       severity: warning
     annotations:
       summary: '{{ $labels.instance }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} has not handed over for {{ $value | humanizeDuration }}.'
-      description: It stays until it has, and so do all members below it. Look at what it still holds; if nothing can be saved any more, release its protection by the operator's command.
+      description: It stays until it has, and so do all members below it. Look at what it still holds; if nothing can be saved any more, make its stateful check return false.
   - alert: SpringtideReplicasIndexAboveLimit
     expr: max by (k8s_namespace_name, hpa_target_name) (hpa_stateful_index) > on (k8s_namespace_name, hpa_target_name) max by (k8s_namespace_name, hpa_target_name) (label_replace(label_replace(kube_horizontalpodautoscaler_spec_max_replicas, "k8s_namespace_name", "$1", "namespace", "(.*)"), "hpa_target_name", "$1", "horizontalpodautoscaler", "(.*)"))
     labels:
@@ -57,7 +57,7 @@ groups:
       summary: '{{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} should have {{ $value }} replicas and has not.'
       description: Look at the conditions of its autoscaler, whether the adapter answers, and whether a member with a higher hpa_stateful_index keeps the workload from shrinking.
   - alert: SpringtideReplicasNumberMissing
-    expr: count by (k8s_namespace_name, hpa_target_name) (up) unless on (k8s_namespace_name, hpa_target_name) hpa_expect_replicas
+    expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{hpa_target_name!=""})) unless on (k8s_namespace_name, hpa_target_name) hpa_expect_replicas
     for: 5m
     labels:
       severity: critical
@@ -65,7 +65,7 @@ groups:
       summary: No member of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} says how many replicas are wanted, though there are {{ $value }} pods.
       description: The autoscaler holds meanwhile. Look whether the pods are scraped, whether hpa_expect_replicas is exported under this name, and whether there is a status.
   - alert: SpringtideReplicasIndexMissing
-    expr: count by (k8s_namespace_name, hpa_target_name) (up) > on (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name) (hpa_stateful_index) or count by (k8s_namespace_name, hpa_target_name) (up) * 0)
+    expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{hpa_target_name!=""})) > on (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_stateful_index)) or count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{hpa_target_name!=""})) * 0)
     for: 5m
     labels:
       severity: warning

@@ -27,6 +27,7 @@ from springtide.edge.executors import (
     Unobservable,
     Webhook,
 )
+from springtide.edge.executors.webhook import ACCEPTED_MAX
 from springtide.edge.kube.transport import Answer, Query, Request
 from springtide.model.replicas.execution import NodeState, Observation, ScaleOrder
 from tests.e2e.waiting import eventually
@@ -429,3 +430,23 @@ def test_a_member_has_its_signals_as_they_are_by_default(tmp_path: Path) -> None
     pythons = sum(1 << each - 1 for each in (signal.SIGPIPE, signal.SIGXFSZ))
     assert pythons & ours[0] == pythons
     assert (blocked, ignored & ~(ours[0] & ~pythons)) == (0, 0)
+
+
+@pytest.mark.parametrize(("is_observed", "tries"), [(True, 1), (False, ACCEPTED_MAX)])
+def test_a_webhook_replaces_a_lost_member(is_observed, tries):
+    side = WebhookSide()
+
+    async def work(executor):
+        await executor.scale(order(3))
+        if is_observed:
+            await executor.observe()
+        side.numbers.replicas = 2
+        await executor.observe()
+        for _ in range(tries):
+            await executor.scale(order(3))
+        assert side.numbers.replicas == 3
+        await executor.scale(order(3))
+
+    side.run(work)
+
+    assert len(side.numbers.keys) == 2

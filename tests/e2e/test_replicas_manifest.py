@@ -208,3 +208,40 @@ def test_what_the_server_shows_of_an_autoscaler_of_ours_has_no_fault(
 
     assert operator.prints(*where, "--hpa", operator.file("hpa.yaml", shown), "--check") == ""
     operator.kubectl("delete", "-f", "-", text=text)
+
+
+@pytest.mark.parametrize("is_native", [False, True])
+def test_the_patch_of_a_sidecar_is_accepted_and_keeps_the_container_order(operator, is_native):
+    chat, first, last = (
+        {"name": name, "image": "registry.invalid/x"} for name in ("chat", "a", "z")
+    )
+    member = container(name="replicas", lifecycle={})
+    pod = {"containers": [chat, member, last]}
+    if is_native:
+        pod = {
+            "containers": [chat],
+            "initContainers": [first, member | {"restartPolicy": "Always"}, last],
+        }
+    path = operator.file("sidecar.json", workload(pod=pod))
+    patch = operator.prints(
+        f"--workload={path}",
+        "--container=replicas",
+        "--patch",
+        application={"ready": "http://127.0.0.1:1"},
+    )
+
+    patched = operator.kubectl("patch", "--local", "-f", path, "-p", patch, "-o", "json")
+    created = operator.kubectl(
+        "apply",
+        "--dry-run=server",
+        "-o",
+        "json",
+        "-f",
+        "-",
+        text=patched.replace('"game"', '"default"'),
+    )
+
+    spec = json.loads(created)["spec"]["template"]["spec"]
+    assert spec["containers"][0]["lifecycle"]["preStop"]["httpGet"]["port"] == 9100
+    for field, containers in pod.items():
+        assert [each["name"] for each in spec[field]] == [each["name"] for each in containers]

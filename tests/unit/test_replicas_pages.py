@@ -74,3 +74,11 @@ def headings(page: Path) -> set[str]:
     """Return the names by which headings are linked."""
     titles: list[Any] = re.findall(r"^#+ (.*)$", page.read_text(encoding="utf-8"), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", each.strip().lower()).replace(" ", "-") for each in titles}
+
+
+@pytest.mark.parametrize("name", ["service.py", "replicas.yaml", "prometheus.yaml"])
+def test_the_library_guide_shows_the_example_that_is_tested(name):
+    example = (DOCS.parent / "examples" / "echo" / name).read_text(encoding="utf-8")
+
+    assert example in (DOCS / "replicas-library.md").read_text(encoding="utf-8")
+    assert set(re.findall(r"(?:from|import) (springtide\S*)", example)) <= {"springtide.replicas"}

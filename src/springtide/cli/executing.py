@@ -35,7 +35,7 @@ from springtide.edge.executors import (
     hold,
 )
 from springtide.edge.http.configured import client_tls
-from springtide.edge.lines import JsonLines
+from springtide.edge.lines import JsonLines, Log, log_exception
 from springtide.edge.machine import MachineCalendar, MachineClock, SeededRng, noise
 from springtide.edge.prometheus import Prometheus
 from springtide.edge.prometheus.configured import prometheus_access
@@ -127,9 +127,19 @@ async def _wishes(
         calendar=calendar,
         age_s_max=seconds(source.etcd.max_age, (*path, "maxAge"), origin=origin),
     )
-    following = asyncio.create_task(wishes.follow())
+    following = asyncio.create_task(_watch_store(wishes, JsonLines(calendar)))
     stack.callback(following.cancel)
     return wishes
+
+
+async def _watch_store(wishes: StoreWishes, log: Log) -> None:
+    """Watch the store until cancelled, restarting the watch after an unexpected exception."""
+    while True:
+        try:
+            await wishes.follow()
+        except Exception as error:  # noqa: BLE001 - without the watch the executor would hold forever
+            log_exception(log, "store", error)
+        await asyncio.sleep(1)
 
 
 async def _executor(chosen: Chosen, stack: AsyncExitStack, found: Settings) -> Executor:

@@ -3,15 +3,14 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
-from typing import Final, Never
+from typing import Final
 
-import msgspec
 from prometheus_client import CollectorRegistry
 
 from springtide.apps.replicas import Application, Endpoints, Process, Surface
 from springtide.cli.endings import DENIED, UNREACHABLE, USAGE, Ended
-from springtide.cli.serving import forwarded, one_document
-from springtide.edge import files, http, store
+from springtide.cli.serving import forwarded
+from springtide.edge import http, store
 from springtide.edge.cluster import ClusterFault
 from springtide.edge.cluster.errors import Unusable
 from springtide.edge.http import Calling
@@ -20,28 +19,22 @@ from springtide.edge.machine import MachineCalendar, MachineClock, SeededRng, no
 from springtide.edge.serving import CannotListen, listening
 from springtide.model.replicas.settings import ReplicaSettings
 from springtide.replicas import ReplicaController
+from springtide.replicas.configuration import (
+    MemberConfiguration,
+    read_configuration,
+    watch_configuration,
+)
 from springtide.replicas.opening import Here, Machine, opened
 from springtide.replicas.registering import registry
 from springtide.wire.crd.replica_entries import ReplicasDocument
-from springtide.wire.crd.replica_lint import lint
-from springtide.wire.crd.replica_member import check_member
 from springtide.wire.crd.replica_times import whole_ms
-from springtide.wire.crd.replicas import read_document, read_replicas
-from springtide.wire.errors import DocumentFault, InvalidDocument
-from springtide.wire.origin import Origin
+from springtide.wire.errors import InvalidDocument
 
 HELD: Final = 1
 """The exit code of a member that ended while it still held something."""
-RELOAD_S: Final = 5.0
 
-
-class Configured(msgspec.Struct, frozen=True, kw_only=True):
-    """A configuration as it was read."""
-
-    origin: Origin
-    value: object
-    document: ReplicasDocument
-    settings: ReplicaSettings
+Configured = MemberConfiguration
+configured = read_configuration
 
 
 def run(config: str, here: Here) -> None:
@@ -62,22 +55,12 @@ def run(config: str, here: Here) -> None:
         raise Ended("This member ended while it still held something.", HELD)
 
 
-def configured(config: str) -> Configured:
-    """Return what a file says, or raise InvalidDocument; standard input where the file is `-`."""
-    origin, value = one_document(config)
-    document = read_document(value, origin=origin)
-    settings = read_replicas(value, origin=origin)
-    check_member(document, origin)
-    return Configured(origin=origin, value=value, document=document, settings=settings)
-
-
 async def _run(config: str, found: Configured, here: Here) -> bool:
     lines = JsonLines(MachineCalendar())
     machine = Machine(
         clock=MachineClock(), calendar=MachineCalendar(), rng=SeededRng(noise()), log=lines
     )
-    for each in lint(found.document, origin=found.origin):
-        lines("configuration", is_fault=True, field=each.field, message=each.words)
+    found.log_warnings(lines)
     document, origin = found.document, found.origin
     entry = document.application
     timeout_s = whole_ms(entry.timeout, origin, ("application", "timeout")) / 1000
@@ -91,36 +74,19 @@ async def _run(config: str, found: Configured, here: Here) -> bool:
             )
             application.join(controller, timeout_s=timeout_s)
             surface = _surface(controller, found, machine)
-            process = Process(
-                controller, application, surface, grace_s=_grace_s(document, origin), log=lines
+            process = Process(controller, application, surface, grace_s=found.grace_s, log=lines)
+
+            def show(running: Configured) -> None:
+                surface.configuration = running.value
+                surface.registry = _registry(controller, running.settings)
+
+            reloading = asyncio.create_task(
+                watch_configuration(config, found, controller, on_reload=show, log=lines)
             )
-            reloading = asyncio.create_task(_reload(config, found, controller, surface, lines))
             try:
                 return await process.run(endpoints)
             finally:
                 reloading.cancel()
-
-
-async def _reload(
-    config: str, found: Configured, controller: ReplicaController, surface: Surface, log: JsonLines
-) -> Never:
-    """Take over what changes in the file, as mounted ConfigMaps do; a file that is wrong changes nothing."""
-    before, told = found.value, ""
-    while True:
-        await asyncio.sleep(RELOAD_S)
-        try:
-            again = configured(config)
-            if again.value == before:
-                continue
-            await controller.reload(again.settings)
-        except (DocumentFault, files.FileFault, Ended, ValueError) as fault:
-            if str(fault) != told:
-                told = str(fault)
-                log("configuration_not_taken", is_fault=True, message=told)
-        else:
-            before, told = again.value, ""
-            surface.configuration = again.value
-            surface.registry = _registry(controller, again.settings)
 
 
 def _surface(controller: ReplicaController, found: Configured, machine: Machine) -> Surface:
@@ -144,11 +110,6 @@ def _registry(controller: ReplicaController, settings: ReplicaSettings) -> Colle
         observers=None,
         calendar=MachineCalendar(),
     )
-
-
-def _grace_s(document: ReplicasDocument, origin: Origin) -> float | None:
-    text = document.controller.stop_grace
-    return whole_ms(text, origin, ("controller", "stopGrace")) / 1000 if text else None
 
 
 @asynccontextmanager

@@ -4,17 +4,26 @@
 Members meet in a store of `springtide.edge.store`; one of them decides, and all follow. Labels move nothing:
 the application is told and moves its state, with what `ownership` and `migration` give it.
 
-    controller = ReplicaController(settings, identity, store=store, clock=clock, calendar=calendar, log=log)
-    controller.set_ready_check(rooms.are_loaded)
-    controller.set_stateful_check(rooms.any_left)
-    controller.subscribe("target_changed", rooms.rebalance)
-    await controller.start()
+    async with start_member("replicas.yaml", stateful=rooms.any_left) as member:
+        await member.run_until_stopped()
 """
 
+from springtide.base.errors import SpringtideError
+from springtide.model.replicas.member import Member
 from springtide.replicas.asking import CALLBACK_S_MAX, Callback, Failed
 from springtide.replicas.context import Identity, Times
 from springtide.replicas.controller import ReplicaController, SelectMode
 from springtide.replicas.discovery import Discovery, WatchMode
+from springtide.replicas.embedded import EmbeddedMember, start_member
+from springtide.replicas.forwarding import (
+    HOPS_HEADER,
+    Forward,
+    Forwarding,
+    Serve,
+    Unavailable,
+    hops_of,
+)
+from springtide.replicas.migration import Draining, InFlight, Outdated, Versions
 from springtide.replicas.observing import Observed, Observers
 from springtide.replicas.occurrences import (
     Complaint,
@@ -29,8 +38,10 @@ from springtide.replicas.occurrences import (
     TargetChanged,
 )
 from springtide.replicas.orders import NotLeading, Orders
+from springtide.replicas.ownership import owner_of
 from springtide.replicas.providing import ReplicaProvider
 from springtide.replicas.pulling import Metrics, NoMetrics, PolicyPull
+from springtide.replicas.reaching import Reaching
 from springtide.replicas.snapshot import PolicyShown, Snapshot, Tally
 from springtide.replicas.stopping import drain, until_told
 from springtide.replicas.threaded import ThreadedController
@@ -38,15 +49,22 @@ from springtide.replicas.writing import REPLACED, Write
 
 __all__ = [
     "CALLBACK_S_MAX",
+    "HOPS_HEADER",
     "REPLACED",
     "Callback",
     "Complaint",
     "Discovery",
+    "Draining",
+    "EmbeddedMember",
     "Failed",
+    "Forward",
+    "Forwarding",
     "Identity",
+    "InFlight",
     "InputUnknown",
     "Kind",
     "LeaderChanged",
+    "Member",
     "MemberLost",
     "MembersChanged",
     "Metrics",
@@ -56,20 +74,29 @@ __all__ = [
     "Observers",
     "Occurrence",
     "Orders",
+    "Outdated",
     "PolicyPull",
     "PolicyShown",
+    "Reaching",
     "ReadyChanged",
     "ReplicaController",
     "ReplicaProvider",
     "RoundChanged",
     "SelectMode",
+    "Serve",
     "Snapshot",
+    "SpringtideError",
     "Tally",
     "TargetChanged",
     "ThreadedController",
     "Times",
+    "Unavailable",
+    "Versions",
     "WatchMode",
     "Write",
     "drain",
+    "hops_of",
+    "owner_of",
+    "start_member",
     "until_told",
 ]

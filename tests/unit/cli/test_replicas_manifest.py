@@ -15,7 +15,7 @@ from springtide.apps.manifests.compose import KINDS
 from springtide.apps.manifests.finding import Rule
 from springtide.cli import replica_manifest
 from springtide.cli.main import run
-from tests.manifesting import Json, configuration, scaler, workload
+from tests.manifesting import Json, configuration, container, scaler, workload
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "replicas-manifest.md").read_text(encoding="utf-8")
@@ -260,3 +260,62 @@ def test_every_option_is_documented(option: str) -> None:
 @pytest.mark.parametrize("word", [*Rule, *(each.name for each in alerts(Scope())), *KINDS])
 def test_every_object_rule_and_alert_is_documented(word: str) -> None:
     assert f"| `{word}` |" in PAGE
+
+
+SIDECAR = {"application": {"stateful": "http://127.0.0.1:8080/stateful"}}
+
+
+@pytest.mark.parametrize("is_native", [False, True])
+def test_the_application_of_a_sidecar_gets_the_hook_by_port_number(tmp_path, capsys, is_native):
+    member, application = container(name="replicas"), {"name": "chat"}
+    pod = {"containers": [member, application]}
+    if is_native:
+        pod = {
+            "initContainers": [member | {"restartPolicy": "Always"}],
+            "containers": [application],
+        }
+
+    def output(option):
+        path = written(tmp_path, "workload.json", workload(pod=pod))
+        assert ends(tmp_path, f"--workload={path}", "--container=replicas", option, **SIDECAR) == 0
+        return capsys.readouterr()
+
+    assert "chat gets SIGTERM before" in output("--check").err
+    patched = yaml.safe_load(output("--patch").out)["spec"]["template"]["spec"]
+    assert patched["initContainers" if is_native else "containers"][0]["name"] == "replicas"
+    application.update(patched["containers"][-1])
+    request = application["lifecycle"]["preStop"]["httpGet"]
+    assert request == {"path": "/hpa/prestop?timeout=155&exit=true", "port": 9100}
+    assert output("--check").err == ""
+    request["port"] = "metrics"
+    assert "use the number" in output("--check").err
+
+
+def test_without_a_workload_the_application_container_must_be_named(tmp_path, capsys, named):
+    ends(tmp_path, *named, "--patch", **SIDECAR)
+    assert "--app-container" in capsys.readouterr().err
+
+    ends(tmp_path, *named, "--patch", "--container=replicas", "--app-container=chat", **SIDECAR)
+    assert "port: 9399" in capsys.readouterr().out
+
+    assert ends(tmp_path, *named, "--patch", "--app-container=chat", **SIDECAR) == 2
+
+
+def test_queries_that_span_namespaces_are_reported(tmp_path, capsys):
+    path = written(tmp_path, "workload.json", workload(pod={"containers": [container(env=[])]}))
+
+    ends(tmp_path, f"--workload={path}", "--check", policies={"cpu": {"query": "sum(cpu)"}})
+
+    assert capsys.readouterr().err.count("(namespace)") == 2
+
+
+def test_the_custom_metrics_setup_leaves_external_metrics_alone(tmp_path, capsys, named):
+    authority, objects = tmp_path / "ca.pem", tmp_path / "objects.yaml"
+    authority.write_text(AUTHORITY)
+    ends(tmp_path, *named, "--metrics-api=custom", f"--ca-bundle={authority}")
+    printed = capsys.readouterr().out
+    objects.write_text(printed)
+
+    assert "v1beta2.custom.metrics.k8s.io" in printed
+    assert "external" not in printed.lower()
+    assert ends(tmp_path, *named, f"--hpa={objects}", "--check") == 0

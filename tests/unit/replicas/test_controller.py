@@ -622,3 +622,19 @@ def test_a_policy_is_set_up_now_and_after_each_reload_and_cleaned_up_before() ->
             assert first is not second
 
     run(work())
+
+
+@pytest.mark.parametrize("has_check", [True, False])
+def test_init_wait_delays_only_members_without_a_ready_check(has_check):
+    async def work():
+        async with fleet(1, load=150) as found:
+            await asyncio.sleep(400)
+            member = await found.add(2)
+            if not has_check:
+                member.controller.set_ready_check(None)
+            await asyncio.sleep(10)
+            assert member.controller.is_ready() is has_check
+            await asyncio.sleep(55)
+            assert member.controller.is_ready()
+
+    run(work())

@@ -83,6 +83,7 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
     is_native_sidecar: bool = False
     app_containers: tuple[str, ...] = ()
     hooked_containers: tuple[str, ...] = ()
+    container_order: tuple[str, ...] = ()
     prestop_number: int = 0
     uses_custom_metrics: bool = False
 
@@ -107,17 +108,23 @@ def settled(
         each.name for each in pod.containers if each is not chosen and choices.is_sidecar
     )
     app_containers = choices.app_containers or others
+    container = choices.container or (chosen.name if chosen is not None else name)
+    if container in app_containers:
+        raise Unchosen(
+            f"--app-container {container} is the member's container: name the sidecar with --container."
+        )
     return replace(
         choices,
         namespace=_namespace(choices.namespace, manifest, name),
         selector=choices.selector or _selector(manifest, choices.met_by, name),
         service_account=choices.service_account or account or name,
-        container=choices.container or (chosen.name if chosen is not None else name),
+        container=container,
         ordinals_start=manifest.spec.ordinals.start if start is None else start,
         prestop_port=port,
         prestop_number=_port_number(chosen, port, choices.prestop_number) if app_containers else 0,
         is_native_sidecar=chosen in pod.init_containers,
         app_containers=app_containers,
+        container_order=tuple(each.name for each in pod.containers),
         hooked_containers=tuple(each.name for each in pod.containers if each.lifecycle.pre_stop),
         has_hook=chosen is not None and bool(chosen.lifecycle.pre_stop),
     )

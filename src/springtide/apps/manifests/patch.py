@@ -37,9 +37,11 @@ def patch(settings: ReplicaSettings, choices: Choices) -> Document:
         for name in choices.app_containers
         if name not in choices.hooked_containers
     ]
-    lists = {"containers": [container, *applications]}
-    if choices.is_native_sidecar:
-        lists = {"initContainers": [container], "containers": applications}
+    lists: dict[str, list[Document]] = {"containers": applications, "initContainers": []}
+    lists["initContainers" if choices.is_native_sidecar else "containers"].insert(0, container)
+    # A strategic merge puts containers in the order of the patch.
+    position = {name: index for index, name in enumerate(choices.container_order)}
+    lists["containers"].sort(key=lambda each: position.get(each["name"], 0))
     return {
         "apiVersion": workload.api_version,
         "kind": workload.kind,

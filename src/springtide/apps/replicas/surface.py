@@ -1,12 +1,13 @@
 """What is behind each path of a member: pages from a snapshot, and orders for the controller."""
 
+import asyncio
 import hmac
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, TypeVar
 
 import msgspec
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+from prometheus_client import CollectorRegistry
 
 from springtide.apps.replicas import endpoints
 from springtide.apps.replicas.pages import member_page, status_page
@@ -16,7 +17,8 @@ from springtide.edge.serving import Asked, Check, Limits, Reply, Route, in_words
 from springtide.edge.store import StoreFault
 from springtide.model.replicas.rules import REPLICAS_MAX, Schedule
 from springtide.replicas import NotLeading, ReplicaController
-from springtide.replicas.stopping import drain
+from springtide.replicas.configuration import redact
+from springtide.replicas.handlers import handle_prestop, metrics_response
 from springtide.wire.openapi import Endpoint
 from springtide.wire.replica_pages import (
     OrderAsked,
@@ -29,8 +31,6 @@ from springtide.wire.replica_pages import (
 )
 
 BODY: Final = Limits(size_max=64 << 10, time_s_max=10.0)
-PRESTOP_S: Final = 60.0
-PRESTOP_S_MAX: Final = 24 * 3600.0
 SECONDS_MAX: Final = 24 * 3600.0
 FOLLOWED_S_MAX: Final = 60.0
 """So long after the store last confirmed anything is a member still ready to be asked."""
@@ -54,6 +54,7 @@ class Surface:
         self._controller = controller
         self.configuration = configuration
         self.registry = registry
+        self.exit_requested = asyncio.Event()
         self._token_file = token_file
         self._prestop_on_metrics = prestop_on_metrics
         self._log = log
@@ -119,15 +120,12 @@ class Surface:
         return Reply(body=msgspec.json.encode(found))
 
     async def _configuration(self, _asked: Asked) -> Reply:
-        return Reply(body=msgspec.json.encode(self.configuration))
+        return Reply(body=msgspec.json.encode(redact(self.configuration)))
 
     async def _prestop(self, asked: Asked) -> Reply:
-        timeout_s = _seconds(_one(asked, "timeout") or f"{PRESTOP_S}")
-        if timeout_s is None:
-            return in_words(f"timeout has to be seconds from 0 to {PRESTOP_S_MAX:g}.", 400)
-        if await drain(self._controller, timeout_s=timeout_s):
-            return in_words("drained", 200)
-        return in_words("This member still holds something, and goes on draining.", 504)
+        if _one(asked, "exit") == "true":
+            self.exit_requested.set()
+        return await handle_prestop(self._controller, asked)
 
     async def _replicas(self, asked: OrderAsked) -> str:
         if asked.replicas is not None and not 1 <= asked.replicas <= REPLICAS_MAX:
@@ -194,7 +192,7 @@ class Surface:
         return probe(checks, name, asked)
 
     async def _metrics(self, _asked: Asked) -> Reply:
-        return Reply(body=generate_latest(self.registry), content_type=CONTENT_TYPE_LATEST)
+        return metrics_response(self.registry)
 
 
 async def _version(_asked: Asked) -> Reply:
@@ -207,14 +205,6 @@ async def _openapi(_asked: Asked) -> Reply:
 
 def _one(asked: Asked, name: str) -> str:
     return asked.query.get(name, [""])[0]
-
-
-def _seconds(text: str) -> float | None:
-    try:
-        found = float(text)
-    except ValueError:
-        return None
-    return found if 0 <= found <= PRESTOP_S_MAX else None
 
 
 def _check_operator(name: str) -> None:

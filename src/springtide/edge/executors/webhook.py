@@ -58,10 +58,9 @@ class _Body(msgspec.Struct, frozen=True):
 class _PendingOrder(msgspec.Struct, kw_only=True):
     """An order whose effect has not been observed yet; `gap` is how many members it is away."""
 
-    name: str
+    key: str
     desired: int
     gap: int
-    nonce: str = msgspec.field(default_factory=lambda: uuid.uuid4().hex[:12])
     accepted: int = 0
 
 
@@ -71,6 +70,8 @@ class Webhook(ClosesClient):
     def __init__(self, hook: Hook) -> None:
         self._hook = hook
         self._pending: _PendingOrder | None = None
+        self._generation: int | None = None
+        self._used_counts: set[int] = set()
         limits = httpx2.Limits(max_connections=CONNECTIONS_MAX, max_keepalive_connections=0)
         headers = {"Accept": "application/json", **hook.headers}
         super().__init__(opened(headers, tls=hook.tls, limits=limits, server_name=hook.server_name))
@@ -88,6 +89,7 @@ class Webhook(ClosesClient):
             observation = read_observation(body)
         except MalformedObject as fault:
             raise Unobservable(f"What {url} answers cannot be read: {fault}") from fault
+        self._used_counts.add(len(observation.members))
         if (pending := self._pending) is not None:
             before, pending.gap = pending.gap, abs(pending.desired - len(observation.members))
             if not 0 < pending.gap <= before:
@@ -98,13 +100,10 @@ class Webhook(ClosesClient):
         """Tell the server how many there are to be."""
         hook = self._hook
         body = _Body(hook.workload, order.generation, order.desired, order.current, order.keep)
-        name = f"{quote(hook.workload, safe='')}/{order.generation}/{order.desired}"
-        pending = self._pending
-        if pending is None or pending.name != name or pending.accepted >= ACCEPTED_MAX:
-            gap = abs(order.desired - order.current)
-            pending = self._pending = _PendingOrder(name=name, desired=order.desired, gap=gap)
-        key = f"{name}/{pending.nonce}"
-        status, _ = await self._sent("POST", hook.url, body=msgspec.json.encode(body), key=key)
+        pending = self._pending = self._order_for(order)
+        status, _ = await self._sent(
+            "POST", hook.url, body=msgspec.json.encode(body), key=pending.key
+        )
         if status in _SUCCESS:
             pending.accepted += 1
             return
@@ -112,6 +111,21 @@ class Webhook(ClosesClient):
         if status in _REFUSED and status not in _MAYBE:
             raise NotDone(what)
         raise OutcomeUnknown(what)
+
+    def _order_for(self, order: ScaleOrder) -> _PendingOrder:
+        """Return the pending order if this is a retry, or else one with an unused key."""
+        if self._generation not in {None, order.generation}:
+            self._pending, self._used_counts = None, set()
+        self._generation = order.generation
+        pending = self._pending
+        if pending and pending.desired == order.desired and pending.accepted < ACCEPTED_MAX:
+            return pending
+        # The first key is deterministic, so that a retry after a restart shares it.
+        key = f"{quote(self._hook.workload, safe='')}/{order.generation}/{order.desired}"
+        if order.desired in self._used_counts:
+            key += f"/{uuid.uuid4().hex}"
+        self._used_counts.add(order.desired)
+        return _PendingOrder(key=key, desired=order.desired, gap=abs(order.desired - order.current))
 
     async def _sent(
         self, method: str, url: str, *, body: bytes | None = None, key: str = ""

@@ -17,6 +17,7 @@ from springtide.wire.crd.adapter import (
     ClientTlsEntry,
     PrometheusEntry,
     check_address,
+    check_headers,
     check_positive,
     check_server,
     seconds,
@@ -224,6 +225,7 @@ def _check_executor(entry: ExecutorEntry, origin: Origin) -> None:
     if entry.webhook is not None:
         check_address(entry.webhook.url, ("executor", "webhook", "url"), origin)
         check_address(entry.webhook.observe_url, ("executor", "webhook", "observeUrl"), origin)
+        check_headers(entry.webhook.headers, ("executor", "webhook", "headers"), origin)
 
 
 def _check_command(command: tuple[str, ...], path: Path, origin: Origin) -> None:

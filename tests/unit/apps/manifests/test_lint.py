@@ -164,7 +164,7 @@ def test_what_is_about_to_be_mended_stops_nobody() -> None:
 
 
 def test_a_warning_stops_nobody_ever() -> None:
-    ((finding,), _) = found(pod_of(env=[]))
+    ((finding,), _) = found(pod_of(env=[{"name": "POD_NAMESPACE"}]))
 
     assert not any(finding.stops(each) for each in Printed)
 

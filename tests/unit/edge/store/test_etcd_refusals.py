@@ -3,6 +3,7 @@
 import pytest
 
 from springtide.edge.store import Denied, Malformed, StoreFault, Unreachable
+from springtide.edge.store.etcd import refusals
 from springtide.edge.store.etcd.refusals import LeaseGone, Unknown, WithoutAuth, fault, told
 
 
@@ -35,3 +36,11 @@ def test_who_names_no_user_is_told_to() -> None:
 
     assert type(found) is Denied
     assert "Give user and passwordFile" in str(found)
+
+
+def test_an_expired_token_is_recognized_in_the_error_of_a_streaming_call():
+    body = b'{"error":{"code":16,"message":"etcdserver: invalid auth token"}}'
+
+    assert isinstance(
+        refusals.fault(401, body, "/v3/lease/keepalive", has_user=True), refusals.Unknown
+    )

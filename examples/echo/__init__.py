@@ -1,0 +1,1 @@
+"""A single-file service that embeds the replicas library."""

@@ -1,0 +1,30 @@
+"""The HTTP handlers that sidecars and embedded members share."""
+
+from typing import Final
+
+from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+
+from springtide.edge.serving import Asked, Reply, in_words
+from springtide.replicas.controller import ReplicaController
+from springtide.replicas.stopping import DRAIN_S_MAX, drain
+
+PRESTOP_S: Final = 60.0
+
+
+def metrics_response(registry: CollectorRegistry) -> Reply:
+    """Return the response to a scrape."""
+    return Reply(body=generate_latest(registry), content_type=CONTENT_TYPE_LATEST)
+
+
+async def handle_prestop(controller: ReplicaController, request: Asked) -> Reply:
+    """Drain the member, and respond when it holds no state or the request's timeout expires."""
+    invalid = in_words(f"timeout has to be seconds from 0 to {DRAIN_S_MAX:g}.", 400)
+    try:
+        timeout_s = float(request.query.get("timeout", [""])[0] or PRESTOP_S)
+    except ValueError:
+        return invalid
+    if not 0 <= timeout_s <= DRAIN_S_MAX:
+        return invalid
+    if await drain(controller, timeout_s=timeout_s):
+        return in_words("drained", 200)
+    return in_words("This member still holds something, and goes on draining.", 504)
