@@ -98,7 +98,9 @@ class Line:
         try:
             while data := await reader.read(CHUNK_BYTES):
                 if of is not None:
-                    self._said[of] = data
+                    # The head and the body of a request may arrive separately.
+                    before = b"" if REQUEST in data else self._said.get(of, b"")[-CHUNK_BYTES:]
+                    self._said[of] = before + data
                     self.requests += data.count(REQUEST)
                     if self._held and self._held in data:
                         await self._let.wait()

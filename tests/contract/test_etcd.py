@@ -17,8 +17,8 @@ from springtide.edge.store import (
     StatusRead,
 )
 from springtide.edge.store.etcd.shapes import delete, get, put
-from tests.contract.etcdsite import KEYS, PACE, SERVICES, followed, store_at
-from tests.contract.stores import member, names, record, status
+from tests.contract.etcdsite import KEYS, PACE, PATIENCE_S, SERVICES, followed, store_at
+from tests.contract.stores import eventually, member, names, record, status
 from tests.etcds import MISSING, program, running
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
@@ -136,9 +136,13 @@ def test_a_member_whose_key_somebody_deleted_is_written_again(tmp_path: Path) ->
             async with followed(store) as heard:
                 await store.join(member("chat-1"))
                 await heard.settles(MembersRead, lambda read: names(read) == ["chat-1"])
-                await etcd.do(delete(f"{SERVICES}by_name/chat-1-1"))
-                await heard.settles(MembersRead, lambda read: not read.members)
+                key = f"{SERVICES}by_name/chat-1-1"
+                assert (await etcd.do(get(key), delete(key))).found[0].kvs
 
+                async def is_back() -> bool:
+                    return bool((await etcd.do(get(key))).found[0].kvs)
+
+                await eventually(is_back, patience_s=PATIENCE_S)
                 await heard.settles(MembersRead, lambda read: names(read) == ["chat-1"])
 
     asyncio.run(scene())

@@ -10,24 +10,26 @@ from springtide.edge.store import (
     ABSENT,
     Away,
     Confirmed,
+    MembersRead,
     Offer,
     RecordsRead,
     StatusRead,
 )
 from springtide.edge.store.etcd import EtcdAccess
 from springtide.edge.store.etcd.gateway import Gateway
-from springtide.edge.store.etcd.shapes import delete, put
+from springtide.edge.store.etcd.shapes import delete, put, text
 from springtide.edge.store.etcd.spans import Span
 from springtide.edge.store.etcd.watching import Compacted, watched
 from springtide.wire.replica_members import write_record
-from tests.contract.etcdsite import KEYS, PACE, PATIENCE_S, followed, store_at
-from tests.contract.stores import eventually, record, repeats, status
+from tests.contract.etcdsite import KEYS, PACE, PATIENCE_S, SERVICES, followed, store_at
+from tests.contract.stores import eventually, member, names, record, repeats, status
 from tests.etcds import MISSING, Etcd, program, running
 from tests.tcpproxy import Line, Mode, line
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
 
 WATCH = b"/v3/watch"
+WATCHES = 3
 
 
 def test_an_endpoint_that_is_dead_is_passed_by(tmp_path: Path) -> None:
@@ -56,10 +58,10 @@ async def store_written(etcd: Etcd, expect: int) -> None:
 async def watching(
     way: Line, *, other_than: frozenset[asyncio.StreamWriter] = frozenset()
 ) -> frozenset[asyncio.StreamWriter]:
-    """Return the connections of watches, as soon as there is one."""
+    """Return the connections of watches, as soon as all are open."""
 
     async def is_so() -> bool:
-        return bool(way.saying(WATCH) - other_than)
+        return len(way.saying(WATCH) - other_than) >= WATCHES
 
     await eventually(is_so, patience_s=PATIENCE_S)
     return way.saying(WATCH)
@@ -145,5 +147,41 @@ def test_a_watch_of_what_was_forgotten_says_so(tmp_path: Path) -> None:
                 async for _ in watched(gateway, (Span("/a"),), (1,)):
                     pass
             await gateway.close()
+
+    asyncio.run(scene())
+
+
+def test_every_follower_watches_members_without_waiting_for_a_read(tmp_path):
+    pace = msgspec.structs.replace(PACE, confirm_s=600.0)
+
+    async def scene():
+        async with running(tmp_path) as etcd:
+            for ordinal in range(20):
+                store, name = store_at(etcd.url, pace=pace, timeout_s=10), f"chat-{ordinal}"
+                async with followed(store) as heard:
+                    await heard.hears(Confirmed)
+                    await store.join(member(name))
+                    await heard.hears(MembersRead, lambda read, name=name: name in names(read))
+
+    asyncio.run(scene())
+
+
+def test_a_record_does_not_overtake_its_member_when_that_watch_lags(tmp_path):
+    pace = msgspec.structs.replace(PACE, confirm_s=600.0, member_ttl_s=60)
+
+    async def scene():
+        async with (
+            running(tmp_path) as etcd,
+            line(etcd.port) as way,
+            store_at(etcd.url, pace=pace) as other,
+            followed(store_at(f"http://127.0.0.1:{way.port}", pace=pace)) as heard,
+        ):
+            await watching(way)
+            way.freeze(b'"create_request":{"key":"' + text(f"{SERVICES}by_name/").encode())
+            await other.join(member("chat-1"))
+            await other.put_record(2, record("chat-1"))
+            await heard.hears(RecordsRead, lambda read: 2 in read.records)
+
+            assert names(heard.all(MembersRead)[-1]) == ["chat-1"]
 
     asyncio.run(scene())

@@ -14,9 +14,9 @@ from springtide.edge.store.errors import StoreFault
 from springtide.edge.store.etcd.access import Pace
 from springtide.edge.store.etcd.gateway import Gateway
 from springtide.edge.store.etcd.membership import Membership
-from springtide.edge.store.etcd.mirror import Mirror, Reading
+from springtide.edge.store.etcd.mirror import Mirror, Part, Reading
 from springtide.edge.store.etcd.shapes import Header, TxnAnswer, Watched
-from springtide.edge.store.etcd.spans import FIRST_WATCH, reading
+from springtide.edge.store.etcd.spans import reading
 from springtide.edge.store.etcd.telling import Teller
 from springtide.edge.store.etcd.watching import Compacted, Dropped, watched
 from springtide.edge.store.looking import Looking
@@ -52,8 +52,8 @@ class Following:
         self._pace = pace
         self._rng = rng
         self._known = Header()
-        self._owed = ABSENT
-        self._watched_to = ABSENT
+        self._owed: dict[int, int] = {}
+        self._watched_to: dict[int, int] = {}
         self._tries = 0
 
     async def run(self) -> Never:
@@ -84,11 +84,11 @@ class Following:
 
     async def _session(self, looked_at: frozenset[Folder]) -> None:
         """Watch, confirm and stay a member until one of them fails, or something else is to be watched."""
-        self._owed = self._watched_to = ABSENT
+        self._owed, self._watched_to = {}, {}
         try:
             async with asyncio.TaskGroup() as group:
                 for work in (
-                    self._watch(),
+                    *(self._watch(span) for span in range(len(self._mirror.spans))),
                     self._confirm(),
                     self._membership.keep(),
                     self._until_other(looked_at),
@@ -109,27 +109,40 @@ class Following:
         await self._gateway.wait_for_failover()
         raise Dropped("The endpoint of the watch failed.")
 
-    async def _watch(self) -> Never:
-        stream = watched(self._gateway, self._mirror.spans, self._mirror.seen)
+    async def _watch(self, span: int) -> Never:
+        """Watch one span on its own stream.
+
+        The gateway may discard the rest of a request once it starts to respond, which silently drops
+        further watches on the same stream.
+        """
+        stream = watched(self._gateway, (self._mirror.spans[span],), (self._mirror.seen[span],))
         async with aclosing(stream):
             async for told in stream:
-                self._see(told)
+                await self._see(told, span)
         raise AssertionError("a watch ends with a fault")
 
-    def _see(self, told: Watched) -> None:
-        revision = told.header.revision
+    async def _see(self, told: Watched, span: int) -> None:
         changed = self._mirror.see(told.events)
         for each in told.events[-1:]:
-            self._mirror.reach(told.watch_id - FIRST_WATCH, each.kv.mod_revision)
-        self._watched_to = max(self._watched_to, revision)
+            self._mirror.reach(span, each.kv.mod_revision)
+        self._watched_to[span] = max(self._watched_to.get(span, ABSENT), told.header.revision)
         self._know(told.header)
         self._membership.seen(self._mirror)
+        if Part.RECORDS in changed and self._has_record_without_member():
+            # The watch of members may lag: read both at one revision.
+            if not await self._read():
+                raise Dropped("A watch missed a deletion.")
+            changed = set(Part)
         self._teller.changed(changed)
+
+    def _has_record_without_member(self) -> bool:
+        boots = {each.boot for each in self._mirror.members.members}
+        return any(each.boot not in boots for each in self._mirror.records.records.values())
 
     async def _confirm(self) -> Never:
         while True:
             await asyncio.sleep(self._pace.confirm_s * (0.9 + self._chance() / 10))
-            if self._watched_to < self._owed:
+            if any(self._watched_to.get(span, ABSENT) < owed for span, owed in self._owed.items()):
                 raise Dropped("The watch did not tell what a read had found long before.")
             if not await self._read():
                 raise Dropped("The watch did not tell that something was deleted.")
@@ -146,9 +159,11 @@ class Following:
             self._membership.lost()
             return False
         self._know(answer.header)
-        self._owed = max(
-            (kv.mod_revision for found in answer.found for kv in found.kvs), default=ABSENT
-        )
+        self._owed |= {
+            span: max(kv.mod_revision for kv in found.kvs)
+            for span, found in enumerate(answer.found)
+            if found.kvs
+        }
         revision = answer.header.revision
         is_all = self._mirror.take(Reading(revision=revision, found=answer.found, since=since))
         self._membership.seen(self._mirror)

@@ -161,7 +161,7 @@ class Gateway:
             tls=client_context(tls) if tls else None,
             server_name=tls.server_name if tls else "",
             limits=httpx2.Limits(
-                max_connections=CONNECTIONS_MAX,
+                max_connections=None,  # Each watch holds one.
                 max_keepalive_connections=CONNECTIONS_MAX,
                 keepalive_expiry=KEPT_S,
             ),
