@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.errors import SpringtideError
+from springtide.engine.replicas import selectors
 from springtide.model.replicas.settings import ReplicaSettings
 from springtide.wire.k8s.scaled import Placed
 from springtide.wire.k8s.scaled_schema import Container, Workload
@@ -15,7 +16,7 @@ from springtide.wire.k8s.scaled_schema import Container, Workload
 Document = dict[str, Any]
 Version = tuple[int, int]
 
-NAMESPACE_LABEL: Final = "k8s_namespace_name"
+NAMESPACE_LABEL: Final = selectors.NAMESPACE_LABEL
 """The label by which the adapter knows the namespace of a sample."""
 TOLERANCE_SINCE: Final[Version] = (1, 33)
 TOLERANCE_ON_SINCE: Final[Version] = (1, 35)
@@ -54,6 +55,9 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
     cluster. A container that `has_hook` keeps its own preStop. Members that do not meet in the cluster
     and are not coordinated there are not `in_cluster` and need no rights; a hook `reaches` them unless
     their process keeps it to itself.
+
+    If the member `is_sidecar`, its `app_containers` need the preStop hook too, except for the `hooked_containers`
+    that have one. They use `prestop_number`, because the kubelet resolves port names per container.
     """
 
     namespace: str = ""
@@ -75,6 +79,13 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
     grace_s_min: int = 0
     monitor_labels: Mapping[str, str] = {}
     ca_bundle: bytes = b""
+    is_sidecar: bool = False
+    is_native_sidecar: bool = False
+    app_containers: tuple[str, ...] = ()
+    hooked_containers: tuple[str, ...] = ()
+    container_order: tuple[str, ...] = ()
+    prestop_number: int = 0
+    uses_custom_metrics: bool = False
 
     @property
     def has_tolerance(self) -> bool:
@@ -92,22 +103,48 @@ def settled(
     chosen = container_of(manifest, choices.container)
     account = "" if pod.service_account_name in NO_ACCOUNTS else pod.service_account_name
     start = choices.ordinals_start
+    port = choices.prestop_port or choices.metrics_port
+    others = tuple(
+        each.name for each in pod.containers if each is not chosen and choices.is_sidecar
+    )
+    app_containers = choices.app_containers or others
+    container = choices.container or (chosen.name if chosen is not None else name)
+    if container in app_containers:
+        raise Unchosen(
+            f"--app-container {container} is the member's container: name the sidecar with --container."
+        )
     return replace(
         choices,
         namespace=_namespace(choices.namespace, manifest, name),
         selector=choices.selector or _selector(manifest, choices.met_by, name),
         service_account=choices.service_account or account or name,
-        container=choices.container or (chosen.name if chosen is not None else name),
+        container=container,
         ordinals_start=manifest.spec.ordinals.start if start is None else start,
-        prestop_port=choices.prestop_port or choices.metrics_port,
+        prestop_port=port,
+        prestop_number=_port_number(chosen, port, choices.prestop_number) if app_containers else 0,
+        is_native_sidecar=chosen in pod.init_containers,
+        app_containers=app_containers,
+        container_order=tuple(each.name for each in pod.containers),
+        hooked_containers=tuple(each.name for each in pod.containers if each.lifecycle.pre_stop),
         has_hook=chosen is not None and bool(chosen.lifecycle.pre_stop),
     )
 
 
 def container_of(manifest: Workload, name: str) -> Container | None:
     """Return the container of the member: that of the name, or the first."""
-    every = manifest.spec.template.spec.containers
+    every = manifest.spec.template.spec.long_running
     return next((each for each in every if not name or each.name == name), None)
+
+
+def _port_number(member: Container | None, port: str, default: int) -> int:
+    declared = {each.name: each.container_port for each in member.ports} if member else {}
+    number = int(port) if port.isdecimal() else declared.get(port, default)
+    if not number:
+        raise Unchosen(
+            f'The preStop hook of the application needs the number of the port "{port}": '
+            "pass it with --prestop-port."
+        )
+    return number
 
 
 def _namespace(chosen: str, manifest: Workload, name: str) -> str:

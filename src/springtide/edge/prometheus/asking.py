@@ -9,6 +9,7 @@ import ssl
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from typing import Final
+from urllib.parse import urlsplit
 
 import httpx2
 import msgspec
@@ -46,6 +47,7 @@ class Access(msgspec.Struct, frozen=True, kw_only=True):
     headers: Mapping[str, str] = {}
     tls: ssl.SSLContext | None = None
     queries_max: int = QUERIES_MAX
+    server_name: str = ""
 
 
 class Prometheus(ClosesClient):
@@ -54,12 +56,15 @@ class Prometheus(ClosesClient):
     def __init__(self, access: Access) -> None:
         self._access = access
         self._turns = asyncio.Semaphore(access.queries_max)
-        self._url = access.url.rstrip("/") + _PATH
+        url = urlsplit(access.url)
+        self._url = url._replace(path=url.path.rstrip("/") + _PATH).geturl()
         self.asked = 0
         limits = httpx2.Limits(
             max_connections=access.queries_max, max_keepalive_connections=access.queries_max
         )
-        super().__init__(opened(access.headers, tls=access.tls, limits=limits))
+        super().__init__(
+            opened(access.headers, tls=access.tls, limits=limits, server_name=access.server_name)
+        )
 
     async def query(self, text: str, *, unix_s: float | None = None) -> Vector:
         """Return what a query comes to, now or at some time; or raise PrometheusFault."""
