@@ -6,7 +6,7 @@ SOAK_CONNECTIONS and SOAK_PODS change the sizes; `-s` shows the measurements.
 import json
 import os
 import socket
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import pytest
 
@@ -21,7 +21,8 @@ PODS = int(os.environ.get("SOAK_PODS", "20000"))
 WARM_UP = 3000
 GROWTH_MIB_MAX = 4
 """A leak of 100 bytes a connection, or 450 bytes a pod, exceeds this at full size."""
-TLS_EVERY = 10
+BATCH = 50
+"""Connections opened at once. One of them uses TLS, if the server does."""
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -94,13 +95,20 @@ def servers(plane, papers, metrics_url, plain_port, tls_port):
     }
 
 
-def probe(port, tls=None):
-    """Probe on a new connection, as the kubelet does."""
-    with suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port), 60) as raw:
-        connection = tls.wrap_socket(raw, server_hostname="localhost") if tls else raw
-        with connection, connection.makefile("rb") as response:
+def probe(port, count=1, tls=None):
+    """Send probes, each on a new connection as the kubelet does, and then read the responses."""
+    with suppress(ConnectionRefusedError), ExitStack() as stack:
+        responses = []
+        for _ in range(count):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", port), 60))
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if tls:
+                connection = stack.enter_context(
+                    tls.wrap_socket(connection, server_hostname="localhost")
+                )
             connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-            return response.read().startswith(b"HTTP/1.1 200")
+            responses.append(stack.enter_context(connection.makefile("rb")))
+        return all(each.read().startswith(b"HTTP/1.1 200") for each in responses)
     return False
 
 
@@ -112,8 +120,9 @@ def test_memory_is_flat_over_many_connections(name, plane, tmp_path):
     tls = None if name in {"executor", "member"} else papers.anonymous()
 
     def memory_after(connections):
-        for index in range(connections):
-            assert probe(tls_port, tls) if tls and index % TLS_EVERY == 0 else probe(plain_port)
+        for _ in range(connections // BATCH):
+            assert probe(plain_port, BATCH - 1)
+            assert probe(tls_port if tls else plain_port, tls=tls)
         return resident_mib(plane.processes.process_id(name))
 
     with prometheus() as metrics:
