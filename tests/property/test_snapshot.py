@@ -125,7 +125,7 @@ def gangs() -> list[Source]:
         {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "rack-1"},
          "status": {"allocatable": amounts}}
     ]  # fmt: skip
-    for gang, size in (("small-run", 2), ("large-run", 3)):
+    for gang, size in (("first-run", 2), ("second-run", 3)):
         tasks = {"master-task": 1, "worker-task": size}
         objects.append(
             {"apiVersion": "scheduling.volcano.sh/v1beta1", "kind": "PodGroup",

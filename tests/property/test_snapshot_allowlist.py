@@ -151,4 +151,4 @@ def test_every_key_that_planning_refers_to_is_allowed():
 
     unknown = {key for key in keys if not is_key_known(key)}
 
-    assert unknown == {"kubectl.kubernetes.io/last-applied-configuration"}
+    assert unknown == set()
