@@ -5,14 +5,16 @@ read is a refusal, never "holds nothing".
 """
 
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import Final
 
 from msgspec import structs
 
+from springtide.engine.framework.requests import SPEC_CACHE_ENTRIES
 from springtide.engine.placement.unregistered import malformed, unreadable
 from springtide.model.device import Allocation, Device, Grant, Inventory, MigPlacement
 from springtide.model.node import Node
-from springtide.model.pod import Pod
+from springtide.model.pod import Pod, PodSpec
 from springtide.model.refusal import Refusal
 from springtide.vendors.nvidia.ask import request_of
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
@@ -81,10 +83,7 @@ def decode(
         written = tuple(tuple(map(decode_instance, grants)) for grants in written)
     reservations = _read_reservations(pod)
     granted = _with_instances(written, reservations) if reservations else written
-    is_asking = [
-        request_of(container, config) is not None
-        for container in (*pod.spec.init_containers, *pod.spec.containers)
-    ]
+    is_asking = _requests_gpus(pod.spec, config)
     aligned = without_ended_init(realigned(granted, is_asking), pod, is_strict=is_strict)
     return Allocation(
         family=FAMILY_NAME,
@@ -92,6 +91,14 @@ def decode(
         init_count=len(pod.spec.init_containers),
         sidecars=sidecars_of(pod, aligned, is_strict=is_strict),
         unclaimed=_unclaimed(reservations, aligned),
+    )
+
+
+@lru_cache(maxsize=SPEC_CACHE_ENTRIES)
+def _requests_gpus(spec: PodSpec, config: NvidiaConfig) -> tuple[bool, ...]:
+    """Return for each container, init containers first, whether it requests GPUs."""
+    return tuple(
+        request_of(each, config) is not None for each in (*spec.init_containers, *spec.containers)
     )
 
 
