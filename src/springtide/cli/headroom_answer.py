@@ -18,7 +18,6 @@ from springtide.cli.watching import watched
 from springtide.edge.files import read, write
 from springtide.edge.machine import MachineClock
 from springtide.model.device_model import DeviceModelOption
-from springtide.model.pod import Pod
 from springtide.wire.documents import decode
 
 __all__ = ["About", "Question", "View", "answer", "answered"]
@@ -72,7 +71,8 @@ def answered(
     """Return the answer, and how long it took."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    manifests = _manifests(question.manifests)
+    given = decode(read(question.manifests, sys.stdin.buffer) if question.manifests else ())
+    manifests = (*given.manifests, *given.pods)
     found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
     # Headroom counts existing nodes only, so assumptions about new ones do not apply.
     found = msgspec.structs.replace(
@@ -91,19 +91,12 @@ def answered(
             device_model=question.device_model,
         ),
     )
+    found = msgspec.structs.replace(found, problems=(*given.problems, *found.problems))
     report = run(found, request, clock=clock, manifests=manifests, onlooker=onlooker)
     times = headroom_table.Times(
         reading_s=read_s - started_s, answering_s=clock.monotonic_s() - read_s
     )
     return report, times
-
-
-def _manifests(paths: tuple[str, ...]) -> tuple[Pod, ...]:
-    """Return the pods that the files would make, or make already."""
-    if not paths:
-        return ()
-    found = decode(read(paths, sys.stdin.buffer))
-    return (*found.manifests, *found.pods)
 
 
 def _text(

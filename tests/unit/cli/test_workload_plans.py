@@ -97,6 +97,20 @@ def test_a_dropped_workload_is_reported_first(case, text, capsys):
     assert text in printed
 
 
+@pytest.mark.parametrize(("namespace", "code"), [("ml", 1), ("other", 0)])
+def test_a_dropped_workload_blocks_only_its_own_namespace(plan, namespace, code):
+    assert plan(CASES / "broken-manifest", "-n", namespace)[0] == code
+
+
+def test_headroom_reports_a_dropped_manifest(capsys):
+    case = CASES / "broken-manifest"
+
+    assert (
+        run(["headroom", str(case / "cluster.yaml"), "--manifest", str(case / "serve.yaml")]) == 1
+    )
+    assert '"16GB"' in capsys.readouterr().out
+
+
 def test_no_nodes_are_planned_for_pods_beyond_the_quota(plan):
     code, report = plan(CASES / "gpu-count-quota")
 

@@ -6,6 +6,12 @@ from msgspec.structs import replace
 
 from springtide.apps.planner.picture import Picture
 from springtide.model.pod import Pod
+from springtide.model.problem import Problem
+
+# Namespaced kinds that affect the capacity available to other namespaces.
+_SHARED = frozenset(
+    {"Pod", "DaemonSet", "ResourceClaim", "ConfigMap", "MachineDeployment", "MachinePool"}
+)
 
 
 def within(picture: Picture, namespace: str) -> tuple[Picture, tuple[str, ...]]:
@@ -22,6 +28,16 @@ def within(picture: Picture, namespace: str) -> tuple[Picture, tuple[str, ...]]:
     )
     left_out = len(picture.waiting) - len(chosen.waiting)
     return chosen, (_note(left_out, namespace),) if left_out else ()
+
+
+def problems_within(problems: Iterable[Problem], namespace: str) -> Iterable[Problem]:
+    """Yield the problems; those about the workloads of other namespaces become warnings."""
+    for problem in problems:
+        match problem.object.split("/"):
+            case [kind, own, _] if namespace not in {"", own} and kind not in _SHARED:
+                yield replace(problem, is_blocking=False)
+            case _:
+                yield problem
 
 
 def _of(pods: Iterable[tuple[Pod, str]], namespace: str) -> tuple[tuple[Pod, str], ...]:

@@ -7,7 +7,7 @@ import msgspec
 
 from springtide.apps.planner import inspection
 from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.choosing import within
+from springtide.apps.planner.choosing import problems_within, within
 from springtide.apps.planner.consulting import Consulted, consulted
 from springtide.apps.planner.device_models import DeviceModelSelector
 from springtide.apps.planner.families import Policies, policy_table
@@ -103,7 +103,7 @@ def staged(
                 device_model=device_models.select,
             ),
             problems=(
-                *found.problems,
+                *problems_within(found.problems, namespace),
                 *inspection.inspected(found),
                 *selector_faults(found, selectors),
                 *missing_geometries(found, picture.ledger),
