@@ -24,6 +24,7 @@ VOLCANO_ANNOTATIONS: Final = (
 )
 VOLCANO_SIZE_ANNOTATION: Final = "scheduling.volcano.sh/group-min-member"
 VOLCANO_TASK: Final = "volcano.sh/task-spec"
+_ANNOTATIONS: Final = (GANG_ANNOTATION, VOLCANO_SIZE_ANNOTATION, *VOLCANO_ANNOTATIONS)
 
 
 def gang_links(
@@ -31,7 +32,11 @@ def gang_links(
 ) -> tuple[GangLink, ...]:
     """Return what the pod names, nothing for nearly every pod."""
     has_fields = spec.workload_ref is not None or spec.scheduling_group is not None
-    if not (has_fields or metadata.labels or metadata.annotations):
+    if (
+        not has_fields
+        and metadata.labels.keys().isdisjoint(COSCHEDULING_LABELS)
+        and metadata.annotations.keys().isdisjoint(_ANNOTATIONS)
+    ):
         return ()
     return tuple(
         link

@@ -126,9 +126,9 @@ def label(kind: str, value: object, at: str) -> str:
 
 def name_of(read: AnyObject, at: str) -> str:
     """Return what to call an object; `at` says where it stands if it has no name."""
-    metadata = read.metadata
+    kind, metadata = kind_of(read), read.metadata
     if not metadata.name:
-        return f"{kind_of(read)} at {at}" if at else kind_of(read)
-    if kind_of(read) in _CLUSTER_WIDE:
-        return f"{kind_of(read)}/{metadata.name}"
-    return f"{kind_of(read)}/{namespace_of(metadata)}/{metadata.name}"
+        return f"{kind} at {at}" if at else kind
+    if kind in _CLUSTER_WIDE:
+        return f"{kind}/{metadata.name}"
+    return f"{kind}/{namespace_of(metadata)}/{metadata.name}"

@@ -55,10 +55,17 @@ def find_missing(
     ownership = Ownership(workloads, pods)
     for key in sorted(_deciding(workloads, ownership)):
         entry = workloads[key]
+        existing = _active(entry, ownership.pods[key])
+        # A cluster has thousands of ReplicaSets, nearly all of them complete.
+        if (
+            isinstance(entry.read, schema.ReplicaSet)
+            and not entry.is_manifest
+            and entry.read.spec.replicas == len(existing)
+        ):
+            continue
         caveats: list[Caveat] = []
         try:
             state = _desired_state(entry, runtimes)
-            existing = _active(entry, ownership.pods[key])
             roles = tuple(_missing_roles(entry, state, existing, parts, caveats))
         except MalformedObject as error:
             caveats = [Caveat(error.field, f"{error.reason} The object is left out.")]
