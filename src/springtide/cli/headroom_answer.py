@@ -71,9 +71,9 @@ def answered(
     """Return the answer, and how long it took."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    given = decode(read(question.manifests, sys.stdin.buffer) if question.manifests else ())
-    manifests = (*given.manifests, *given.pods)
+    given = decode(read(question.manifests, sys.stdin.buffer))
     found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
+    found = msgspec.structs.replace(found, problems=(*given.problems, *found.problems))
     # Headroom counts existing nodes only, so assumptions about new ones do not apply.
     found = msgspec.structs.replace(
         resolve_groups(found, label=question.group_by_label), notes=found.notes
@@ -91,8 +91,9 @@ def answered(
             device_model=question.device_model,
         ),
     )
-    found = msgspec.structs.replace(found, problems=(*given.problems, *found.problems))
-    report = run(found, request, clock=clock, manifests=manifests, onlooker=onlooker)
+    report = run(
+        found, request, clock=clock, manifests=(*given.manifests, *given.pods), onlooker=onlooker
+    )
     times = headroom_table.Times(
         reading_s=read_s - started_s, answering_s=clock.monotonic_s() - read_s
     )

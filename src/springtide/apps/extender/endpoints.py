@@ -17,6 +17,7 @@ from springtide.wire.extender import shapes as calls
 from springtide.wire.extender.result import (
     ExtenderBindingResult,
     ExtenderFilterResult,
+    ExtenderPreemptionResult,
     HostPriority,
 )
 from springtide.wire.openapi import TEXT, About, Content, Endpoint, Parameter, document
@@ -25,7 +26,7 @@ ABOUT: Final = About(
     title="springtide extender",
     version="v1",
     description=(
-        "The scheduler extender and admission webhook that `springtide extender` serves. /filter, /prioritize "
+        "The scheduler extender and admission webhook that `springtide extender` serves. /filter, /prioritize, /preempt "
         "and /bind speak the protocol of kube-scheduler (extender/v1), whose fields are spelled as Go names them, "
         "and /webhook that of the API server (admission.k8s.io). A call of theirs that cannot be understood "
         "is answered with status 200 as well, and says what is wrong in its body."
@@ -68,6 +69,13 @@ PRIORITIZE: Final = Endpoint(
     ),
     body=Content(holds=calls.ExtenderArgs),
     replies={200: Content(holds=list[HostPriority]), **STRANGER, **_REFUSED},
+)
+PREEMPT: Final = Endpoint(
+    method="POST",
+    path="/preempt",
+    summary="Keep the preemption candidates on which the pod's devices would fit",
+    body=Content(holds=calls.ExtenderPreemptionArgs),
+    replies={200: Content(holds=ExtenderPreemptionResult), **STRANGER, **_REFUSED},
 )
 BIND: Final = Endpoint(
     method="POST",
@@ -116,6 +124,11 @@ WHY: Final = Endpoint(
     replies={
         200: Content(holds=WhyReport),
         400: Content(holds=WhyFault, description="The question makes no sense."),
+        401: Content(holds=WhyFault, description="The client is not authenticated."),
+        403: Content(
+            holds=WhyFault, description="The client is not authorized, or the endpoint is disabled."
+        ),
+        429: Content(holds=WhyFault, description="The client exceeded its rate limit."),
         404: Content(holds=WhyFault, description="There is no such pod."),
         503: Content(holds=WhyFault, description="There is no answer now: ask again."),
         504: Content(holds=WhyFault, description="There was no answer in time."),
@@ -129,7 +142,7 @@ WHY: Final = Endpoint(
 )
 
 PAGES: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
-ENDPOINTS: Final = (FILTER, PRIORITIZE, BIND, WEBHOOK, WHY, OPENAPI, *PAGES)
+ENDPOINTS: Final = (FILTER, PRIORITIZE, PREEMPT, BIND, WEBHOOK, WHY, OPENAPI, *PAGES)
 
 
 def openapi() -> dict[str, Any]:

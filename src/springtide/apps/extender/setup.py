@@ -10,6 +10,7 @@ from springtide.apps.extender.settings import MIB, Choosing, Deadlines, Settings
 from springtide.apps.planner.families import Policies, families
 from springtide.base.errors import SpringtideError
 from springtide.engine.live import Live, LiveSettings
+from springtide.engine.live.unsupported import configured_resources
 from springtide.engine.placement.configured import InvalidConfig
 from springtide.wire import yaml
 from springtide.wire.crd.extender import BY_SCHEDULER, ExtenderDocument, durations
@@ -78,6 +79,8 @@ def live(
         writes_at_bind=document.reservation_written_at == "bind",
         utc_offset_s=whereabouts.utc_offset_s,
         leaves_choice=document.node_choice == BY_SCHEDULER,
+        evicts=document.preemption.evict,
+        unsupported_resources=configured_resources(config),
     )
     return Live(known, settings)
 
@@ -110,6 +113,7 @@ def settings(
         pod_name=whereabouts.pod_name,
         pod_namespace=whereabouts.pod_namespace,
         keeps_profiles=document.device_profiles.enabled,
+        legacy_metrics=document.legacy_metrics,
         needs_client_certificate=bool(document.tls.client_ca_file),
         deadlines=Deadlines(
             request_s=times.request_s, bind_s=times.bind_wait_s + 1.0, leave_s=times.leave_s

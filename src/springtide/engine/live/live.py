@@ -1,6 +1,8 @@
 """The live scheduler: what is known of a cluster's devices, and what follows from it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+
+from msgspec.structs import replace
 
 from springtide.engine.live import admission, events
 from springtide.engine.live.answers import Admitted, Filtered, Submitted
@@ -13,16 +15,21 @@ from springtide.engine.live.commands import (
     Outcome,
     PatchNode,
 )
+from springtide.engine.live.eviction_policy import EvictionPolicy
 from springtide.engine.live.filtering import Filtering
 from springtide.engine.live.holders import Holders
 from springtide.engine.live.lock import Owner
+from springtide.engine.live.nominations import Nominations
 from springtide.engine.live.objecting import Objecting
 from springtide.engine.live.offering import Offering
+from springtide.engine.live.preemption import EVICTION, Preemption
 from springtide.engine.live.queues import Ended, Queues
 from springtide.engine.live.quota import Limiting
+from springtide.engine.live.retries import Retries
 from springtide.engine.live.settings import LiveSettings
 from springtide.engine.live.stock import Known, Stock
-from springtide.engine.live.tracking import Tracking
+from springtide.engine.live.tracking import LOOKUP, Tracking
+from springtide.engine.live.unsupported import UnsupportedResources
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.device_classes import Classes
 from springtide.engine.placement.family import DeviceFamily
@@ -35,6 +42,8 @@ from springtide.model.quotas import Limits, NamespaceQuota
 LOG_MAX = 1_000_000
 LOG_KEPT = 100_000
 """Changes of the ledger that are remembered for tables that nobody has looked at for long."""
+
+SUPERSEDED = "the bind was cancelled because the pod is being scheduled again"
 
 Progress = tuple[list[Command], Ended]
 
@@ -70,15 +79,25 @@ class Live:
         self._filtering = Filtering(families, self.choosing, self.tracking, offering=offering)
         self._classes = Classes(families, self.ledger)
         self._limiting = Limiting(families)
+        self._unsupported = UnsupportedResources(settings.unsupported_resources, families)
+        self.nominations = Nominations(self.holders)
+        self._retries = Retries(self.choosing, self._classes, self.nominations)
+        self.eviction_policy = EvictionPolicy(self.tracking, self.holders, settings)
+        self.preemption = Preemption(
+            self.choosing.tables,
+            self._classes,
+            policy=self.eviction_policy,
+            nominations=self.nominations,
+            retries=self._retries,
+        )
         self._names: dict[Owner, str] = {}
         self._keys: dict[str, Owner] = {}
-        self._objecting = Objecting(
-            self.tracking, self.holders, leads=lambda: self.is_leading and self.is_entitled
-        )
+        self._objecting = Objecting(self.tracking, self.holders, leads=self._may_write)
         rules = Rules(
             lock_timeout_s=settings.lock_timeout_s,
             is_alive=self._is_awaited,
             is_meant_elsewhere=self._is_meant_elsewhere,
+            is_allocating=self._is_allocating,
             objection=self._objecting.outdated,
         )
         self._queues = Queues(self.stock, rules)
@@ -101,6 +120,10 @@ class Live:
         found = self.tracking.see(pod, now_s=now_s)
         if pod.is_finished:
             return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
+        if pod.node_name or pod.is_terminating:
+            self.preemption.forget(pod.uid)
+        if pod.is_terminating:
+            self.eviction_policy.mark_leaving(pod.uid, now_s=now_s)
         if pod.uid in self.tracking.waiting or pod.uid in self.holders:
             self._know(pod)
         return self._led(found)
@@ -132,26 +155,50 @@ class Live:
             changes.forget(changes.position - LOG_KEPT)
         judged = self._judged_again(self.stock.overdue(now_s), now_s=now_s)
         expired = self._led(self.tracking.expire(now_s=now_s))
-        return (*judged, *expired, *self._went_on(self._queues.pass_time(now_s=now_s)))
+        binds = self._went_on(self._queues.pass_time(now_s=now_s))
+        commands = (*judged, *expired, *binds, *self.tracking.lookups(now_s=now_s))
+        if not self._may_write():
+            return commands
+        return (*commands, *self.preemption.tick(now_s=now_s), *self._retries.wake(now_s=now_s))
 
     # What callers ask
 
     def filter(self, pod: Pod, names: Sequence[str], *, now_s: float) -> Filtered:
         """Return which of these nodes the pod gets, and hold its devices there, or which take it."""
         pod_class = self.class_of(pod)
-        if not pod_class.asks and pod_class.refusal is None:
+        unsupported = self._unsupported.scheduling_error(pod)
+        if not pod_class.asks and pod_class.refusal is None and not unsupported:
+            self.tracking.hear_of(pod, now_s=now_s)
             return Filtered(passes=True)
         held = self.holders.get(pod.uid)
         if held is not None and not pod.node_name and pod.uid not in self.tracking.reservations:
             # Whoever asks has not heard of it yet; what the pod runs on must not be given away.
             return Filtered(error=f"pod {pod.key} is bound to node {held.node} already")
-        self._queues.cancel(pod.uid)
-        if self.settings.leaves_choice:
-            # What an attempt before has written may not have been heard of yet, and counts no more.
-            self.tracking.give_up(pod.uid)
+        if self._queues.is_in_flight(pod.uid):
+            return Filtered(error=f"pod {pod.key} is being bound already")
         self.tracking.release(pod, now_s=now_s)
+        cancelled = self._went_on(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
         self._know(pod)
-        return self._filtering.answer(pod, pod_class, names, now_s=now_s)
+        if unsupported:
+            return replace(self._filtering.reject(pod, names, unsupported), commands=cancelled)
+        with self.nominations.applied_to(pod):
+            answer = self._filtering.answer(pod, pod_class, names, now_s=now_s)
+        if answer.refusals and pod_class.refusal is None:
+            self.preemption.rejected(pod, names, now_s=now_s)
+        else:
+            self.preemption.accepted(pod.uid)
+        return replace(answer, commands=cancelled)
+
+    def preempt(
+        self, pod: Pod, victims: Mapping[str, Collection[str]], *, now_s: float
+    ) -> list[str]:
+        """Return the nodes on which kube-scheduler may evict its victims, given by node and UID."""
+        pod_class = self.class_of(pod)
+        if pod_class.refusal is not None or self._unsupported.scheduling_error(pod):
+            return []
+        if not pod_class.asks:
+            return list(victims)
+        return self.preemption.review(pod, victims, now_s=now_s)
 
     def prioritize(self, pod: Pod, names: Sequence[str], *, most: int) -> dict[str, int]:
         """Return how well these nodes suit the pod, from 0 to `most`, which the best ones get."""
@@ -175,18 +222,15 @@ class Live:
     def bind(self, *, uid: str, namespace: str, name: str, node: str, now_s: float) -> Commands:
         """Begin to bind a pod; an `AnswerBind` comes with these commands or with later ones."""
         pod = self.tracking.waiting.get(uid)
-        if pod is None:
+        if pod is None or (uid in self.holders and uid not in self.tracking.reservations):
             return self._unknown(uid, name, node)
+        if uid in self._queues:
+            return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
         if node not in self.stock:
             told = events.not_bound(pod, f"failed to get node {node}")
             return self._refused(pod, f'node "{node}" not found', told)
-        if uid in self._queues:
-            return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
-        if self._queues.is_full(node):
-            fault = f"too many pods wait for node {node} to be unlocked: node lock contention"
-            return (events.not_bound(pod, fault), AnswerBind(uid=uid, error=fault))
         locks = self._asks_devices(pod)
-        fault = self._unreserved(pod, node, now_s=now_s) if locks else ""
+        fault = self._prepare_bind(pod, node, locks=locks, now_s=now_s)
         if fault:
             return self._refused(pod, fault, events.not_bound(pod, fault))
         writes = self.tracking.begin_binding(uid) if locks else None
@@ -205,13 +249,22 @@ class Live:
         return self._went_on(self._queues.begin(bind, now_s=now_s))
 
     def outcome(self, bind: str, outcome: Outcome, *, now_s: float) -> Commands:
-        """Learn what came of the command that was last asked for a bind."""
-        return self._went_on(self._queues.outcome(bind, outcome, now_s=now_s))
+        """Learn what came of the command that was last asked for a bind or another operation."""
+        if bind in self._queues:
+            return self._went_on(self._queues.outcome(bind, outcome, now_s=now_s))
+        if bind.startswith(EVICTION):
+            uid = bind.removeprefix(EVICTION)
+            return self.preemption.outcome(uid, outcome, may_evict=self._may_write(), now_s=now_s)
+        uid = bind.removeprefix(LOOKUP)
+        return self.pod_gone(uid, now_s=now_s) if self.tracking.is_obsolete(uid, outcome) else ()
 
     def admit(self, submitted: Submitted) -> Admitted:
         """Return what admission makes of a pod."""
         quotas = self.ledger.quotas
-        return admission.admit(submitted, self.families, self.settings, quotas=quotas)
+        unsupported = self._unsupported.admission_error(submitted.pod)
+        return admission.admit(
+            submitted, self.families, self.settings, quotas=quotas, unsupported=unsupported
+        )
 
     def class_of(self, pod: Pod) -> PodClass:
         """Return the pod's class: what it asks of devices."""
@@ -236,6 +289,9 @@ class Live:
         held = self.holders.get(uid)
         return uid in self.tracking.waiting or held is None or held.node in {"", node}
 
+    def _is_allocating(self, owner: Owner, node: str) -> bool:
+        return self.tracking.is_allocating(self._names.get(owner, ""), node)
+
     def _asks_devices(self, pod: Pod) -> bool:
         pod_class = self.class_of(pod)
         return bool(pod_class.asks) or pod_class.refusal is not None
@@ -247,11 +303,19 @@ class Live:
             return (AnswerBind(uid=uid),)
         return (AnswerBind(uid=uid, error=f'pod "{name}" not found'),)
 
-    def _unreserved(self, pod: Pod, node: str, *, now_s: float) -> str:
-        """Return why a bind to a node must not begin, empty if devices are held for it there."""
-        if self.settings.leaves_choice:
+    def _prepare_bind(self, pod: Pod, node: str, *, locks: bool, now_s: float) -> str:
+        """Return why a bind must not start; if empty, the pod's devices are reserved on the node."""
+        if unsupported := self._unsupported.scheduling_error(pod):
+            return unsupported
+        if self._queues.is_full(node):
+            return f"too many pods wait for node {node} to be unlocked: node lock contention"
+        if locks and not self.settings.leaves_choice:
+            return self._objecting.unreserved(pod, node)
+        error = self._objecting.foreign(pod, self.settings.scheduler_name)
+        if error or not locks:
+            return error
+        with self.nominations.applied_to(pod):
             return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
-        return self._objecting.unreserved(pod, node)
 
     def _refused(self, pod: Pod, error: str, told: Command) -> Commands:
         """Answer a bind that cannot begin; the reservation is of no use any more."""
@@ -266,11 +330,17 @@ class Live:
         return tuple(commands)
 
     def _answered(self, bind: Bind) -> Commands:
-        is_bound = not bind.error
-        self.tracking.end_binding(bind.uid, is_bound=is_bound, marked_s=bind.marked_s)
+        clearing = self.tracking.end_binding(
+            bind.uid, is_bound=not bind.error, is_marked=bool(bind.marked_s)
+        )
         pod = self.tracking.waiting.get(bind.uid) or self._nominal(bind)
         told = events.not_bound(pod, bind.error) if bind.error else events.bound(pod, bind.node)
-        return (told, AnswerBind(uid=bind.uid, error=bind.error))
+        # After a change of leader, the annotations may already be the new leader's.
+        return (
+            told,
+            *(clearing if self._may_write() else ()),
+            AnswerBind(uid=bind.uid, error=bind.error),
+        )
 
     def _nominal(self, bind: Bind) -> Pod:
         """Return what stands for a pod that does not wait any more."""
@@ -284,6 +354,8 @@ class Live:
 
     def _ended(self, uid: str, *, now_s: float) -> Commands:
         """Let binds go on that wait for a pod which has ended, and give up its own."""
+        self.preemption.forget(uid)
+        self.eviction_policy.spare(uid)
         key = self._keys.pop(uid, None)
         if key is None:
             return ()
@@ -299,6 +371,9 @@ class Live:
         self.ledger.log_quotas()
 
     # Asking for changes
+
+    def _may_write(self) -> bool:
+        return self.is_leading and self.is_entitled
 
     def _led(self, commands: Commands) -> Commands:
         return commands if self.is_leading else ()
