@@ -14,7 +14,7 @@ import msgspec
 from springtide.base.durations import SECOND_NS, MalformedDuration, parse_duration_ns
 from springtide.wire import strict
 from springtide.wire.origin import Origin
-from springtide.wire.validation import Path
+from springtide.wire.validation import Key, Path
 
 API_VERSION: Final = "springtide.io/v1alpha1"
 KIND: Final = "ReplicasAdapterConfiguration"
@@ -25,6 +25,8 @@ QUERIES_MAX: Final = 1000
 _METRIC: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?")
 _SERIES: Final = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*")
 _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_HEADER_NAME: Final = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
+_HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
 
 
 class Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
@@ -181,6 +183,18 @@ def check_server(entry: PrometheusEntry | UpstreamEntry, path: Path, origin: Ori
     """Raise InvalidDocument for what is wrong about a server."""
     check_address(entry.url, (*path, "url"), origin)
     check_positive(entry.timeout, (*path, "timeout"), origin)
+    if isinstance(entry, PrometheusEntry):
+        check_headers(entry.headers, (*path, "headers"), origin)
+
+
+def check_headers(headers: Mapping[str, str], path: Path, origin: Origin) -> None:
+    """Raise InvalidDocument for a header that cannot be sent, without quoting its value."""
+    for name, value in headers.items():
+        if not _HEADER_NAME.fullmatch(name):
+            raise origin.fault(path, "a header name is invalid; use letters, digits and hyphens.")
+        if not _HEADER_VALUE.fullmatch(value):
+            reason = "the value must be printable ASCII; remove line breaks and surrounding spaces."
+            raise origin.fault((*path, Key(name)), reason)
 
 
 def check_address(url: str, path: Path, origin: Origin) -> None:
@@ -224,9 +238,7 @@ def check_metric(metric: MetricEntry, path: Path, origin: Origin) -> None:
         reason = f"{len(metric.names)} names are too many; write at most {SERIES_MAX}."
         raise origin.fault((*path, "series"), reason)
     for each in metric.names:
-        if not _SERIES.fullmatch(each):
-            reason = f'"{each}" is no series of Prometheus; write letters, digits, _ and :.'
-            raise origin.fault((*path, "series"), reason)
+        check_series(each, (*path, "series"), origin)
     _check_labels(metric, path, origin)
     for name, text in (
         ("maxAge", metric.max_age), ("hold", metric.hold), ("refresh", metric.refresh),
@@ -240,6 +252,20 @@ def check_metric(metric: MetricEntry, path: Path, origin: Origin) -> None:
         raise origin.fault((*path, "aggregator"), reason)
 
 
+def check_label(label: str, path: Path, origin: Origin) -> None:
+    """Raise InvalidDocument for an invalid Prometheus label name."""
+    if not _LABEL.fullmatch(label):
+        reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
+        raise origin.fault(path, reason)
+
+
+def check_series(name: str, path: Path, origin: Origin) -> None:
+    """Raise InvalidDocument for an invalid Prometheus metric name."""
+    if not _SERIES.fullmatch(name):
+        reason = f'"{name}" is no series of Prometheus; write letters, digits, _ and :.'
+        raise origin.fault(path, reason)
+
+
 def _check_labels(metric: MetricEntry, path: Path, origin: Origin) -> None:
     given = [
         ("namespaceLabel", metric.namespace_label),
@@ -247,9 +273,8 @@ def _check_labels(metric: MetricEntry, path: Path, origin: Origin) -> None:
         *(("requiredSelector", each) for each in metric.required_selector),
     ]
     for name, label in given:
-        if label and not _LABEL.fullmatch(label):
-            reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
-            raise origin.fault((*path, name), reason)
+        if label:
+            check_label(label, (*path, name), origin)
     if not all(metric.required_selector) or not metric.required_selector:
         reason = "without one, samples of all workloads would count as one; name a label."
         raise origin.fault((*path, "requiredSelector"), reason)

@@ -44,28 +44,28 @@ API_WORDS: Final = word_set("""
 """Kept as the values of API fields, in addition to the kinds and enumerations of the decoders."""
 
 _KEY_PARTS: Final = word_set("""
-    ai alibabacloud amazon amazonaws amd aws azure birentech cambricon cloud com eks eksctl enflame
-    gitee gke google habana hami huawei hygon iluvatar intel io k8s karpenter kops kserve kubeflow
-    kubernetes kunlunxin metax mindxdl mthreads nvidia org ray sh sigs springtide tech vastaitech
-    volcano x jobset leaderworkerset serving trainer
+    ai alibabacloud amazon amazonaws amd aws azure birentech cambricon cilium cloud com efs eks
+    eksctl enflame gitee gke google habana hami huawei hygon iluvatar intel io jobset k8s karpenter
+    kops kserve kubeflow kubernetes kunlunxin leaderworkerset metax mindxdl mthreads nvidia org ray
+    serving sh sigs springtide tech trainer vastaitech volcano x
 
-    accelerator agentpool allocate allocated allocations alpha app apps arch ascend attachable
-    autoscaler batch beta bind biren bound by capacity capacitytype category class clients
+    accelerator agent agentpool allocate allocated allocations alpha app apps arch ascend attachable
+    autoscaler batch beta bi bind biren bound by capacity capacitytype category class clients
     cloudprovider cluster completed component compute config control controller cordon core cores
     count cpu criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum
-    deletioncandidateofclusterautoscaler device deviceclass devices disk domain driver drs ds ebs
-    ephemeral failure family fluentd gang gaudi gcu generation gpu gpucores gpumem gputype gpuuuid
-    group handshake hash hostname hugepages hypervisor id ignore impending index instance
-    instancegroup job kubescheduler limits lock major manufacturer master max me member memory
-    metadata mig min minor mirror mismatch mlu mode mr bi mutex name namespace network neuron
+    deletioncandidateofclusterautoscaler device deviceclass devices disk disrupted disruption domain
+    driver drs ds ebs ephemeral failure family fluentd gang gaudi gcu generation gpu gpucores gpumem
+    gputype gpuuuid group handshake hash hostname hugepages hypervisor id ignore impending index
+    instance instancegroup job kubescheduler limits lock major manufacturer master max me member
+    memory metadata mig min minor mirror mismatch mlu mode mr mutex name namespace network neuron
     neuroncore no node nodegroup nodepool nodes nodewithimpairedvolumes not nouse numa number os per
     percentage phase pid plane pod pods policy present pressure priority product profile provisioned
     provisioner pv ready region register release replicas requests resource restriction revision
     role scheduler scheduling score scoring selected sgpu shared shutdown simulated size smlu source
     spec spot startup statefulset status storage taint task template termination tier time to
     tobedeletedbyclusterautoscaler topology tpu type uid unavailable uninitialized unreachable
-    unschedulable use uuid va vcore version vgpu vmem vmemory vmlu vnpu volume volumes vxpu webhook
-    weights xe xpu zone
+    unregistered unschedulable use uuid va vcore version vgpu vmem vmemory vmlu vnpu volume volumes
+    vxpu webhook weights xe xpu zone
 """)
 """Organizations, then the other parts of public label keys, resource names and API groups."""
 
