@@ -1,5 +1,6 @@
 """Collects the workloads of an input, their runtimes, and the workloads that are not supported."""
 
+import re
 from collections.abc import Iterable, Iterator
 
 import msgspec
@@ -20,6 +21,7 @@ from springtide.wire.k8s.workloads import (
 )
 
 _GROUPS = {kind: group for group, kind in DECODERS}
+_NAMESPACE = re.compile(r"[a-z0-9-]*")
 CONFLICT = "it is given twice with different specs, and the first one counts. Remove one of them."
 
 
@@ -41,6 +43,9 @@ class WorkloadReading:
         kind, metadata = kind_of(read), read.metadata
         if not metadata.name:
             raise MalformedObject("metadata.name", f"the {kind} has no name; give it one.")
+        if not _NAMESPACE.fullmatch(metadata.namespace):
+            reason = "this is not a valid namespace; use lower-case letters, digits and dashes."
+            raise MalformedObject("metadata.namespace", reason)
         group = group_of(read.api_version) or _GROUPS[kind]
         key = WorkloadKey(group, kind, namespace_of(metadata), metadata.name)
         if isinstance(read, schema.CustomResource) and (group, kind) in RUNTIME_KINDS:

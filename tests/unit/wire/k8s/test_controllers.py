@@ -329,6 +329,10 @@ def test_input_that_is_not_evaluated_blocks(value, field, load):
     assert load is not read or fields == [field]
 
 
+def test_an_invalid_namespace_cannot_bypass_its_quota():
+    assert blocking(read(edit(deployment(1), "metadata.namespace", "ML"))) == ["metadata.namespace"]
+
+
 def test_harmless_unknown_kinds_do_not_block(load):
     found = load(
         stored(ROLLOUT),
