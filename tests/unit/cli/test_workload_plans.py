@@ -165,11 +165,12 @@ def test_older_pods_go_first(fitting):
     assert fitting(*(each.value for each in documents)) == ["train-2", "train-3"]
 
 
-def test_workloads_go_by_priority_then_age_then_name(fitting):
+def test_workloads_go_by_priority_then_age_then_size_then_name(fitting):
     first, second, queued = (job(name, gpus=8) for name in "abc")
     queued["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
 
     assert fitting(NODE, first, second) == ["a-0"]
+    assert fitting(NODE, job("a", 2, gpus=4), second) == ["b-0"]
     assert fitting(NODE, first, queued) == ["c-0"]
     assert fitting(NODE, queued, job("z", gpus=8, priority=1)) == ["z-0"]
 

@@ -61,8 +61,9 @@ def assemble(
         if group.template is not None:
             registered[group.template.name] = registered_on(group.template, families)
     pods, denied = everyone(found, families, problems, selector)
-    new = queue_order(pods[len(found.pods) :])
-    unbound = queue_order((pod for pod in pods if not pod.node_name), {pod.uid for pod in new})
+    new = pods[len(found.pods) :]
+    new = queue_order(new, new)
+    unbound = queue_order((pod for pod in pods if not pod.node_name), new)
     pods = [*unbound, *(pod for pod in pods if pod.node_name)]
     placed, waiting, apart = sorted_out(pods, ledger.rows, found.device_objects)
     defaults = DefaultSelectors(found.selecting, spreading) if spreading else None

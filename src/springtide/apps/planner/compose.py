@@ -69,8 +69,8 @@ def compose(
                 if picture.waiting or plan.steps or (is_complete(problems) and not picture.denied)
                 else "No pending pod was evaluated.",
                 *held_back(plan.gangs),
-                *_denials(len(picture.denied)),
                 *_beyond_nodes(stuck, len(picture.waiting)),
+                *_denials(len(picture.denied)),
             ]
         ),
         is_satisfied=is_complete(problems)
