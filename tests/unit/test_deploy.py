@@ -10,6 +10,7 @@ import msgspec
 from springtide.apps.extender import Candidacy, Deadlines, Settings
 from springtide.edge.kube import Access, KubeCluster, Waiting, connect
 from springtide.edge.machine import MachineClock, SeededRng
+from springtide.engine.live import LiveSettings
 from springtide.model.lease import Lease
 from springtide.model.profile import MISMATCH_TAINT
 from springtide.wire import yaml
@@ -20,7 +21,7 @@ from tests.apiserver import kubeconfig
 from tests.kubeapi import Asked, KubeApi, served
 from tests.memorycluster import LEASE_PLACE
 from tests.profiles import CARDS, POOL, document
-from tests.running import NODES, PODS, Standing, World, run, running, until
+from tests.running import NODES, PODS, Standing, World, live_of, pod_object, run, running, until
 
 DEPLOY = Path(__file__).parents[2] / "deploy" / "extender"
 OURS = "springtide-extender"
@@ -119,6 +120,7 @@ def test_the_rights_are_enough_and_no_more(tmp_path: Path) -> None:
                 running(
                     KubeCluster(connection, waiting=waiting),
                     settings=settings,
+                    live=live_of(LiveSettings(evicts=True)),
                     candidacy=Candidacy(namespace=SPACE, name=lease.name, identity=HOST),
                 ) as extender,
             ):
@@ -126,6 +128,10 @@ def test_the_rights_are_enough_and_no_more(tmp_path: Path) -> None:
                 pod = world.add_pod("train", gpu=1)
                 assert (await extender.filter(pod, "a"))["NodeNames"] == ["a"]
                 assert await extender.bind(pod, "a") == ""
+                urgent = pod_object("urgent", gpu=2)
+                urgent["spec"]["priority"] = 1
+                await extender.filter(world.store.create(PODS, "team", urgent), "a")
+                await until(lambda: extender.live.preemption.evicted)
                 await extender.settled()
                 world.store.create(PROFILES, "", document(devices=[{**CARDS, "count": 3}]))
                 await kept(extender, world)
