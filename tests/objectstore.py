@@ -24,6 +24,7 @@ KINDS: Mapping[Place, str] = {
     ("", "configmaps"): "ConfigMap",
     ("apps", "deployments"): "Deployment",
     ("apps", "statefulsets"): "StatefulSet",
+    ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
     ("coordination.k8s.io", "leases"): "Lease",
     ("springtide.io", "deviceprofiles"): "DeviceProfile",
 }
