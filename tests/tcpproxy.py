@@ -5,7 +5,7 @@ says, or silent while it looks whole.
 import asyncio
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from enum import Enum, auto
 from typing import Final
 
@@ -81,7 +81,8 @@ class Line:
                 behind, ahead = await asyncio.open_connection("127.0.0.1", self.before)
                 self._writers |= {writer, ahead}
                 ways = self._pass(reader, ahead, of=writer), self._pass(behind, writer)
-                await asyncio.gather(*ways)
+                with closing(ahead):
+                    await asyncio.gather(*ways)
         except asyncio.CancelledError:
             # asyncio complains of a connection whose task was cancelled, as all are in the end.
             pass
@@ -131,5 +132,8 @@ async def line(before: int) -> AsyncIterator[Line]:
     try:
         yield made[0]
     finally:
+        made[0].turn(Mode.REFUSE)
+        # Connections that are still being set up would leak if the loop ended now.
+        await asyncio.sleep(0.05)
         server.close()
         made[0].drop()
