@@ -12,11 +12,14 @@ data:
       leaderElect: true
       resourceName: hami-scheduler
       resourceNamespace: kube-system
+    # Otherwise, above 100 nodes, the only node with free devices may never reach the extender.
+    percentageOfNodesToScore: 100
     profiles:
       - schedulerName: hami-scheduler
     extenders:
       - urlPrefix: https://127.0.0.1:8443
         filterVerb: filter
+        preemptVerb: preempt
         bindVerb: bind
         nodeCacheCapable: true
         httpTimeout: 30s
@@ -37,11 +40,20 @@ data:
     tls:
       certFile: /tls/tls.crt
       keyFile: /tls/tls.key
+    # Only the kube-scheduler in this pod may schedule.
+    access:
+      mode: restricted
+      whyIdentities: ["system:serviceaccount:kube-system:springtide-why"]
+    # To schedule Ascend devices, also add their chips to deviceConfig and managedResources.
+    enableAscend: false
     schedulerName: hami-scheduler
     leaderElection:
       enabled: true
       namespace: kube-system
       name: hami-scheduler
+    # Set to true to evict lower-priority pods when devices are short; see docs/preemption.md.
+    preemption:
+      evict: false
     # Needs deploy/crds/deviceprofiles.springtide.io.yaml.
     deviceProfiles:
       enabled: true

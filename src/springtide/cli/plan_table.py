@@ -174,7 +174,8 @@ def _stuck_verdicts(item: StuckReport, report: PlanReport, style: Style) -> list
     lines = []
     if report.input.nodes:
         text = f"The nodes that are there: {item.message}"
-        lines += paragraph(text, width=style.width, indent=INDENT)
+        for each in (text, *item.causes[: style.rows_max]):
+            lines += paragraph(each, width=style.width, indent=INDENT)
     if style.is_wide:
         rows = [
             (verdict.group, _with_detail(verdict.reason, verdict.detail)) for verdict in item.groups
@@ -213,8 +214,8 @@ def _remarks(report: PlanReport, style: Style) -> list[str]:
     sentences = remarks(report.not_evaluated, report.input.notes, style)
     if report.pending > len(report.fitting) and not report.groups:
         sentences.append(
-            "No node group was given: name some in a NodeGroups document (--groups) "
-            "to learn which of them would help."
+            "No node group was given or discovered: name the pool label with --group-by-label, "
+            "or pass a NodeGroups file with --groups."
         )
     return [line for text in sentences for line in paragraph(text, width=style.width)]
 

@@ -2,9 +2,9 @@
 
 from typing import Literal, assert_never
 
-import click
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.planner import Onlooker, PlanReport, Request, run
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.report import ExtenderReport
@@ -14,6 +14,7 @@ from springtide.base.names import CPU, MEMORY
 from springtide.cli import formats, plan_table
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
+from springtide.cli.stderr import write_error
 from springtide.cli.terminal import Terminal, standard_output
 from springtide.cli.warning import print_problems
 from springtide.cli.watching import watched
@@ -37,6 +38,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     is_strict: bool = False
     device_model: DeviceModelOption = "auto"
     cluster: Cluster | None = None
+    group_by_label: str = ""
     namespace: str = ""
     balances: bool = False
     ignored_labels: tuple[str, ...] = ()
@@ -71,7 +73,7 @@ def answer(question: Question, view: View) -> PlanReport:
         terminal.write(text)
     for extender in report.extenders:
         if extender.is_missing:
-            click.echo(f"Error: {_missing(extender)}", err=True)
+            write_error(f"Error: {_missing(extender)}")
     return report
 
 
@@ -86,6 +88,7 @@ def _planned(
         onlooker=onlooker,
         keeps_raws=question.calls_extenders,
     )
+    found = resolve_groups(found, label=question.group_by_label)
     read_s = clock.monotonic_s()
     rng = SeededRng(question.seed)
     report = run(found, _request(question), clock=clock, rng=rng, onlooker=onlooker)

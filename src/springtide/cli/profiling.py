@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Final, Literal, assert_never
 
-import click
 import msgspec
 
+from springtide.apps.groups import resolve_groups
 from springtide.apps.planner.onlooker import Onlooker
 from springtide.apps.profiles import capture as capturing
 from springtide.apps.profiles import checking
@@ -15,6 +15,7 @@ from springtide.cli.endings import USAGE, Ended
 from springtide.cli.input import read_input
 from springtide.cli.options import Cluster
 from springtide.cli.plan_table import Style, Times
+from springtide.cli.stderr import write_error
 from springtide.cli.terminal import standard_output
 from springtide.cli.warning import warn
 from springtide.cli.watching import watched
@@ -51,6 +52,8 @@ def capture(
     clock = MachineClock()
     with watched(verbosity) as onlooker:
         found = read_input(source.paths, source.cluster, clock=clock, onlooker=onlooker)
+        if wanted["group"]:
+            found = resolve_groups(found)
         request = capturing.Request(
             selector=wanted["selector"],
             group=wanted["group"],
@@ -61,9 +64,9 @@ def capture(
         )
         captured = capturing.run(found, request)
     for note in captured.notes:
-        click.echo(f"Warning: {note}", err=True)
+        write_error(f"Warning: {note}")
     for reason in captured.refused:
-        click.echo(f"Error: {reason}", err=True)
+        write_error(f"Error: {reason}")
     if captured.documents:
         standard_output().write(formats.as_documents(captured.documents, output, is_compact=True))
     return not captured.refused

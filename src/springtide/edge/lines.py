@@ -10,6 +10,7 @@ from typing import Final, Protocol, TextIO
 import msgspec
 
 from springtide.base.clock import Calendar
+from springtide.base.escaping import escape_controls
 
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 
@@ -18,7 +19,10 @@ class Log(Protocol):
     """Takes one event of a process; who writes it down adds the time."""
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets."""
+        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets.
+
+        A fact named `level` overrides the level, as in `level="warning"`.
+        """
         ...
 
 
@@ -50,7 +54,7 @@ class JsonLines:
             **facts,
         }
         with suppress(OSError, ValueError):
-            stream.write(f"{_ENCODER.encode(line).decode()}\n")
+            stream.write(f"{escape_controls(_ENCODER.encode(line).decode())}\n")
             stream.flush()
 
     def _now(self) -> str:

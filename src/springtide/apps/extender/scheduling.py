@@ -28,7 +28,8 @@ from springtide.engine.live import (
     RecordEvent,
     Submitted,
 )
-from springtide.wire.extender import SCORE_MAX, BindingArguments, Candidates
+from springtide.engine.placement.reasons import parse
+from springtide.wire.extender import SCORE_MAX, BindingArguments, Candidates, PreemptionArguments
 
 NO_NODES: Final = "extender args missing both Nodes and NodeNames"
 NOT_READY: Final = (
@@ -113,6 +114,11 @@ class Scheduling:
         """Have commands performed that a step asks for."""
         self._performer.ask(commands)
 
+    def tick(self) -> None:
+        """Run the scheduler's periodic work."""
+        self.live.is_entitled = self.holds()
+        self.ask(self.live.tick(now_s=self.now_s()))
+
     def lead(self, *, is_leading: bool) -> None:
         """Begin or stop to decide."""
         if is_leading == self.is_leading:
@@ -160,6 +166,19 @@ class Scheduling:
         self._log("prioritize", pod=pod.key, uid=pod.uid, candidates=len(scores), best=best)
         return scores
 
+    async def preempt(self, arguments: PreemptionArguments) -> list[str] | Unanswered:
+        """Return the nodes on which kube-scheduler may evict its victims."""
+        hindrance = await self._hindrance()
+        if hindrance:
+            return Unanswered(hindrance)
+        pod = arguments.pod
+        victims = {
+            node: {victim.uid for victim in each.pods} for node, each in arguments.victims.items()
+        }
+        nodes = self.live.preempt(pod, victims, now_s=self.now_s())
+        self._log("preempt", pod=pod.key, uid=pod.uid, candidates=len(victims), kept=len(nodes))
+        return nodes
+
     async def _filtered(self, candidates: Candidates, begun_s: float) -> Verdict:
         pod = candidates.pod
         # A caller that gave up may ask again while its first patch is still under way.
@@ -167,6 +186,7 @@ class Scheduling:
             before_s = self._clock.monotonic_s()
             filtered = self.live.filter(pod, candidates.names, now_s=self.now_s())
             self.figures.decision_s.observe(self._clock.monotonic_s() - before_s)
+            self.ask(filtered.commands)
             why = await self._written(filtered)
         verdict = _verdict(candidates, filtered, why)
         took_s = self._clock.monotonic_s() - begun_s
@@ -232,18 +252,17 @@ class Scheduling:
         if known is not None:
             # The same call once more, as after a broken connection: both get the one answer.
             return await self._awaited(known)
+        self.live.is_entitled = self.holds()
+        commands = self.live.bind(
+            uid=arguments.uid,
+            namespace=arguments.namespace,
+            name=arguments.name,
+            node=arguments.node,
+            now_s=self.now_s(),
+        )
         answer: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self._binding[arguments.uid] = answer
-        self.live.is_entitled = self.holds()
-        self.ask(
-            self.live.bind(
-                uid=arguments.uid,
-                namespace=arguments.namespace,
-                name=arguments.name,
-                node=arguments.node,
-                now_s=self.now_s(),
-            )
-        )
+        self.ask(commands)
         return await self._awaited(answer)
 
     async def _awaited(self, answer: asyncio.Future[str]) -> str:
@@ -309,11 +328,9 @@ def _word(verdict: Verdict, filtered: Filtered) -> str:
 
 
 def _counted(texts: Iterable[str]) -> dict[str, int]:
-    """Return how many nodes say each reason, but for how many of their devices do."""
-    return dict(
-        Counter(
-            part.strip().rpartition(" ")[2] if "/" in part else part.strip()
-            for text in texts
-            for part in text.split(",")
-        )
-    )
+    """Count the nodes per rejection reason, without device counts or the details after a colon."""
+    counts: Counter[str] = Counter()
+    for text, nodes in Counter(texts).items():
+        for part in text.partition(": ")[0].split(", "):
+            counts[next(iter(parse(part)), part)] += nodes
+    return dict(counts)

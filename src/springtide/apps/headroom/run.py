@@ -49,7 +49,10 @@ def run(
     plain = [pod for pod in given if not pod.spec.device_claims]
     whole = replace(found, manifests=(*found.manifests, *plain))
     policies = request.policies
-    with staged(whole, policies=policies, calls=None, clock=clock, onlooker=onlooker) as stage:
+    probes = frozenset(pod.uid for pod in plain)
+    with staged(
+        whole, policies=policies, calls=None, clock=clock, onlooker=onlooker, probes=probes
+    ) as stage:
         picture = stage.picture
         subjects = _subjects(found, stage, given)
         asked = chosen(request, subjects, stage.families, stage.classifier)
@@ -62,6 +65,7 @@ def run(
     waiting = [each.pod for each in asked.asks if each.source != "Ladder"]
     notes = (
         *claiming(subjects.pods),
+        *picture.device_notes,
         *scheduler_notes(stage.judges, waiting, found.selecting),
         *account.notes,
     )
@@ -74,7 +78,7 @@ def run(
         read=input_report(found, notes),
         problems=(
             *stage.problems,
-            *missing_objects(found, ()),
+            *missing_objects(found, (each.pod for each in asked.asks if each.source == "Given")),
             *device_problems(waiting, found, stage.device_models),
         ),
     )

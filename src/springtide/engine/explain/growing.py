@@ -9,6 +9,7 @@ from springtide.base.clock import Clock
 from springtide.engine.capacity.batches import Batch
 from springtide.engine.capacity.estimate import estimate
 from springtide.engine.capacity.limits import Limiter, Threshold
+from springtide.engine.capacity.quotas import shared_quotas, tracked
 from springtide.engine.capacity.situation import SizedGroup
 from springtide.engine.capacity.start import Start, begin_all
 from springtide.engine.explain.changes import Change, ChangeKind
@@ -25,7 +26,8 @@ LIMIT = Refusal(rule="limit", reasons=("max node group size reached",), is_unres
 class GroupAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """What one more node of a group says: a refusal, or None if it takes the pod.
 
-    `start` stands for such a node, None where nobody knows what it would be.
+    `start` stands for such a node, None where nobody knows what it would be or a shared limit
+    forbids it.
     """
 
     group: SizedGroup
@@ -54,12 +56,16 @@ def grown(
         for start in begin_all(templates, tables, overlay, [pod_class])
     }
     batch = Batch(pod_class, (pod,))
+    tracker = tracked(overlay.ledger, shared_quotas(each.group for each in groups))
     answers = []
     for each in groups:
         start = starts.get(each.group.name)
         if start is None:
             assert isinstance(each.template, Refusal)
             answers.append(GroupAnswer(group=each, refusal=each.template))
+        elif not (allowance := tracker.allowed(start.template, 1)).count:
+            reason = start.verdicts[pod_class] or allowance.refusal
+            answers.append(GroupAnswer(group=each, refusal=reason))
         else:
             refusal = _answer(each, start, batch, overlay=overlay, clock=clock)
             answers.append(GroupAnswer(group=each, refusal=refusal, start=start))
@@ -72,11 +78,11 @@ def _answer(
     refusal = start.verdicts[batch.pod_class]
     if refusal is not None:
         return refusal
-    if item.size >= item.group.max_size:
-        return LIMIT
     with overlay.trial():
         found = estimate([batch], start, Limiter([Threshold(nodes=1)], clock))
-    return None if found.placed else Refusal(rule="limit", reasons=("one node is not enough",))
+    if not found.placed:
+        return Refusal(rule="limit", reasons=("one node is not enough",))
+    return LIMIT if item.size >= item.group.max_size else None
 
 
 def name_of_new(group: str) -> str:
@@ -98,6 +104,22 @@ def additions(answers: Sequence[GroupAnswer]) -> Iterator[Change]:
     for answer in sorted(answers, key=_price):
         if answer.refusal is None:
             yield _addition(answer.group)
+    # A higher limit is worth proposing only if no group helps within its own.
+    if all(each.refusal is not None for each in answers):
+        full = (each for each in sorted(answers, key=_price) if each.refusal == LIMIT)
+        yield from (_higher_limit(each.group) for each in full)
+
+
+def _higher_limit(item: SizedGroup) -> Change:
+    group, after = item.group, item.size + 1
+    return Change(
+        kind=ChangeKind.RAISE_MAX_SIZE,
+        text=f"raise maxSize of group {group.name} from {group.max_size} to {after}",
+        subject=group.name,
+        before=str(group.max_size),
+        after=str(after),
+        node=name_of_new(group.name),
+    )
 
 
 def _price(answer: GroupAnswer) -> float:

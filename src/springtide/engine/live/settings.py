@@ -4,6 +4,8 @@ from collections.abc import Mapping
 
 import msgspec
 
+from springtide.engine.placement import handshake
+
 MINUTE_S = 60.0
 
 
@@ -20,6 +22,9 @@ class LiveSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     Where it `leaves_choice`, a filter call names all nodes that take the pod and holds nothing; a bind
     reserves on the node that the scheduler chose, and writes that as well.
+
+    `evicts` enables the eviction of lower-priority pods to free devices. `unsupported_resources` maps
+    the configured resources that no device family allocates to their vendors.
     """
 
     scheduler_name: str = ""
@@ -30,7 +35,9 @@ class LiveSettings(msgspec.Struct, frozen=True, kw_only=True):
     single_wait_s: float = 28.0
     reservation_timeout_s: float = 10 * MINUTE_S
     writes_at_bind: bool = False
-    handshake_timeout_s: float = MINUTE_S
+    handshake_timeout_s: float = handshake.TIMEOUT_S
     handshake_again_s: float = 15.0
     utc_offset_s: int = 0
     leaves_choice: bool = False
+    evicts: bool = False
+    unsupported_resources: Mapping[str, str] = {}
