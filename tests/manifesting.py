@@ -52,7 +52,10 @@ def container(**fields: Any) -> Json:
         "ports": [{"name": "metrics", "containerPort": 9100}],
         "env": [
             {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
-            {"name": "POD_NAMESPACE", "value": NAMESPACE},
+            {
+                "name": "POD_NAMESPACE",
+                "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}},
+            },
         ],
         "lifecycle": {"preStop": HOOK},
         **fields,

@@ -15,6 +15,8 @@ from springtide.engine.replicas.verdicts import Circumstance, Unknown, judge
 from tests.manifesting import settings
 from tests.prometheus_program import asked, real
 
+pytestmark = pytest.mark.e2e
+
 
 def samples(metric, values, *, workload="chat", member="service_instance_id", **labels):
     """Return one sample per member in the exposition format."""

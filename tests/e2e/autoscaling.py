@@ -82,7 +82,7 @@ def _answers(port: int) -> bool:
         return False
 
 
-def serve(plane: ControlPlane, name: str, document: Object) -> Ours:
+def serve(plane: ControlPlane, name: str, document: Object, *, subcommand: str = "") -> Ours:
     """Start `springtide replicas NAME` with a certificate for its Service, and wait until it serves."""
     found = Ours(plane=plane, name=name, port=free_port(), pages=free_port())
     certify(plane, name, plane.authority)
@@ -100,7 +100,7 @@ def serve(plane: ControlPlane, name: str, document: Object) -> Ours:
     file = plane.site.file(f"{name}-configuration.json")
     file.write_text(json.dumps(whole), encoding="utf-8")
     options = [f"--config={file}", f"--kubeconfig={plane.kubeconfig(name)}"]
-    command = [sys.executable, "-m", "springtide", "replicas", name, *options]
+    command = [sys.executable, "-m", "springtide", "replicas", subcommand or name, *options]
     plane.processes.start(name, command)
     found.wait()
     return found

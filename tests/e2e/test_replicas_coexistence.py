@@ -43,7 +43,9 @@ def test_both_ways_to_run_with_another_metrics_server(planes, tmp_path):
         export(api, "chat", 5, [1, 2])
         api.put_member(PLAIN, 7, member="queue-0", target="queue", namespace="default", age_s=-3600)
         shared = {"kind": "ReplicasAdapterConfiguration", "prometheus": {"url": api.url}}
-        other = serve(plane, "other", {**shared, "metrics": [{"name": PLAIN}]})
+        other = serve(
+            plane, "other", {**shared, "metrics": [{"name": PLAIN}]}, subcommand="adapter"
+        )
         upstream = {
             "url": f"https://127.0.0.1:{other.port}",
             "tokenFile": str(tmp_path / "token"),
