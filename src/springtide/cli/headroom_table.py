@@ -17,6 +17,7 @@ from springtide.apps.headroom.report import (
     PoolReport,
     Source,
 )
+from springtide.cli import plan_table
 from springtide.cli.layout import paragraph, table
 
 ROWS_MAX: Final = 20
@@ -238,18 +239,9 @@ def _left_out(report: HeadroomReport, style: Style) -> list[str]:
 
 
 def _closing(report: HeadroomReport, times: Times, style: Style) -> list[str]:
-    objects = report.input.objects
-    read = f"Read {objects} {'object' if objects == 1 else 'objects'} in {times.reading_s:.2f} s"
-    text = f"{read}{_problem_count(report, style)}. Answered in {times.answering_s:.2f} s."
-    return paragraph(text, width=style.width)
-
-
-def _problem_count(report: HeadroomReport, style: Style) -> str:
-    problems = report.problems
-    if not problems:
-        return ""
-    what = f"1 problem: {problems[0].object}" if len(problems) == 1 else f"{len(problems)} problems"
-    return f" ({what})" if style.has_warnings else f" ({what}; --warnings says more)"
+    spent = plan_table.Times(reading_s=times.reading_s, planning_s=times.answering_s)
+    plain = plan_table.Style(has_warnings=style.has_warnings, width=style.width)
+    return plan_table.closing(report.input.objects, report.problems, spent, plain, did="Answered")
 
 
 def _table(

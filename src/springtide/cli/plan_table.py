@@ -254,7 +254,8 @@ def closing(
 def _problem_count(problems: Sequence[ProblemReport], style: Style) -> str:
     if not problems:
         return ""
-    what = f"1 problem: {problems[0].object}" if len(problems) == 1 else f"{len(problems)} problems"
+    first = f"1 problem: {problems[0].object}".removesuffix(": ")
+    what = first if len(problems) == 1 else f"{len(problems)} problems"
     return f" ({what})" if style.has_warnings else f" ({what}; --warnings says more)"
 
 
