@@ -65,7 +65,7 @@ def verdicts(url, configured, workload="chat"):
     (policy,) = policies(found)
 
     async def query():
-        async with Prometheus(Access(url=url, timeout_s=20)) as client:
+        async with Prometheus(Access(url=url, timeout_s=20.5)) as client:
             return await client.answer(
                 joint_query(policy, replace(asking(found), namespace="my-staging"))
             )

@@ -118,7 +118,7 @@ def test_f_2_what_a_member_that_hangs_had_pushed_is_known_to_be_old(place: Meeti
         frozen.freeze()
         fleet.load(CALM)
         frozen.application.rooms = STEADY
-        fleet.until(lambda seen: unknown(seen) == says("stale"), leader)
+        fleet.until(lambda seen: unknown(seen) == says("", "stale"), leader)
         others = [each for each in fleet.members if each is not frozen]
         steadily(lambda: leader.status()["round"], lambda seen: seen["expect"] == 3, for_s=4)
         seen = place.query(total)

@@ -80,7 +80,9 @@ class Prometheus(ClosesClient):
         return read_answer(status, body)
 
     async def _asked(self, text: str, unix_s: float | None) -> tuple[int, bytes]:
-        form = {"query": text, "timeout": f"{max(0.5, self._access.timeout_s - MARGIN_S):g}s"}
+        # Prometheus rejects fractions in a duration, such as 0.5s.
+        timeout_ms = round(max(0.5, self._access.timeout_s - MARGIN_S) * 1000)
+        form = {"query": text, "timeout": f"{timeout_ms}ms"}
         if unix_s is not None:
             form["time"] = f"{unix_s:.3f}"
         try:
