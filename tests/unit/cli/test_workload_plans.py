@@ -97,6 +97,20 @@ def test_a_dropped_workload_is_reported_first(case, text, capsys):
     assert text in printed
 
 
+@pytest.mark.parametrize(("namespace", "code"), [("ml", 1), ("other", 0)])
+def test_a_dropped_workload_blocks_only_its_own_namespace(plan, namespace, code):
+    assert plan(CASES / "broken-manifest", "-n", namespace)[0] == code
+
+
+def test_headroom_reports_a_dropped_manifest(capsys):
+    case = CASES / "broken-manifest"
+
+    assert (
+        run(["headroom", str(case / "cluster.yaml"), "--manifest", str(case / "serve.yaml")]) == 1
+    )
+    assert '"16GB"' in capsys.readouterr().out
+
+
 def test_no_nodes_are_planned_for_pods_beyond_the_quota(plan):
     code, report = plan(CASES / "gpu-count-quota")
 
@@ -151,11 +165,12 @@ def test_older_pods_go_first(fitting):
     assert fitting(*(each.value for each in documents)) == ["train-2", "train-3"]
 
 
-def test_workloads_go_by_priority_then_age_then_name(fitting):
+def test_workloads_go_by_priority_then_age_then_size_then_name(fitting):
     first, second, queued = (job(name, gpus=8) for name in "abc")
     queued["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
 
     assert fitting(NODE, first, second) == ["a-0"]
+    assert fitting(NODE, job("a", 2, gpus=4), second) == ["b-0"]
     assert fitting(NODE, first, queued) == ["c-0"]
     assert fitting(NODE, queued, job("z", gpus=8, priority=1)) == ["z-0"]
 
