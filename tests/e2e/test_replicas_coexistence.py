@@ -41,6 +41,8 @@ def test_both_ways_to_run_with_another_metrics_server(planes, tmp_path):
     (tmp_path / "ca.pem").write_bytes(plane.ca_pem)
     with prometheus() as api, running_fleet(plane, [gpu_node("a")]):
         export(api, "chat", 5, [1, 2])
+        for sample in api.samples:
+            sample.labels["hpa_target_kind"] = "StatefulSet"  # As the PodMonitor does.
         api.put_member(PLAIN, 7, member="queue-0", target="queue", namespace="default", age_s=-3600)
         shared = {"kind": "ReplicasAdapterConfiguration", "prometheus": {"url": api.url}}
         other = serve(
