@@ -192,6 +192,7 @@ def test_l_10_no_event_carries_the_readiness_of_kubernetes() -> None:
     fields = {name for each in Event.__args__ for name in each.__struct_fields__}
 
     assert fields == {
+        "is_available",
         "at_ms", "cause", "index", "is_ahead", "now_ms", "ready", "ready_offset_ms", "stateful",
         "status", "target_offset_ms",
     }  # fmt: skip
