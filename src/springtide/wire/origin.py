@@ -4,7 +4,7 @@ import msgspec
 
 from springtide.wire.errors import InvalidDocument
 from springtide.wire.validation import Path, shown
-from springtide.wire.yaml import Lines
+from springtide.wire.yaml import Document, Lines
 
 
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
@@ -15,7 +15,7 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     source: str
-    document: Lines | None = None
+    document: Document | Lines | None = None
     path: Path = ()
     is_discovered: bool = False
 

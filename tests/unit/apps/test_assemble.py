@@ -264,7 +264,7 @@ def test_a_profile_of_an_unknown_vendor_is_left_out() -> None:
 
     report = plan(Source("profile.json", json.dumps(profile).encode()))
 
-    (problem,) = report.problems
+    problem, _no_cluster = report.problems
     assert (problem.source, problem.object) == ("profile.json", "DeviceProfile/odd")
     assert problem.field == "spec.devices[].vendor"
     assert "'Nvdia' is not known; use one of NVIDIA" in problem.message

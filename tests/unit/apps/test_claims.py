@@ -96,7 +96,8 @@ def test_claims_without_what_they_refer_to_are_not_looked_at(
 
     assert len(report.fitting) == 1
     assert [each.field for each in report.not_evaluated] == ["volumes.persistentVolumeClaim"]
-    (problem,) = report.problems
+    problem, incomplete = report.problems
+    assert incomplete.is_blocking
     assert missing in problem.message
 
 

@@ -77,7 +77,7 @@ def test_a_group_is_raised_as_far_as_limits_allow_and_says_so() -> None:
 def test_a_group_that_stays_below_its_minimum_says_why() -> None:
     report = planned(groups({"name": "g", "minSize": 1}), cores_max=3, raises=True)
 
-    assert report.summary == "No pod is waiting for a node."
+    assert report.summary == "No pending pod was evaluated."
     assert report.groups[0].why == (
         "stays below its minimum size of 1: "
         'exceeded quota: "cluster-wide", resources: cpu (3 of 3 left, a new node has 4)'

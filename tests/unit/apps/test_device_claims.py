@@ -278,7 +278,7 @@ def test_without_any_device_object_claims_are_named_as_not_looked_at() -> None:
     assert [(each.field, each.rule, each.pods) for each in report.not_evaluated] == [
         ("resourceClaims", "DynamicResources", 2)
     ]
-    assert report.problems == ()
+    assert [each.is_blocking for each in report.problems] == [True]
 
 
 @pytest.mark.parametrize(
@@ -295,7 +295,8 @@ def test_what_is_missing_to_judge_claims_is_told(
 ) -> None:
     report = planned(node(), *objects, *pods(3, **source))
 
-    (problem,) = report.problems
+    problem, incomplete = report.problems
+    assert incomplete.is_blocking
     assert f"the input has {missing}. Claims of devices are not looked at" in problem.message
     assert len(report.fitting) == 3
     assert [each.field for each in report.not_evaluated] == ["resourceClaims"]

@@ -268,7 +268,7 @@ def test_why_names_the_smallest_quota_and_the_most_that_may_be_asked() -> None:
     assert changes[ChangeKind.ASK_LESS, "nvidia.com/gpu"] == ("2", "1")
     assert answer.verdicts[0].sentence == (
         "1 of 2 devices would do, 2 asked; 1 of 2 devices would take more than the quota leaves; "
-        "namespace team has 3000 of 6000 nvidia.com/gpumem left"
+        "namespace team has 3000 of 6000 nvidia.com/gpumem left; devices held by team/r1"
     )
 
 

@@ -41,7 +41,7 @@ def test_help_names_the_program_as_it_was_called(capsys: Captured) -> None:
     printed = capsys.readouterr().out
     assert printed.startswith("Usage: kubectl springtide plan ")
     assert "\n    kubectl springtide plan FOLDER\n" in printed
-    assert "-o json | kubectl springtide plan --groups" in printed
+    assert "-o json | kubectl springtide plan\n" in printed
 
 
 def test_examples_of_help_name_the_program_itself(capsys: Captured) -> None:
@@ -219,7 +219,8 @@ def test_groups_are_raised_to_their_minimum_if_asked(tmp_path: Path, capsys: Cap
     plain = run(["plan", str(groups)]), capsys.readouterr().out
     raised = run(["plan", str(groups), "--enforce-node-group-min-size"]), capsys.readouterr().out
 
-    assert plain[0] == raised[0] == 0
+    assert plain[0] == raised[0] == 1
+    assert plain[1].startswith("Incomplete: No node and no pod was read.")
     assert "Adding" not in plain[1]
     assert "Adding 2 nodes to web is only for its minimum size." in raised[1]
     assert "raised to its minimum size of 2" in raised[1]

@@ -38,7 +38,9 @@ NEAR = f"spec.affinity.podAffinity.{REQUIRED}[0]"
 SPREAD = "spec.topologySpreadConstraints[0]"
 POD, CLAIM, VOLUME = "Pod/shop/p", "PersistentVolumeClaim/shop/data", "PersistentVolume/pv"
 LEFT_OUT = "The object is left out."
-INCOMPLETE = re.compile("the input (has claims, but )?(has )?no .* object")
+INCOMPLETE = re.compile(
+    "the input (has claims, but )?(has )?no .* object|because objects are missing"
+)
 NO_QUANTITY = "is not a quantity; write one like 500m or 16Gi"
 
 
@@ -456,7 +458,7 @@ def test_what_is_wrong_with_equal_pods_is_told_once(tmp_path: Path, capsys: Capt
     tolerations = [{"key": "a", "operator": "Equals"}]
 
     _, lines = answered(
-        [pod(name, tolerations=tolerations) for name in ("p", "q", "r")], tmp_path, capsys
+        [node(), *(pod(name, tolerations=tolerations) for name in "pqr")], tmp_path, capsys
     )
 
     (line,) = lines

@@ -90,7 +90,8 @@ def test_problems_of_the_input_are_told_where_they_are_asked_for(
     assert "Warning: " in printed.err
     assert "Node/n" in printed.err
     assert "It fits nowhere" not in printed.out
-    assert printed.out.startswith("default/p fits nowhere: there is no node.")
+    assert printed.out.startswith("Incomplete: ")
+    assert "\ndefault/p fits nowhere: there is no node." in printed.out
 
 
 def test_what_is_piped_in_is_read() -> None:

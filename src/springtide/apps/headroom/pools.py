@@ -47,7 +47,7 @@ def pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -> Pools
     Raises `UnknownLabel` for one that no node has.
     """
     if by == GROUP or (not by and groups):
-        return _named(GROUP, _groups(ledger, groups))
+        return _named(GROUP, _groups(ledger, groups), order=[each.name for each in groups])
     labelled = any(INSTANCE_TYPE in node.labels for node in ledger.nodes)
     if by == DEVICES or (not by and not labelled):
         plain = allocatable_units(ledger)
@@ -59,8 +59,10 @@ def pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -> Pools
     return _named(label, [node.labels.get(label, NO_LABEL) for node in ledger.nodes])
 
 
-def _named(by: str, name_of_row: Sequence[str]) -> Pools:
+def _named(by: str, name_of_row: Sequence[str], order: Sequence[str] = ()) -> Pools:
     names: Interner[str] = Interner()
+    for name in filter(set(name_of_row).__contains__, order):
+        names.code(name)
     of_row = np.array([names.code(name) for name in name_of_row], np.intp)
     return Pools(by=by, names=tuple(names.values), of_row=of_row)
 
