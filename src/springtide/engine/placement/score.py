@@ -12,7 +12,7 @@ import msgspec
 
 from springtide.model.device_load import SCALE, single, singles
 
-_CACHE_ENTRIES: Final = 65536
+_CACHE_ENTRIES: Final = 4096
 
 _KEYS: Final = ("slot", "core", "memory")
 _INTEGER: Final = re.compile(r"[+-]?[0-9]{1,30}")

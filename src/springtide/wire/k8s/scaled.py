@@ -15,6 +15,7 @@ from springtide.wire.k8s.scaled_schema import Autoscaler, Workload
 from springtide.wire.origin import Origin
 from springtide.wire.source import Source
 from springtide.wire.stream import DocumentReader, load
+from springtide.wire.yaml_blocks import LazyLines
 
 T = TypeVar("T")
 
@@ -52,8 +53,14 @@ def read_scaled(sources: Sequence[Source]) -> Scaled:
 
 def _all_objects(sources: Sequence[Source]) -> list[tuple[Mapping[str, Any], Origin]]:
     found: list[tuple[Mapping[str, Any], Origin]] = []
-    reader = DocumentReader(lambda data, origin: found.extend(_objects(load(data, origin), origin)))
-    reader.read_completely(sources)
+
+    def consume(data: bytes, origin: Origin) -> None:
+        if origin.document is None and any(data == each.data for each in sources):
+            # JSON is also YAML, whose parser gives findings their line numbers.
+            origin = msgspec.structs.replace(origin, document=LazyLines(data, 1))
+        found.extend(_objects(load(data, origin), origin))
+
+    DocumentReader(consume).read_completely(sources)
     return found
 
 
