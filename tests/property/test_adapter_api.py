@@ -128,6 +128,7 @@ WAYS = [
 
 
 @pytest.mark.parametrize(("endpoint", "mode", "is_front"), WAYS)
+@pytest.mark.e2e
 def test_an_endpoint_answers_as_the_document_says(
     endpoint: Endpoint, mode: GenerationMode, adapter: Served, *, is_front: bool
 ) -> None:

@@ -130,6 +130,7 @@ WAYS = [
 
 
 @pytest.mark.parametrize(("endpoint", "mode"), WAYS)
+@pytest.mark.e2e
 def test_an_endpoint_answers_as_the_document_says(
     endpoint: Endpoint, mode: GenerationMode, extender: Served
 ) -> None:

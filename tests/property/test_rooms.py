@@ -23,6 +23,7 @@ def test_in_bad_weather_no_room_is_lost_and_none_has_two_owners(seed: int) -> No
     assert life.tally.asked > 0
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("seed", LONG)
 def test_nor_in_a_long_life(seed: int) -> None:
     life = live(seed)

@@ -142,6 +142,7 @@ WAYS = [
 
 
 @pytest.mark.parametrize(("endpoint", "mode"), WAYS)
+@pytest.mark.e2e
 def test_an_endpoint_answers_as_the_document_says(
     endpoint: Endpoint, mode: GenerationMode, server: Served
 ) -> None:
