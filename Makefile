@@ -56,7 +56,7 @@ $(DEV_INSTALLED): $(LOCKED) requirements/dev.txt
 $(INSTALLED): $(LOCKED) pyproject.toml
 	@rm -f $@
 	$(PIP_INSTALL) --no-build-isolation --editable .
-	@$(BIN)/python -m compileall -q src/springtide
+	@$(BIN)/python -m compileall -q -j 0 src/springtide
 	@touch $@
 
 .PHONY: demo

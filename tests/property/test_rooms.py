@@ -15,6 +15,7 @@ LONG = (5, 22)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.e2e
 def test_in_bad_weather_no_room_is_lost_and_none_has_two_owners(seed: int) -> None:
     """Covers R-28 in part, R-49 in part, R-55 in part, R-58 in part, F-14 in part, F-15 in part, F-16, F-18 in part."""
     life = live(seed, FEW)
@@ -31,6 +32,7 @@ def test_nor_in_a_long_life(seed: int) -> None:
     assert not life.wrongs
 
 
+@pytest.mark.e2e
 def test_while_members_come_and_go_in_peace_every_request_is_answered_at_first() -> None:
     """Covers R-27, R-43, R-48 in part."""
     life = live(1, Shape(rooms=24, users=6, seconds=400.0), faults=())

@@ -217,6 +217,7 @@ def test_a_file_in_another_format_is_told_with_its_line(capsys: Captured) -> Non
     assert "nodes.csv, line 1: name: the column is missing" in capsys.readouterr().err
 
 
+@pytest.mark.e2e
 def test_a_scheduler_that_does_not_answer_ends_with_three(capsys: Captured) -> None:
     code = run(["bench", "openb", *LISTS, "--seeds", "1", "--dask", "tcp://127.0.0.1:1"])
 

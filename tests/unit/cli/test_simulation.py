@@ -172,6 +172,7 @@ def test_alone_it_simulates_without_any_cluster_by_profiles_from_files(tmp_path:
     asyncio.run(asyncio.wait_for(work(), 50))
 
 
+@pytest.mark.e2e
 def test_beside_a_live_scheduler_it_runs_in_a_process_that_is_started_again_and_ends_with_it(
     tmp_path: Path,
 ) -> None:

@@ -118,6 +118,7 @@ def test_a_front_proxy_that_cannot_be_looked_up_keeps_it_from_starting(tmp_path:
         run(work(api))
 
 
+@pytest.mark.e2e
 def test_many_questions_are_one_query(tmp_path: Path) -> None:
     """Covers M-18."""
     authority = Authority()
@@ -161,6 +162,7 @@ def test_after_a_pause_one_workload_alone_is_asked_for_and_all_behind_it(tmp_pat
         run(work(api))
 
 
+@pytest.mark.e2e
 def test_where_all_are_too_much_each_is_still_answered(tmp_path: Path) -> None:
     class Slow(PromApi):
         """Gives up what is asked of all workloads."""

@@ -187,6 +187,7 @@ def test_before_the_cluster_is_known_there_is_no_answer() -> None:
     run(work())
 
 
+@pytest.mark.e2e
 def test_of_many_questions_at_once_some_are_told_to_come_back() -> None:
     world = World()
     world.add_node("a")
