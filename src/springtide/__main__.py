@@ -26,6 +26,10 @@ def main() -> NoReturn:
     except KeyboardInterrupt:
         # Before the command line is there to answer it, and at the end.
         sys.exit(INTERRUPTED)
+    finally:
+        if not gc.isenabled():
+            # The interpreter collects at exit even so, unless the objects are frozen.
+            gc.freeze()
 
 
 def complete() -> NoReturn:
