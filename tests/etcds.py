@@ -2,7 +2,6 @@
 
 import asyncio
 import shutil
-import socket
 import urllib.error
 import urllib.request
 from collections.abc import AsyncIterator
@@ -17,6 +16,7 @@ from springtide.edge.store.etcd.gateway import Gateway
 from springtide.edge.store.etcd.shapes import Fields, TxnAnswer, get, txn
 from springtide.model.scheduler import ExtenderTLSConfig
 from tests.e2e.processes import Processes
+from tests.ports import free_port
 from tools.controlplane.build import VARIABLE, found
 
 NAME: Final = "etcd"
@@ -139,8 +139,4 @@ def _answers(url: str) -> bool:
 
 
 def _ports() -> tuple[int, int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-    first, second = (int(each.getsockname()[1]) for each in sockets)
-    for each in sockets:
-        each.close()
-    return first, second
+    return free_port(), free_port()

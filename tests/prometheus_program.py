@@ -10,9 +10,9 @@ from pathlib import Path
 
 from springtide.edge.prometheus import Access, Prometheus, Vector
 from tests.adapting import E
-from tests.e2e.ours import free_port
 from tests.e2e.waiting import eventually
 from tests.exporting import exported
+from tests.ports import free_port
 
 
 @contextmanager

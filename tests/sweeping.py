@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -10,6 +9,8 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+
+from tests.ports import free_port
 
 STARTING_S: Final = 30
 ROOT: Final = Path(__file__).resolve().parent.parent
@@ -93,10 +94,3 @@ def dask_cluster(folder: Path) -> Iterator[str]:
         with Client(address, timeout=STARTING_S, set_as_default=False) as client:
             client.wait_for_workers(1, timeout=STARTING_S)
         yield address
-
-
-def free_port() -> int:
-    """A port that nobody listened on just now."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])

@@ -19,8 +19,8 @@ import trustme
 
 from tests.e2e.commands import Object
 from tests.e2e.controlplane import ControlPlane
-from tests.e2e.ours import free_port
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.promapi import PromApi
 
 E: Final = "hpa_expect_replicas"

@@ -7,7 +7,6 @@ its block or with this process.
 
 import json
 import signal
-import socket
 import ssl
 import urllib.error
 import urllib.request
@@ -23,6 +22,7 @@ from tests.apiserver import kubeconfig
 from tests.e2e import commands
 from tests.e2e.commands import Ports, Setup, Site
 from tests.e2e.processes import Processes
+from tests.ports import free_port
 from tools.controlplane.build import PROGRAMS, VARIABLE, found
 
 READING: Final = PROGRAMS[:2]
@@ -193,8 +193,4 @@ def _is_good(url: str, trust: ssl.SSLContext) -> bool:
 
 def _ports() -> Ports:
     """Return ports that nobody listens on, a moment ago at least."""
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in Ports.__struct_fields__]
-    numbers = [int(each.getsockname()[1]) for each in sockets]
-    for each in sockets:
-        each.close()
-    return Ports(**dict(zip(Ports.__struct_fields__, numbers, strict=True)))
+    return Ports(**{name: free_port() for name in Ports.__struct_fields__})

@@ -14,8 +14,8 @@ from urllib.error import HTTPError
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.e2e.ours import free_port
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.promapi import PromApi
 
 ANSWER_S: Final = 5.0

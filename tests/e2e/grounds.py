@@ -8,8 +8,8 @@ import pytest
 
 from tests.e2e.controlplane import ControlPlane
 from tests.e2e.kubelets import Kubelet
-from tests.e2e.ours import free_port
 from tests.e2e.podwatch import PodWatch
+from tests.ports import free_port
 from tools import kubectl as fetching
 
 

@@ -16,10 +16,10 @@ import pytest
 
 from springtide.edge.store.etcd import shapes
 from tests.e2e.fleets import Aside
-from tests.e2e.ours import free_port
 from tests.e2e.processes import Processes
 from tests.e2e.waiting import eventually
 from tests.etcds import MISSING, Etcd, Given, program
+from tests.ports import free_port
 from tests.tcpproxy import Line, line
 
 PROMETHEUS: Final = "prometheus"

@@ -1,7 +1,6 @@
 """Our extender in a process of its own, set up as HAMi's chart sets up its own, for an unmodified kube-scheduler."""
 
 import os
-import socket
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
@@ -17,14 +16,6 @@ from tests.e2e.waiting import eventually
 
 EXECUTABLE: Final = str(Path(sys.executable).with_name("springtide"))
 RESOURCES: Final = ("nvidia.com/gpu", "nvidia.com/gpumem", "nvidia.com/gpucores")
-
-
-def free_port() -> int:
-    """Return a port that nobody listens on."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-    return port
 
 
 def configured(port: int) -> Object:

@@ -17,9 +17,9 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from tests.e2e.commands import Object
 from tests.e2e.controlplane import ControlPlane
-from tests.e2e.ours import free_port
 from tests.e2e.rights import EXTENDER
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 
 READY_S: Final = 30.0
 ANSWER_S: Final = 15.0

@@ -12,9 +12,10 @@ from tests.e2e.controlplane import ControlPlane
 from tests.e2e.fleets import RunningFleet, running_fleet
 from tests.e2e.holdings import cards, locks
 from tests.e2e.objects import PODS, phases
-from tests.e2e.ours import configured, free_port, share_of_a_card
+from tests.e2e.ours import configured, share_of_a_card
 from tests.e2e.rights import ACCOUNT, grant
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.standin.live import gpu_node
 
 NODES: Final = ("gpu-a", "gpu-b")

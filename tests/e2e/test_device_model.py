@@ -15,7 +15,7 @@ from springtide.cli.main import run
 from tests.e2e import commands
 from tests.e2e.commands import Setup
 from tests.e2e.objects import NODES, PODS
-from tests.e2e.ours import configured, extender, free_port, wait_for_devices
+from tests.e2e.ours import configured, extender, wait_for_devices
 from tests.e2e.scheduled import empty
 from tests.e2e.waiting import eventually
 from tests.gpu_clusters import (
@@ -28,6 +28,7 @@ from tests.gpu_clusters import (
     manifest,
     plain_node,
 )
+from tests.ports import free_port
 
 MERGE = "application/merge-patch+json"
 PODS_PER_CLUSTER = 30

@@ -10,8 +10,9 @@ from tests.e2e.commands import Object, Setup
 from tests.e2e.conftest import Planes
 from tests.e2e.fleets import running_fleet
 from tests.e2e.objects import PODS, annotations, phases
-from tests.e2e.ours import configured, extender, free_port, share_of_a_card
+from tests.e2e.ours import configured, extender, share_of_a_card
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.standin.live import gpu_node
 
 ALLOCATED: Final = "hami.io/vgpu-devices-allocated"

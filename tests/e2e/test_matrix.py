@@ -14,12 +14,12 @@ from tests.e2e.commands import Setup
 from tests.e2e.fleets import running_fleet
 from tests.e2e.holdings import ALLOCATED, agree, cards
 from tests.e2e.objects import PODS, a_pod, annotations, phases
-from tests.e2e.ours import free_port
 from tests.e2e.replicas import replica
 from tests.e2e.rights import ACCOUNT, grant
 from tests.e2e.scheduled import empty, refused, unlocked
 from tests.e2e.test_webhook import asked, registered, with_certificate
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.standin.live import gpu_node
 from tests.standin.plugin import NVIDIA
 from tests.unit.test_deploy import embedded

@@ -9,11 +9,12 @@ from tests.e2e.conftest import Planes
 from tests.e2e.controlplane import ControlPlane
 from tests.e2e.fleets import running_fleet
 from tests.e2e.objects import NODES, PODS, a_pod, phases, readiness
-from tests.e2e.ours import configured, free_port, share_of_a_card
+from tests.e2e.ours import configured, share_of_a_card
 from tests.e2e.replicas import Replica, replica
 from tests.e2e.rights import ACCOUNT, grant
 from tests.e2e.scheduled import all_run, empty, refused
 from tests.e2e.waiting import eventually, steadily
+from tests.ports import free_port
 from tests.standin.bodies import FakeNode
 from tests.standin.conduct import STOP_S, Conduct
 from tests.standin.live import gpu_node

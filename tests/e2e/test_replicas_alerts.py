@@ -15,11 +15,11 @@ from springtide.apps.manifests.alerts import Scope, scope_of
 from springtide.apps.manifests.choices import ScaleDown
 from springtide.apps.manifests.monitor import monitor
 from springtide.apps.manifests.rules import rule_file
-from tests.e2e.ours import free_port
 from tests.e2e.processes import Processes
 from tests.e2e.waiting import eventually
 from tests.exporting import exported
 from tests.manifesting import chosen, settings
+from tests.ports import free_port
 
 WHOSE: Final = 'k8s_namespace_name="game",hpa_target_name="chat"'
 OTHER: Final = 'k8s_namespace_name="game",hpa_target_name="lobby"'

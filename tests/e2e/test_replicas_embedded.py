@@ -17,11 +17,11 @@ from springtide.replicas import start_member
 from tests.contract.etcdsite import store_at
 from tests.contract.stores import eventually
 from tests.contract.test_etcd_access import with_users
-from tests.e2e.ours import free_port
 from tests.e2e.processes import Processes
 from tests.etcds import MISSING, Given, program, running
 from tests.manifesting import configuration
 from tests.members import Lines, seconds_until
+from tests.ports import free_port
 from tests.tcpproxy import Mode, line
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "echo"

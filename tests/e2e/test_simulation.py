@@ -25,10 +25,11 @@ from tests.e2e.conftest import Planes
 from tests.e2e.controlplane import ControlPlane
 from tests.e2e.fleets import running_fleet
 from tests.e2e.objects import NODES, PODS, annotations, phases, readiness
-from tests.e2e.ours import configured, extender, free_port, share_of_a_card
+from tests.e2e.ours import configured, extender, share_of_a_card
 from tests.e2e.test_profile_controller import MERGE, a_node, a_profile, cards
 from tests.e2e.test_profile_definition import DEFINITIONS, PROFILES, is_listed
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.profiles import CARDS, definition
 from tests.simulators import CLIENT, Papers
 

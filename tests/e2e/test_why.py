@@ -13,9 +13,10 @@ from tests.e2e.conftest import Planes
 from tests.e2e.controlplane import ControlPlane
 from tests.e2e.fleets import running_fleet
 from tests.e2e.objects import PODS, a_pod
-from tests.e2e.ours import extender, free_port, share_of_a_card
+from tests.e2e.ours import extender, share_of_a_card
 from tests.e2e.rights import grant
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.standin.live import gpu_node
 
 NAME: Final = "extender"

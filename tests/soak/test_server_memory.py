@@ -11,7 +11,8 @@ from contextlib import ExitStack, suppress
 import pytest
 
 from tests.e2e.controlplane import MISSING, all_programs, control_plane
-from tests.e2e.ours import EXECUTABLE, free_port
+from tests.e2e.ours import EXECUTABLE
+from tests.ports import free_port
 from tests.promapi import prometheus
 from tests.simulators import CLIENT, Papers
 from tools.soak import resident_mib, soak

@@ -54,7 +54,7 @@ def test_it_plans(kubectl: Kubectl) -> None:
 
 
 def test_its_exit_code_is_the_answers(kubectl: Kubectl) -> None:
-    done = kubectl("springtide", "plan", str(EXAMPLE / "cluster.yaml"))
+    done = kubectl("springtide", "plan", str(EXAMPLE.parent / "warm-group"))
 
     assert done.returncode == 1
 

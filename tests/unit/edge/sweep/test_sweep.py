@@ -19,7 +19,8 @@ from springtide.edge.sweep import (
     Unreachable,
     Unsuitable,
 )
-from tests.sweeping import PATH, Sum, added, dask_cluster, fatal, free_port, place, refused
+from tests.ports import free_port
+from tests.sweeping import PATH, Sum, added, dask_cluster, fatal, place, refused
 
 JOBS = [Sum(one=number, other=10 * number) for number in range(1, 6)]
 PATIENCE_S = 20
