@@ -24,6 +24,7 @@ from tests.e2e.controlplane import MISSING, ControlPlane, all_programs, control_
 from tests.e2e.crowds import PATIENT_S, a_cluster, create_all, create_nodes, metrics, samples
 from tests.e2e.objects import PODS, a_pod
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.standin.answering import Answering
 from tests.standin.live import CARDS
 
@@ -112,7 +113,7 @@ def figures(situation: Situation) -> Iterator[Figure]:
 
 def run(situation: Situation) -> Seen:
     """Start everything, let pods come, and return what was seen."""
-    port = ours.free_port()
+    port = free_port()
     setup = Setup(has_controllers=True, extenders=(ours.configured(port),), grace_s=PATIENT_S)
     policy = "spread" if situation.policy == PLAIN else situation.policy
     with tempfile.TemporaryDirectory() as folder:

@@ -49,11 +49,11 @@ class Etcd:
 
     def __init__(self, processes: Processes, folder: Path, given: Given) -> None:
         self.data = folder / "etcd"
-        self.port, self._peer = _ports()
+        self.port, self._peer = free_port(), free_port()
         self.url = f"{'https' if given.tls else 'http'}://127.0.0.1:{self.port}"
         self._processes = processes
         self._more = given.options
-        self._probe = _ports()[0]
+        self._probe = free_port()
         self.hand = Gateway(EtcdAccess(endpoints=(self.url,), tls=given.tls))
 
     async def start(self) -> None:
@@ -136,7 +136,3 @@ def _answers(url: str) -> bool:
             return b"true" in response.read()
     except (OSError, urllib.error.URLError):
         return False
-
-
-def _ports() -> tuple[int, int]:
-    return free_port(), free_port()

@@ -31,6 +31,7 @@ from tests.e2e.crowds import PATIENT_S, a_cluster, create_all, create_nodes, met
 from tests.e2e.fleets import Aside
 from tests.e2e.objects import PODS
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.standin.answering import Answering
 from tests.standin.live import CARDS
 from tests.standin.seen import Pod
@@ -57,7 +58,7 @@ class Soaked(msgspec.Struct, frozen=True, kw_only=True):
 
 def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]) -> Soaked:
     """Let so many pods come and go, and return what is left of them."""
-    port, log = ours.free_port(), folder / "extender.log"
+    port, log = free_port(), folder / "extender.log"
     setup = Setup(has_controllers=True, extenders=(ours.configured(port),), grace_s=PATIENT_S)
     options = ["--node-scheduler-policy=spread"]
     with (

@@ -20,6 +20,7 @@ from tests.e2e.controlplane import ControlPlane
 from tests.e2e.crowds import PATIENT_S, a_cluster, create_all, create_nodes, metrics
 from tests.e2e.fleets import running_fleet
 from tests.e2e.waiting import eventually
+from tests.ports import free_port
 from tests.standin.answering import Answering
 from tests.standin.conduct import Conduct
 from tests.standin.live import CARDS, gpu_node
@@ -78,7 +79,7 @@ def raw(value: Object) -> msgspec.Raw:
 def test_500_pods_over_50_nodes_go_where_the_engine_plans_them(
     planes: Planes, tmp_path: Path
 ) -> None:
-    port, log = ours.free_port(), tmp_path / "extender.log"
+    port, log = free_port(), tmp_path / "extender.log"
     setup = Setup(has_controllers=True, extenders=(ours.configured(port),), grace_s=PATIENT_S)
     plane = planes(setup)
     options = ["--node-scheduler-policy=spread"]
@@ -118,7 +119,7 @@ def unwritten(stored: Object) -> Object:
 def test_8_pods_that_want_one_node_at_once_get_it_one_after_the_other(
     planes: Planes, tmp_path: Path
 ) -> None:
-    port, log = ours.free_port(), tmp_path / "extender.log"
+    port, log = free_port(), tmp_path / "extender.log"
     plane = planes(Setup(has_controllers=True, extenders=(ours.configured(port),)))
     bodies = [ours.share_of_a_card(f"pod-{n}", memory_mib=1000, cores=5) for n in range(TOGETHER)]
 
