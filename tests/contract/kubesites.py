@@ -92,7 +92,7 @@ class _Through:
         shut = asyncio.ensure_future(self._shut.wait())
         try:
             await asyncio.wait((chunk, shut), return_when=asyncio.FIRST_COMPLETED)
-            if self._shut.is_set():
+            if shut.done() or self._shut.is_set():
                 raise Broken("The gate was shut.")
             return chunk.result()
         finally:

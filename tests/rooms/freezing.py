@@ -102,8 +102,9 @@ class FreezingLoop(VirtualLoop):
         _loop: asyncio.AbstractEventLoop,
         work: Coroutine[Any, Any, Any],
         context: contextvars.Context | None = None,
+        **options: Any,
     ) -> asyncio.Task[Any]:
-        task = asyncio.Task(work, loop=self, context=context)
+        task = asyncio.Task(work, loop=self, context=context, **options)
         owner = OWNER.get() if context is None else context.get(OWNER, "")
         if owner:
             self._made += 1

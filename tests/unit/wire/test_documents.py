@@ -186,7 +186,7 @@ def test_what_follows_a_complete_json_text_must_be_a_document() -> None:
 
 
 def test_json_that_is_nested_without_end_is_malformed() -> None:
-    found = fault('{"items":' + "[" * 100_000)
+    found = fault('{"items":' + "[" * 2_000_000)
 
     assert isinstance(found, MalformedDocument)
     assert "nested too deeply" in str(found)

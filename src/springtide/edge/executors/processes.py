@@ -160,6 +160,11 @@ class Processes:
 
 def _send(birth: Birth, number: signal.Signals) -> None:
     """Send a signal to this very process, and to no later one of its id."""
+    if not hasattr(os, "pidfd_open"):
+        # Some Python builds, such as conda-forge's, lack pidfds.
+        if births.lives(birth):
+            os.kill(birth.pid, number)
+        return
     handle = os.pidfd_open(birth.pid)
     try:
         if births.lives(birth):

@@ -33,7 +33,7 @@ class CannotListen(SpringtideError):
 class Listener(msgspec.Struct, frozen=True, kw_only=True):
     """A socket that is open, and the address that it has."""
 
-    socket: socket.socket
+    socket: "socket.socket"
     host: str
     port: int
 

@@ -6,6 +6,8 @@ a recording are measured alike. Placing more on a GPU or a node than it has is a
 
 from collections import Counter
 from collections.abc import Sequence
+from functools import reduce
+from operator import add
 
 import numpy as np
 
@@ -54,7 +56,8 @@ class _Watch:
         self.state = State(workload.nodes)
         self._fragmentation = fragmentation
         self._amounts = [self._amount(row) for row in range(len(workload.nodes))]
-        self._total = sum(self._amounts)
+        # Not sum(), whose rounding of floats changed in Python 3.12.
+        self._total = reduce(add, self._amounts, 0.0)
 
     def after(self, placed: tuple[int, tuple[int, ...]], shape: Shape) -> float:
         """Place one pod; return how much of the cluster is a fragment then."""
@@ -70,7 +73,8 @@ class _Watch:
         """Return what the idle GPUs of the cluster are now."""
         rows = range(len(self._amounts))
         parts = [self._fragmentation.labels(*self._node(row)) for row in rows]
-        return dict(zip(LABELS, map(sum, zip(*parts, strict=True)), strict=True))
+        totals = (reduce(add, each) for each in zip(*parts, strict=True))
+        return dict(zip(LABELS, totals, strict=True))
 
     def _amount(self, row: int) -> float:
         return self._fragmentation.amount(*self._node(row))

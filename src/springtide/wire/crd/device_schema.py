@@ -4,6 +4,7 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 
+from springtide.wire.crd import fields
 from springtide.wire.crd.fields import (
     DEVICES_MAX,
     ENTRIES_MAX,
@@ -24,8 +25,9 @@ UNKNOWN: Final = -1
 class PlacementEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Where an instance may sit: first slice and number of slices."""
 
-    start: Annotated[int, size("First slice.")]
-    size: Annotated[int, size("Number of slices.", least=1)]
+    # Qualified, because from Python 3.14 the field `size` shadows the function here.
+    start: Annotated[int, fields.size("First slice.")]
+    size: Annotated[int, fields.size("Number of slices.", least=1)]
 
 
 class GeometryEntry(

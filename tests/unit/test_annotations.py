@@ -1,0 +1,26 @@
+"""Python 3.14 evaluates annotations lazily, when a field may already shadow a name in them."""
+
+import ast
+from pathlib import Path
+
+import springtide
+
+
+def shadowed_names(node):
+    fields = [each for each in node.body if isinstance(each, ast.AnnAssign)]
+    members = {each.target.id for each in fields}
+    members |= {each.name for each in node.body if isinstance(each, ast.FunctionDef)}
+    used = (name for each in fields for name in ast.walk(each.annotation))
+    return members & {name.id for name in used if isinstance(name, ast.Name)}
+
+
+def test_no_member_shadows_a_name_in_the_annotations_of_its_class():
+    found = [
+        f"{path}: {node.name}.{name}"
+        for path in Path(springtide.__file__).parent.rglob("*.py")
+        for node in ast.parse(path.read_bytes()).body
+        if isinstance(node, ast.ClassDef)
+        for name in shadowed_names(node)
+    ]
+
+    assert not found, "\n".join(found)
