@@ -16,7 +16,8 @@ from springtide.engine.live import RecordEvent
 
 WAIT_S: Final = 5.0
 """So long an event waits at the most for a moment in which nothing else is to be done."""
-AT_ONCE: Final = 4
+AT_ONCE: Final = 16
+"""Enough to keep up with sustained binds; with fewer, the backlog grows until events are dropped."""
 WAITING_MAX: Final = 4096
 """Events that wait; what comes beyond is not told."""
 

@@ -15,7 +15,8 @@ from springtide.model.occurrence import Occurrence, Regarding
 
 QUIET_S: Final = 60.0
 """So long nothing is said again about a pod for the same reason."""
-REMEMBERED_MAX: Final = 16384
+REMEMBERED_MAX: Final = 4096
+"""The size of client-go's event cache."""
 
 
 class Say(msgspec.Struct, frozen=True):
