@@ -16,11 +16,12 @@ import msgspec
 
 from bench.figure import Figure
 from bench.live import PEER_MS, World
-from springtide.apps.extender import Endpoints, Process, Settings, Times
+from springtide.apps.extender import Process, Settings, Times
 from springtide.edge.cluster import Metadata, Target
 from springtide.edge.machine import MachineCalendar, MachineClock
 from springtide.edge.serving import Listener, listening
 from springtide.model.occurrence import Occurrence
+from springtide.runtime.service import Listeners
 from tests.memorycluster import MemoryCluster
 from tests.objectstore import ObjectStore
 from tests.running import pod_object
@@ -145,7 +146,7 @@ async def _serving(world: World) -> AsyncIterator[Listener]:
         log=_unheard,
     )
     listener, stop = listening("127.0.0.1:0"), asyncio.Event()
-    running = asyncio.create_task(process.run(Endpoints(calls=listener), stop))
+    running = asyncio.create_task(process.run(Listeners(calls=listener), stop))
     await process.scheduling.ready.wait()
     gc.collect()
     gc.freeze()

@@ -10,13 +10,14 @@ from typing import Any, Final
 
 import trustme
 
-from springtide.apps.adapter import Deadlines, Endpoints, Process, Served, Settings, Times
+from springtide.apps.adapter import Deadlines, Process, Served, Settings, Times
 from springtide.apps.adapter.upstream import Upstream
 from springtide.edge.kube.transport import Answer, Query, Request
 from springtide.edge.machine import MachineCalendar, MachineClock
 from springtide.edge.prometheus import Access, Prometheus
 from springtide.edge.serving import CertificateFiles, Certificates, Listener, listening
 from springtide.engine.metrics import Metric, Role
+from springtide.runtime.service import Listeners
 from tests import loopback
 from tests.loopback import Told, call
 from tests.promapi import PromApi
@@ -117,7 +118,7 @@ class Authority:
 class Standing:
     """An adapter that runs, and calls to it."""
 
-    def __init__(self, process: Process, endpoints: Endpoints, log: Told, pki: "Pki") -> None:
+    def __init__(self, process: Process, endpoints: Listeners, log: Told, pki: "Pki") -> None:
         assert endpoints.pages is not None
         self.process = process
         self.calls: Listener = endpoints.calls
@@ -201,7 +202,7 @@ async def adapting(
             log=log,
             upstream=upstream,
         )
-        endpoints = Endpoints(calls=calls, certificates=Certificates(pki.files), pages=pages)
+        endpoints = Listeners(calls=calls, certificates=Certificates(pki.files), pages=pages)
         task = asyncio.create_task(process.run(endpoints, stop))
         try:
             await _serving(log, task)

@@ -7,11 +7,12 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from springtide.apps.adapter import Endpoints, Served, Times
+from springtide.apps.adapter import Served, Times
 from springtide.apps.guard import Deadlines, Process, Settings
 from springtide.edge.machine import MachineCalendar, MachineClock
 from springtide.edge.prometheus import Access, Prometheus
 from springtide.edge.serving import Certificates, listening
+from springtide.runtime.service import Listeners
 from tests.adapting import INDEX, Authority, Pki
 from tests.loopback import Told, call
 from tests.promapi import PromApi
@@ -46,7 +47,7 @@ def workload(
 class Standing:
     """A guard that runs, and reviews that it is asked for."""
 
-    def __init__(self, endpoints: Endpoints, log: Told, pki: Pki) -> None:
+    def __init__(self, endpoints: Listeners, log: Told, pki: Pki) -> None:
         assert endpoints.pages is not None
         self.calls = endpoints.calls
         self.pages = endpoints.pages
@@ -88,7 +89,7 @@ async def guarding(
             log=log,
             renewal_s=0.01,
         )
-        endpoints = Endpoints(calls=calls, certificates=Certificates(pki.files), pages=pages)
+        endpoints = Listeners(calls=calls, certificates=Certificates(pki.files), pages=pages)
         task = asyncio.create_task(process.run(endpoints, stop))
         try:
             await until(lambda: bool(log.of("serving")) or task.done())

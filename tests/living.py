@@ -28,12 +28,12 @@ from springtide.engine.live import (
     PodRead,
     ReadNode,
     ReadPod,
-    RecordEvent,
 )
 from springtide.engine.placement.admission import admitted
 from springtide.engine.placement.family import DeviceFamily
 from springtide.model.device import Device
 from springtide.model.node import Node
+from springtide.model.occurrence import RecordEvent
 from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal
 from springtide.vendors.ascend import Ascend

@@ -8,14 +8,15 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from springtide.apps.extender import Candidacy, Deadlines, Endpoints, Process, Settings, Times
-from springtide.apps.extender.leading import Watchdog
+from springtide.apps.extender import Deadlines, Process, Settings, Times
+from springtide.apps.extender.leading import Candidacy, Watchdog
 from springtide.apps.planner.families import Policies, families
 from springtide.edge.cluster import Cluster, ClusterFault, Metadata, Target
 from springtide.edge.machine import MachineCalendar, MachineClock
 from springtide.edge.serving import Certificates, Guard, Listener, listening
 from springtide.engine.live import Live, LiveSettings
 from springtide.model.device import Device
+from springtide.runtime.service import Listeners
 from springtide.wire.hami import register
 from tests.builders import REGISTRATION, card
 from tests.loopback import Answer, Told, call
@@ -207,10 +208,11 @@ async def running(
         log=log,
         candidacy=candidacy,
         watchdog=watchdog,
+        guard=guard,
     )
     calls, pages = listening("127.0.0.1:0"), listening("127.0.0.1:0")
     stop = asyncio.Event()
-    endpoints = Endpoints(calls=calls, certificates=certificates, pages=pages, guard=guard)
+    endpoints = Listeners(calls=calls, certificates=certificates, pages=pages)
     task = asyncio.create_task(process.run(endpoints, stop))
     try:
         if waits:

@@ -20,6 +20,7 @@ from springtide.edge.machine import MachineCalendar, MachineClock
 from springtide.edge.serving import CertificateFiles, Certificates, Listener, listening
 from springtide.engine.simulation.bounds import Bounds
 from springtide.model.profile import DeviceProfile
+from springtide.runtime.service import Listeners
 from tests.loopback import Answer, Told, call
 from tests.running import live_of
 
@@ -81,7 +82,7 @@ class Simulator:
     """A server that runs, and calls to it."""
 
     def __init__(
-        self, process: simulation.Process, where: simulation.Where, papers: Papers, log: Told
+        self, process: simulation.Process, where: Listeners, papers: Papers, log: Told
     ) -> None:
         self.process = process
         self.where = where
@@ -152,7 +153,7 @@ async def simulator(
     """Run a server while the block is entered."""
     papers = papers or Papers(folder)
     log, stop, numbers = Told(), asyncio.Event(), count()
-    where = simulation.Where(
+    where = Listeners(
         calls=listening("127.0.0.1:0"),
         certificates=Certificates(papers.files),
         pages=listening("127.0.0.1:0") if pages else None,

@@ -13,14 +13,8 @@ from functools import partial
 import pytest
 
 from springtide.base.annotations import NODE, NODE_LOCK, RETRY_AT
-from springtide.engine.live import (
-    AnswerBind,
-    Command,
-    Commands,
-    LiveSettings,
-    PatchPod,
-    RecordEvent,
-)
+from springtide.engine.live import AnswerBind, Command, Commands, LiveSettings, PatchPod
+from springtide.model.occurrence import RecordEvent
 from springtide.model.pod import Pod
 from tests.builders import card, pod
 from tests.living import LOST, Cluster, broken, gpu_node, stored

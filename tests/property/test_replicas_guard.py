@@ -7,7 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from springtide.engine.guard import Change, GuardReason, Unknown, verdict
-from springtide.wire.admission import MalformedReview, read_scaling
+from springtide.wire.admission import MalformedReview
+from springtide.wire.admission.scaling import read_scaling
 from springtide.wire.errors import MalformedObject
 from tests.reviews import GROUPS
 

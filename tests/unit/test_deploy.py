@@ -7,7 +7,8 @@ from typing import Any
 
 import msgspec
 
-from springtide.apps.extender import Candidacy, Deadlines, Settings
+from springtide.apps.extender import Deadlines, Settings
+from springtide.apps.extender.leading import Candidacy
 from springtide.edge.kube import Access, KubeCluster, Waiting, connect
 from springtide.edge.machine import MachineClock, SeededRng
 from springtide.engine.live import LiveSettings

@@ -36,10 +36,10 @@ from springtide.engine.live import (
     PodRead,
     ReadNode,
     ReadPod,
-    RecordEvent,
     Submitted,
 )
 from springtide.engine.live.commands import Command
+from springtide.model.occurrence import RecordEvent
 from springtide.model.pod import Pod
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.nodes import to_node

@@ -1,26 +1,23 @@
 """What `springtide replicas adapter` does: reads its configuration, connects, and serves until told to stop."""
 
-import asyncio
 from contextlib import AsyncExitStack
-from typing import Final
+from functools import partial
 
 from springtide.apps.adapter import Process, Settings, Times
 from springtide.apps.adapter.settings import settings
 from springtide.apps.adapter.upstream import Other, Upstream
-from springtide.cli.endings import UNREACHABLE, USAGE, Ended
-from springtide.cli.serving import forwarded, one_document, told_to_stop
-from springtide.cli.sockets import opened
+from springtide.cli.endings import USAGE, Ended
+from springtide.cli.serving import load_certificates, one_document, run_server
 from springtide.edge import kube
 from springtide.edge.http.configured import client_tls
-from springtide.edge.lines import JsonLines
-from springtide.edge.machine import MachineCalendar, MachineClock, allow_open_files
+from springtide.edge.lines import Log
+from springtide.edge.machine import MachineCalendar, MachineClock
 from springtide.edge.prometheus import Access, Prometheus
 from springtide.edge.prometheus.configured import prometheus_access
+from springtide.runtime.service import open_listeners, shutdown_event
 from springtide.wire.crd.adapter import AdapterDocument, UpstreamEntry, read_adapter, seconds
-from springtide.wire.errors import InvalidDocument, MalformedObject
+from springtide.wire.errors import InvalidDocument
 from springtide.wire.origin import Origin
-
-OPEN_FILES: Final = 4096
 
 
 def serve(config: str, *, kubeconfig: str, context: str) -> None:
@@ -35,47 +32,36 @@ def serve(config: str, *, kubeconfig: str, context: str) -> None:
     cluster = kube.Access(
         kubeconfig=kubeconfig, context=context, timeout_s=chosen.deadlines.request_s
     )
-    asyncio.run(_serve(document, chosen, cluster=cluster, access=access, other=other))
+    run_server(partial(_serve, document, chosen, cluster=cluster, access=access, other=other))
 
 
 async def _serve(
     document: AdapterDocument,
     chosen: Settings,
+    log: Log,
     *,
     cluster: kube.Access,
     access: Access,
     other: Other | None,
 ) -> None:
-    allow_open_files(OPEN_FILES)
-    calendar = MachineCalendar()
-    lines = JsonLines(calendar)
-    with forwarded(lines):
-        try:
-            async with AsyncExitStack() as stack:
-                endpoints = await stack.enter_async_context(
-                    opened(
-                        document.tls,
-                        calls=document.bind_address,
-                        pages=document.metrics_bind_address,
-                    )
-                )
-                connection = await stack.enter_async_context(await kube.connect(cluster))
-                upstream = None
-                if other is not None:
-                    upstream = await stack.enter_async_context(Upstream(other))
-                process = Process(
-                    connection,
-                    await stack.enter_async_context(Prometheus(access)),
-                    settings=chosen,
-                    times=Times(MachineClock(), calendar),
-                    log=lines,
-                    upstream=upstream,
-                )
-                await process.run(endpoints, told_to_stop())
-        except (kube.Unusable, MalformedObject) as fault:
-            raise Ended(str(fault), USAGE) from fault
-        except kube.ClusterFault as fault:
-            raise Ended(str(fault), UNREACHABLE) from fault
+    certificates = load_certificates(document.tls.cert_file, document.tls.key_file)
+    async with AsyncExitStack() as stack:
+        listeners = stack.enter_context(
+            open_listeners(document.bind_address, document.metrics_bind_address, certificates)
+        )
+        connection = await stack.enter_async_context(await kube.connect(cluster))
+        upstream = None
+        if other is not None:
+            upstream = await stack.enter_async_context(Upstream(other))
+        process = Process(
+            connection,
+            await stack.enter_async_context(Prometheus(access)),
+            settings=chosen,
+            times=Times(MachineClock(), MachineCalendar()),
+            log=log,
+            upstream=upstream,
+        )
+        await process.run(listeners, shutdown_event())
 
 
 def _document(config: str) -> tuple[Origin, AdapterDocument]:

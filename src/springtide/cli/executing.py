@@ -3,6 +3,7 @@
 import asyncio
 import signal
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 from typing import assert_never
 
@@ -12,12 +13,8 @@ from springtide.apps.executor.prometheus import PrometheusWishes
 from springtide.apps.executor.settings import settings, sought
 from springtide.apps.executor.store import StoreWishes
 from springtide.apps.executor.wishes import Wishes
-from springtide.cli.endings import UNREACHABLE, USAGE, Ended
-from springtide.cli.serving import (
-    forwarded,
-    one_document,
-    told_to_stop,
-)
+from springtide.cli.endings import USAGE, Ended
+from springtide.cli.serving import one_document, run_server
 from springtide.edge import kube
 from springtide.edge.executors import (
     Called,
@@ -39,9 +36,10 @@ from springtide.edge.lines import JsonLines, Log, log_exception
 from springtide.edge.machine import MachineCalendar, MachineClock, SeededRng, noise
 from springtide.edge.prometheus import Prometheus
 from springtide.edge.prometheus.configured import prometheus_access
-from springtide.edge.serving import CannotListen, listening
+from springtide.edge.serving import CannotListen
 from springtide.edge.store.etcd.configured import etcd_store
 from springtide.model.replicas.workload import Workload
+from springtide.runtime.service import open_listeners, shutdown_event
 from springtide.wire.crd.adapter import seconds
 from springtide.wire.crd.executor import (
     ExecutorDocument,
@@ -50,7 +48,7 @@ from springtide.wire.crd.executor import (
     WebhookEntry,
     read_executor,
 )
-from springtide.wire.errors import InvalidDocument, MalformedObject
+from springtide.wire.errors import InvalidDocument
 from springtide.wire.origin import Origin
 
 SOURCE = ("source", "prometheus")
@@ -64,7 +62,8 @@ def serve(config: str) -> None:
         document = read_executor(value, origin=origin)
         found = settings(document, origin=origin)
         chosen = _chosen(document, found, origin)
-        asyncio.run(_serve(document, origin, found, chosen))
+        # Members would inherit a raised open file limit.
+        run_server(partial(_serve, document, origin, found, chosen), open_files=0)
     except InvalidDocument as fault:
         raise Ended(str(fault), USAGE) from fault
     except (Held, Unremembered, CannotListen) as fault:
@@ -72,29 +71,23 @@ def serve(config: str) -> None:
 
 
 async def _serve(
-    document: ExecutorDocument, origin: Origin, found: Settings, chosen: Chosen
+    document: ExecutorDocument, origin: Origin, found: Settings, chosen: Chosen, log: Log
 ) -> None:
     calendar, clock = MachineCalendar(), MachineClock()
-    lines, folder = JsonLines(calendar), Path(document.state_directory)
-    with forwarded(lines), hold(folder):
-        pages = listening(document.bind_address)
-        try:
-            async with AsyncExitStack() as stack:
-                stack.callback(pages.socket.close)
-                wishes = await _wishes(document, stack, origin, clock=clock, calendar=calendar)
-                process = Process(
-                    await _executor(chosen, stack, found),
-                    wishes,
-                    settings=found,
-                    applied=Applied(folder),
-                    clock=clock,
-                    log=lines,
-                )
-                await process.run(pages, told_to_stop())
-        except (kube.Unusable, MalformedObject) as fault:
-            raise Ended(str(fault), USAGE) from fault
-        except kube.ClusterFault as fault:
-            raise Ended(str(fault), UNREACHABLE) from fault
+    folder = Path(document.state_directory)
+    async with AsyncExitStack() as stack:
+        stack.enter_context(hold(folder))
+        listeners = stack.enter_context(open_listeners(document.bind_address))
+        wishes = await _wishes(document, stack, origin, clock=clock, calendar=calendar)
+        process = Process(
+            await _executor(chosen, stack, found),
+            wishes,
+            settings=found,
+            applied=Applied(folder),
+            clock=clock,
+            log=log,
+        )
+        await process.run(listeners.calls, shutdown_event())
 
 
 async def _wishes(

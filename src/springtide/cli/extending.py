@@ -1,37 +1,36 @@
 """What `springtide extender` does: reads its configuration, connects, and serves until told to stop."""
 
 import asyncio
-import gc
-import logging
 import os
 import socket
 import sys
-from collections.abc import AsyncIterator, Mapping
-from contextlib import ExitStack, asynccontextmanager
+from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
 from springtide.apps import simulation
-from springtide.apps.extender import Candidacy, Endpoints, Process, Settings, Times, setup
+from springtide.apps.extender import Process, Settings, Times, setup
+from springtide.apps.extender.leading import Candidacy
 from springtide.apps.extender.startup_warnings import startup_warnings
 from springtide.apps.extender_access import RestrictedAccess
 from springtide.cli import simulating
-from springtide.cli.endings import UNREACHABLE, USAGE, Ended
-from springtide.cli.serving import one_document, told_to_stop
+from springtide.cli.endings import USAGE, Ended
+from springtide.cli.serving import load_certificates, one_document, run_server
 from springtide.edge import files, kube
-from springtide.edge.lines import Forwarding, JsonLines
+from springtide.edge.lines import Log
 from springtide.edge.machine import (
     MachineCalendar,
     MachineClock,
     SeededRng,
-    allow_open_files,
     noise,
     secret,
     utc_offset_s,
 )
-from springtide.edge.serving import CertificateFiles, Certificates, listening
+from springtide.edge.serving import Certificates
 from springtide.engine.live import Live
+from springtide.runtime.service import freeze_heap_after, open_listeners, shutdown_event
 from springtide.wire.crd.extender import (
     WHY_ACCOUNT,
     ExtenderDocument,
@@ -46,8 +45,6 @@ from springtide.wire.origin import Origin
 PartT = TypeVar("PartT", bound=msgspec.Struct)
 
 COMMAND_LINE: Final = "the command line"
-OPEN_FILES: Final = 4096
-"""Room for the callers of two listeners, and for requests to the API server."""
 _FIELDS: Final = {
     "http_bind": "bind_address",
     "metrics_bind_address": "metrics_bind_address",
@@ -84,26 +81,26 @@ def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
         if options.get("simulation_only"):
             simulating.serve(plan, parent=options.get("simulation_parent"))
             return
-    asyncio.run(_serve(document, _planned(document, origin, options), options))
+    run_server(partial(_serve, document, _planned(document, origin, options), options))
 
 
-async def _serve(document: ExtenderDocument, plan: Plan, options: Mapping[str, Any]) -> None:
-    allow_open_files(OPEN_FILES)
+async def _serve(
+    document: ExtenderDocument, plan: Plan, options: Mapping[str, Any], log: Log
+) -> None:
     calendar = MachineCalendar()
-    lines = JsonLines(calendar)
-    logging.getLogger().addHandler(Forwarding(lines))
     clock = MachineClock()
     waiting = kube.Waiting(clock=clock, rng=SeededRng(noise()), pause=asyncio.sleep)
-    try:
+    with open_listeners(
+        document.bind_address, document.metrics_bind_address, _certificates(document.tls)
+    ) as listeners:
         async with (
-            _opened(document) as endpoints,
             await kube.connect(plan.access) as connection,
-            simulating.beside(document, options, lines),
+            simulating.beside(document, options, log),
         ):
             for field, message in startup_warnings(
-                document, plan.settings, host=endpoints.calls.host
+                document, plan.settings, host=listeners.calls.host
             ):
-                lines("configuration", level="warning", field=field, message=message)
+                log("configuration", level="warning", field=field, message=message)
             guard = None
             if document.access.mode == "restricted":
                 review = kube.TokenReviews(connection, audiences=(WHY_ACCOUNT,)).user
@@ -115,24 +112,14 @@ async def _serve(document: ExtenderDocument, plan: Plan, options: Mapping[str, A
                 plan.live,
                 settings=plan.settings,
                 times=Times(clock, calendar),
-                log=lines,
+                log=log,
                 candidacy=plan.candidacy,
-                watchdog=kube.LeaseWatchdog(connection, waiting=waiting, log=lines),
+                guard=guard,
+                watchdog=kube.LeaseWatchdog(connection, waiting=waiting, log=log),
             )
-            settling = asyncio.create_task(_settle(process))
-            await process.run(msgspec.structs.replace(endpoints, guard=guard), told_to_stop())
-            settling.cancel()
-    except kube.Unusable as fault:
-        raise Ended(str(fault), USAGE) from fault
-    except kube.ClusterFault as fault:
-        raise Ended(str(fault), UNREACHABLE) from fault
-
-
-async def _settle(process: Process) -> None:
-    """Leave what the cluster was at first out of all later collections of garbage: they take its size."""
-    await process.scheduling.ready.wait()
-    gc.collect()
-    gc.freeze()
+            freezing = asyncio.create_task(freeze_heap_after(process.scheduling.ready))
+            await process.run(listeners, shutdown_event())
+            freezing.cancel()
 
 
 # ---------------------------------------------------------------------------- configuration
@@ -244,26 +231,9 @@ def _device_config(
     return config, name
 
 
-@asynccontextmanager
-async def _opened(document: ExtenderDocument) -> AsyncIterator[Endpoints]:
-    """Open the sockets while the block is entered."""
-    certificates = _certificates(document.tls)
-    with ExitStack() as stack:
-        calls = listening(document.bind_address)
-        stack.callback(calls.socket.close)
-        pages = None
-        if document.metrics_bind_address:
-            pages = listening(document.metrics_bind_address)
-            stack.callback(pages.socket.close)
-        yield Endpoints(calls=calls, certificates=certificates, pages=pages)
-
-
 def _certificates(tls: TlsEntry) -> Certificates | None:
     if tls.cert_file and tls.key_file:
-        found = CertificateFiles(
-            certificate=tls.cert_file, key=tls.key_file, client_authorities=tls.client_ca_file
-        )
-        return Certificates(found)
+        return load_certificates(tls.cert_file, tls.key_file, tls.client_ca_file)
     if tls.client_ca_file:
         raise Ended(
             "clientCAFile needs TLS; give --cert_file and --key_file as well, or leave it out.",

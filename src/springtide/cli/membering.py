@@ -1,22 +1,20 @@
 """What `springtide replicas run` does: reads its configuration, joins the store, and serves until it is drained."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
+from contextlib import AsyncExitStack
+from functools import partial
 from typing import Final
 
 from prometheus_client import CollectorRegistry
 
-from springtide.apps.replicas import Application, Endpoints, Process, Surface
+from springtide.apps.replicas import Application, Process, Surface
 from springtide.cli.endings import DENIED, UNREACHABLE, USAGE, Ended
-from springtide.cli.serving import forwarded
+from springtide.cli.serving import run_server
 from springtide.edge import http, store
-from springtide.edge.cluster import ClusterFault
-from springtide.edge.cluster.errors import Unusable
 from springtide.edge.http import Calling
-from springtide.edge.lines import JsonLines
+from springtide.edge.lines import Log
 from springtide.edge.machine import MachineCalendar, MachineClock, SeededRng, noise
-from springtide.edge.serving import CannotListen, listening
+from springtide.edge.serving import CannotListen
 from springtide.model.replicas.settings import ReplicaSettings
 from springtide.replicas import ReplicaController
 from springtide.replicas.configuration import (
@@ -26,7 +24,7 @@ from springtide.replicas.configuration import (
 )
 from springtide.replicas.opening import Here, Machine, opened
 from springtide.replicas.registering import registry
-from springtide.wire.crd.replica_entries import ReplicasDocument
+from springtide.runtime.service import open_listeners
 from springtide.wire.crd.replica_times import whole_ms
 from springtide.wire.errors import InvalidDocument
 
@@ -44,47 +42,47 @@ def run(config: str, here: Here) -> None:
     except InvalidDocument as fault:
         raise Ended(str(fault), USAGE) from fault
     try:
-        was_drained = asyncio.run(_run(config, found, here))
-    except (InvalidDocument, CannotListen, Unusable, http.Unusable) as fault:
+        was_drained = run_server(partial(_run, config, found, here))
+    except (InvalidDocument, CannotListen, http.Unusable) as fault:
         raise Ended(str(fault), USAGE) from fault
     except store.Denied as fault:
         raise Ended(str(fault), DENIED) from fault
-    except (ClusterFault, store.StoreFault) as fault:
+    except store.StoreFault as fault:
         raise Ended(str(fault), UNREACHABLE) from fault
     if not was_drained:
         raise Ended("This member ended while it still held something.", HELD)
 
 
-async def _run(config: str, found: Configured, here: Here) -> bool:
-    lines = JsonLines(MachineCalendar())
+async def _run(config: str, found: Configured, here: Here, log: Log) -> bool:
     machine = Machine(
-        clock=MachineClock(), calendar=MachineCalendar(), rng=SeededRng(noise()), log=lines
+        clock=MachineClock(), calendar=MachineCalendar(), rng=SeededRng(noise()), log=log
     )
-    found.log_warnings(lines)
+    found.log_warnings(log)
     document, origin = found.document, found.origin
     entry = document.application
     timeout_s = whole_ms(entry.timeout, origin, ("application", "timeout")) / 1000
-    with forwarded(lines):
+    with open_listeners(
+        document.process.bind_address, document.process.metrics_bind_address
+    ) as listeners:
         async with AsyncExitStack() as stack:
-            endpoints = await stack.enter_async_context(_opened(document))
             calling = Calling(timeout_s=timeout_s, token_file=entry.token_file)
-            application = Application(entry, await stack.enter_async_context(calling), log=lines)
+            application = Application(entry, await stack.enter_async_context(calling), log=log)
             controller = await stack.enter_async_context(
                 opened(document, found.settings, here, machine=machine, origin=origin)
             )
             application.join(controller, timeout_s=timeout_s)
             surface = _surface(controller, found, machine)
-            process = Process(controller, application, surface, grace_s=found.grace_s, log=lines)
+            process = Process(controller, application, surface, grace_s=found.grace_s, log=log)
 
             def show(running: Configured) -> None:
                 surface.configuration = running.value
                 surface.registry = _registry(controller, running.settings)
 
             reloading = asyncio.create_task(
-                watch_configuration(config, found, controller, on_reload=show, log=lines)
+                watch_configuration(config, found, controller, on_reload=show, log=log)
             )
             try:
-                return await process.run(endpoints)
+                return await process.run(listeners)
             finally:
                 reloading.cancel()
 
@@ -110,17 +108,3 @@ def _registry(controller: ReplicaController, settings: ReplicaSettings) -> Colle
         observers=None,
         calendar=MachineCalendar(),
     )
-
-
-@asynccontextmanager
-async def _opened(document: ReplicasDocument) -> AsyncIterator[Endpoints]:
-    """Open the sockets while the block is entered."""
-    entry = document.process
-    with ExitStack() as stack:
-        calls = listening(entry.bind_address)
-        stack.callback(calls.socket.close)
-        pages = None
-        if entry.metrics_bind_address:
-            pages = listening(entry.metrics_bind_address)
-            stack.callback(pages.socket.close)
-        yield Endpoints(calls=calls, pages=pages)

@@ -65,12 +65,6 @@ def render(report: PlanReport, times: Times, style: Style) -> str:
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def problem_text(problem: ProblemReport) -> str:
-    """Return a problem of the input as one line."""
-    where = f"{problem.object}, {problem.field}" if problem.field else problem.object
-    return ": ".join(part for part in (problem.source, where, problem.message) if part)
-
-
 # What to do
 
 

@@ -1,17 +1,20 @@
 """What commands that serve share: their document, their lines, their end."""
 
 import asyncio
-import logging
-import signal
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Coroutine
+from typing import TypeVar
 
-from springtide.cli.endings import USAGE, Ended
+from springtide.cli.endings import UNREACHABLE, USAGE, Ended
 from springtide.edge import files
-from springtide.edge.lines import Forwarding, JsonLines
+from springtide.edge.cluster.errors import ClusterFault, Unusable
+from springtide.edge.lines import Log
+from springtide.edge.serving import CertificateFiles, Certificates
+from springtide.runtime.service import OPEN_FILES, server_process
 from springtide.wire import yaml
 from springtide.wire.origin import Origin
+
+T = TypeVar("T")
 
 
 def one_document(config: str) -> tuple[Origin, object]:
@@ -23,20 +26,20 @@ def one_document(config: str) -> tuple[Origin, object]:
     return Origin(source=source.name, document=found[0]), found[0].value
 
 
-@contextmanager
-def forwarded(lines: JsonLines) -> Iterator[None]:
-    """Write what libraries log as lines of ours meanwhile."""
-    handler = Forwarding(lines)
-    logging.getLogger().addHandler(handler)
-    try:
-        yield
-    finally:
-        logging.getLogger().removeHandler(handler)
+def run_server(
+    main: Callable[[Log], Coroutine[object, object, T]], *, open_files: int = OPEN_FILES
+) -> T:
+    """Set up the process, run `main` with its log, and map cluster errors to exit codes."""
+    with server_process(open_files=open_files) as log:
+        try:
+            return asyncio.run(main(log))
+        except ClusterFault as error:
+            code = USAGE if isinstance(error, Unusable) else UNREACHABLE
+            raise Ended(str(error), code) from error
 
 
-def told_to_stop() -> asyncio.Event:
-    """Return what is set when this process is asked to end."""
-    stop = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    return stop
+def load_certificates(cert_file: str, key_file: str, client_ca_file: str = "") -> Certificates:
+    """Load a server's certificate and, for mTLS, the CA bundle of its clients."""
+    return Certificates(
+        CertificateFiles(certificate=cert_file, key=key_file, client_authorities=client_ca_file)
+    )

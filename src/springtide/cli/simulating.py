@@ -6,11 +6,11 @@ too few cores, and ends when the one that started it is gone.
 """
 
 import asyncio
-import logging
 import os
 import sys
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -19,32 +19,30 @@ from msgspec.structs import replace
 from springtide.apps import simulation
 from springtide.apps.extender import setup
 from springtide.apps.simulation.service import MakeRules
-from springtide.cli.endings import UNREACHABLE, USAGE, Ended
-from springtide.cli.serving import told_to_stop
+from springtide.cli.endings import USAGE, Ended
+from springtide.cli.serving import load_certificates, run_server
 from springtide.edge import children, files, kube
-from springtide.edge.lines import Forwarding, JsonLines, Log
+from springtide.edge.lines import Log
 from springtide.edge.machine import (
     MachineCalendar,
     MachineClock,
     SeededRng,
-    allow_open_files,
     noise,
     secret,
     utc_offset_s,
 )
-from springtide.edge.serving import CertificateFiles, Certificates, Listener, listening
+from springtide.edge.serving import Certificates
 from springtide.engine.live import Live
 from springtide.engine.placement.configured import InvalidConfig
 from springtide.model.profile import DeviceProfile
+from springtide.runtime.service import open_listeners, shutdown_event
 from springtide.wire import documents
 from springtide.wire.crd.extender import ExtenderDocument, durations
-from springtide.wire.crd.simulation import SimulationEntry, SimulationTls, check_simulation
+from springtide.wire.crd.simulation import SimulationEntry, check_simulation
 from springtide.wire.errors import DocumentFault, InvalidDocument
 from springtide.wire.origin import Origin
 
 NAME_BYTES: Final = 16
-OPEN_FILES: Final = 4096
-"""Room for every connection of both listeners, and for what else is open."""
 PARENT_CHECK_S: Final = 1.0
 NICENESS: Final = 10
 """How much a simulation beside a live scheduler gives way to it."""
@@ -124,7 +122,9 @@ def planned(
         live = setup.live(
             document, config[0], origin=origin, config_source=config[1], whereabouts=here
         )
-    return Plan(entry, settings, make, profiles, _certificates(entry.tls), access, live)
+    tls = entry.tls
+    certificates = load_certificates(tls.cert_file, tls.key_file, tls.client_ca_file)
+    return Plan(entry, settings, make, profiles, certificates, access, live)
 
 
 def _try(make: MakeRules, profiles: tuple[DeviceProfile, ...], config_source: str) -> None:
@@ -142,39 +142,21 @@ def _try(make: MakeRules, profiles: tuple[DeviceProfile, ...], config_source: st
         )
 
 
-def _certificates(tls: SimulationTls) -> Certificates:
-    return Certificates(
-        CertificateFiles(
-            certificate=tls.cert_file, key=tls.key_file, client_authorities=tls.client_ca_file
-        )
-    )
-
-
 def serve(plan: Plan, *, parent: int | None) -> None:
     """Simulate alone until told to stop, or until the process that started this one is gone."""
-    allow_open_files(OPEN_FILES)
     if parent is not None:
         os.nice(NICENESS)
-    try:
-        asyncio.run(_serve(plan, parent))
-    except kube.Unusable as fault:
-        raise Ended(str(fault), USAGE) from fault
-    except kube.ClusterFault as fault:
-        raise Ended(str(fault), UNREACHABLE) from fault
+    run_server(partial(_serve, plan, parent))
 
 
-async def _serve(plan: Plan, parent: int | None) -> None:
-    stop = told_to_stop()
+async def _serve(plan: Plan, parent: int | None, log: Log) -> None:
+    stop = shutdown_event()
     clock, calendar = MachineClock(), MachineCalendar()
-    lines = JsonLines(calendar)
-    logging.getLogger().addHandler(Forwarding(lines))
     async with AsyncExitStack() as stack:
-        where = simulation.Where(
-            calls=_opened(plan.entry.bind_address, stack),
-            certificates=plan.certificates,
-            pages=_opened(plan.entry.metrics_bind_address, stack)
-            if plan.entry.metrics_bind_address
-            else None,
+        listeners = stack.enter_context(
+            open_listeners(
+                plan.entry.bind_address, plan.entry.metrics_bind_address, plan.certificates
+            )
         )
         connection = follow = live_nodes = None
         if plan.access is not None:
@@ -184,19 +166,19 @@ async def _serve(plan: Plan, parent: int | None) -> None:
             follow = watcher.follow if _watches(plan.entry) else None
             if plan.live is not None:
                 live_nodes = simulation.LiveNodeCache(
-                    plan.live, watcher, calendar=calendar, log=lines
+                    plan.live, watcher, calendar=calendar, log=log
                 )
         process = simulation.Process(
             plan.make,
             settings=plan.settings,
             times=simulation.Times(clock, calendar),
             make_name=lambda: secret(NAME_BYTES).hex(),
-            log=lines,
+            log=log,
             review=_review(plan.entry, connection),
             live_nodes=live_nodes,
         )
         watching = asyncio.create_task(_watch_parent(parent, stop))
-        await process.run(where, stop, profiles=plan.profiles, follow=follow)
+        await process.run(listeners, stop, profiles=plan.profiles, follow=follow)
         watching.cancel()
 
 
@@ -235,12 +217,6 @@ async def _watch_parent(parent: int | None, stop: asyncio.Event) -> None:
     while os.getppid() == parent:  # noqa: ASYNC110 - nobody tells of it
         await asyncio.sleep(PARENT_CHECK_S)
     stop.set()
-
-
-def _opened(address: str, stack: AsyncExitStack) -> Listener:
-    opened = listening(address)
-    stack.callback(opened.socket.close)
-    return opened
 
 
 def _review(entry: SimulationEntry, connection: kube.Connection | None) -> simulation.Review | None:

@@ -8,7 +8,6 @@ import click
 from springtide.apps.planner.report import ProblemReport
 from springtide.base.escaping import escape_controls
 from springtide.cli.layout import paragraph
-from springtide.cli.plan_table import problem_text
 from springtide.cli.stderr import write_error
 from springtide.cli.terminal import standard_output
 
@@ -40,3 +39,9 @@ def warn(problems: Iterable[ProblemReport]) -> None:
     """Print a line for each problem."""
     for problem in problems:
         write_error(f"Warning: {escape_controls(problem_text(problem))}")
+
+
+def problem_text(problem: ProblemReport) -> str:
+    """Return a problem of the input as one line."""
+    where = f"{problem.object}, {problem.field}" if problem.field else problem.object
+    return ": ".join(part for part in (problem.source, where, problem.message) if part)

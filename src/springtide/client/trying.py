@@ -9,6 +9,7 @@ from typing import Final, TypeAlias, TypeVar
 
 import msgspec
 
+from springtide.base.backoff import backoff_delay
 from springtide.client.calls import Answer, Call, read
 from springtide.client.errors import Overloaded, SessionGone, Unreachable
 
@@ -38,10 +39,11 @@ def trying(
     call: Call[T], *, timeout_s: float, tries_max: int
 ) -> Generator[Step, tuple[Outcome, float], T]:
     """Say what is to be done next, until there is an answer; each step is told how long it took."""
-    left_s, wait_s = timeout_s, WAIT_FIRST_S
+    left_s = timeout_s
     for tries in range(1, tries_max + 1):
         outcome, took_s = yield Send(left_s)
         left_s -= took_s
+        pause_s = backoff_delay(tries - 1, WAIT_FIRST_S)
         try:
             if isinstance(outcome, Unreachable):
                 raise outcome
@@ -51,14 +53,12 @@ def trying(
                 return None  # type: ignore[return-value]  # such a call is one of None
             raise
         except Overloaded as fault:
-            pause_s = max(wait_s, fault.retry_after_s or 0.0)
+            pause_s = max(pause_s, fault.retry_after_s or 0.0)
             if tries == tries_max or pause_s >= left_s:
                 raise
         except Unreachable:
-            pause_s = wait_s
             if tries == tries_max or pause_s >= left_s:
                 raise
         yield Wait(pause_s)
         left_s -= pause_s
-        wait_s *= 2
     raise AssertionError("the last try returns or raises")

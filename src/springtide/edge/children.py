@@ -9,6 +9,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, Never
 
+from springtide.base.backoff import backoff_delay
+
 WAIT_FIRST_S: Final = 1.0
 WAIT_MAX_S: Final = 60.0
 STEADY_S: Final = 60.0
@@ -22,12 +24,13 @@ Ended = Callable[[int, float], None]
 
 async def keep(command: Sequence[str], data: bytes, *, ended: Ended) -> Never:
     """Keep it running until cancelled."""
-    wait_s = WAIT_FIRST_S
+    crash_count = 0
     while True:
         begun_s = asyncio.get_running_loop().time()
         code = await _run(command, data)
         lived_s = asyncio.get_running_loop().time() - begun_s
-        wait_s = WAIT_FIRST_S if lived_s >= STEADY_S else min(WAIT_MAX_S, 2 * wait_s)
+        crash_count = 0 if lived_s >= STEADY_S else crash_count + 1
+        wait_s = backoff_delay(crash_count, WAIT_FIRST_S, WAIT_MAX_S)
         ended(code, wait_s)
         await asyncio.sleep(wait_s)
 

@@ -26,3 +26,14 @@ class Occurrence(msgspec.Struct, frozen=True, kw_only=True):
     last: str
     count: int = 1
     is_warning: bool = False
+
+
+class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """Record an event on a pod. There is no outcome."""
+
+    uid: str
+    namespace: str
+    name: str
+    reason: str
+    message: str
+    is_warning: bool = False

@@ -3,22 +3,13 @@
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import AsyncExitStack, asynccontextmanager, closing
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from typing import Any
 
-from springtide.edge.lines import JsonLines, Log, log_exception
+from springtide.edge.lines import JsonLines, Log
 from springtide.edge.machine import MachineCalendar, MachineClock, SeededRng, noise
-from springtide.edge.serving import (
-    Application,
-    Asked,
-    Budget,
-    Reply,
-    Route,
-    Routes,
-    listening,
-    server_for,
-)
+from springtide.edge.serving import Route
 from springtide.replicas.asking import YesOrNo
 from springtide.replicas.configuration import (
     MemberConfiguration,
@@ -27,12 +18,14 @@ from springtide.replicas.configuration import (
 )
 from springtide.replicas.controller import ReplicaController
 from springtide.replicas.exporting import Exported, Naming, load_here
-from springtide.replicas.handlers import handle_prestop, metrics_response
+from springtide.replicas.handlers import handle_prestop
 from springtide.replicas.observing import Observe, Observers
 from springtide.replicas.occurrences import Kind
 from springtide.replicas.opening import Here, Machine, opened
 from springtide.replicas.registering import registry_of
 from springtide.replicas.stopping import until_told
+from springtide.runtime.health import metrics_route
+from springtide.runtime.service import Service, open_listeners, serve_http
 from springtide.wire.crd.replica_member import ProcessEntry
 from springtide.wire.openapi import Endpoint
 from springtide.wire.origin import Origin
@@ -154,24 +147,16 @@ def _pod_identity(name: str, address: str) -> Here:
 
 @asynccontextmanager
 async def _serve(member: EmbeddedMember, entry: ProcessEntry, log: Log) -> AsyncIterator[None]:
-    async def scrape(_request: Asked) -> Reply:
-        return metrics_response(member.registry)
-
-    handlers: dict[str, Callable[[Asked], Awaitable[Reply]]] = {"/metrics": scrape}
+    routes = [metrics_route(member.registry)]
     if entry.prestop_on_metrics:
-        handlers["/hpa/prestop"] = partial(handle_prestop, member.controller)
-    routes = tuple(
-        Route(endpoint=Endpoint(method="GET", path=path, summary=path, replies={}), answer=handler)
-        for path, handler in handlers.items()
-    )
-    application = Application(
-        Routes(routes), budget=Budget(1 << 20), tell_bug=partial(log_exception, log)
-    )
-    server = server_for(application, drain_s=1.0)
-    with closing(listening(entry.metrics_bind_address).socket) as socket:
-        serving = asyncio.create_task(server.serve(sockets=[socket]))
+        prestop = Endpoint(method="GET", path="/hpa/prestop", summary="Drain", replies={})
+        routes.append(Route(endpoint=prestop, answer=partial(handle_prestop, member.controller)))
+    stop = asyncio.Event()
+    with open_listeners(entry.metrics_bind_address) as listeners:
+        # A task group would wrap the application's exceptions in an ExceptionGroup.
+        serving = asyncio.create_task(serve_http(Service(routes=routes), listeners, stop, log=log))
         try:
             yield
         finally:
-            server.should_exit = True
+            stop.set()
             await serving

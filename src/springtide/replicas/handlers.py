@@ -2,18 +2,11 @@
 
 from typing import Final
 
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
-
 from springtide.edge.serving import Asked, Reply, in_words
 from springtide.replicas.controller import ReplicaController
 from springtide.replicas.stopping import DRAIN_S_MAX, drain
 
 PRESTOP_S: Final = 60.0
-
-
-def metrics_response(registry: CollectorRegistry) -> Reply:
-    """Return the response to a scrape."""
-    return Reply(body=generate_latest(registry), content_type=CONTENT_TYPE_LATEST)
 
 
 async def handle_prestop(controller: ReplicaController, request: Asked) -> Reply:

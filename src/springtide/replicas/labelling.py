@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Final, Never, assert_never
 
+from springtide.base.backoff import backoff_delays
 from springtide.edge.store import StoreFault
 from springtide.engine.replicas import labels, protection
 from springtide.engine.replicas.gates import Plan
@@ -221,7 +222,8 @@ class Labelling:
     ) -> None:
         """Try until the store has done it; who is impatient, or stops, goes on after a while."""
         clock = self._context.times.clock
-        begun_s, wait_s = clock.monotonic_s(), RETRY_S_MIN
+        begun_s = clock.monotonic_s()
+        delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
         while True:
             try:
                 return await do()
@@ -230,8 +232,7 @@ class Labelling:
             may_go_on = not is_patient or self.state.plan.is_stopping
             if may_go_on and clock.monotonic_s() - begun_s > LEAVING_S_MAX:
                 return await self._context.complain(UNSHOWN)
-            await asyncio.sleep(wait_s)
-            wait_s = min(2 * wait_s, RETRY_S_MAX)
+            await asyncio.sleep(next(delays_s))
 
     async def _protect(self, index: int) -> None:
         """Write down that this number serves here; a restarted member takes its own record over."""

@@ -7,6 +7,7 @@ heard again; if another one has it by then, the next that is free is claimed.
 import asyncio
 from typing import Final, Never
 
+from springtide.base.backoff import backoff_delays
 from springtide.edge.store import StoreFault
 from springtide.engine.replicas.allocation import allocate
 from springtide.engine.replicas.label_messages import IndexKnown
@@ -54,10 +55,10 @@ class Numbering:
         while True:
             await self._woken.wait()
             self._woken.clear()
-            wait_s = RETRY_S_MIN
+            delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
             while self._context.is_allocated and not await self._is_settled():
-                await asyncio.sleep(wait_s)
-                wait_s = min(2 * wait_s, RETRY_S_MAX)
+                delay_s = next(delays_s)
+                await asyncio.sleep(delay_s)
 
     async def _is_settled(self) -> bool:
         """Return whether this member has a number, after it has tried to get one.

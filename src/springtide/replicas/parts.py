@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, Never
 
+from springtide.base.backoff import backoff_delays
 from springtide.edge.lines import log_exception
 from springtide.model.replicas.knobs import ElectionMode
 from springtide.replicas.context import Context
@@ -82,11 +83,10 @@ class Parts:
 
     async def _kept(self, name: str, work: Callable[[], Awaitable[Never]]) -> Never:
         """Keep one part going: a bug in it is told, and what it knew before is known after it."""
-        wait_s = AGAIN_S_MIN
+        delays_s = backoff_delays(AGAIN_S_MIN, AGAIN_S_MAX)
         while True:
             try:
                 await work()
             except Exception as bug:  # noqa: BLE001 - the other parts still protect what is held
                 log_exception(self._context.log, name, bug)
-            await asyncio.sleep(wait_s)
-            wait_s = min(2 * wait_s, AGAIN_S_MAX)
+            await asyncio.sleep(next(delays_s))

@@ -16,7 +16,8 @@ from springtide.apps.planner.report import (
     ProblemReport,
     StuckReport,
 )
-from springtide.cli.plan_table import ROWS_MAX, Style, Times, problem_text, render
+from springtide.cli.plan_table import ROWS_MAX, Style, Times, render
+from springtide.cli.warning import problem_text
 
 TIMES = Times(reading_s=0.084, planning_s=0.021)
 

@@ -14,7 +14,8 @@ from springtide.edge.executors.webhook import Hook, Webhook
 from springtide.edge.prometheus import Access, Prometheus
 from springtide.edge.prometheus.configured import prometheus_access
 from springtide.edge.prometheus.vector import read_vector
-from springtide.wire.crd.adapter import ClientTlsEntry, PrometheusEntry
+from springtide.wire.crd.adapter import PrometheusEntry
+from springtide.wire.crd.sections import ClientTlsEntry
 from springtide.wire.prometheus import read_answer
 from tests.manifesting import ORIGIN
 from tests.promapi import prometheus

@@ -7,7 +7,7 @@ An aggregated API server. `process` composes it, `surface` answers by the table 
 decided is in `engine.metrics`.
 """
 
-from springtide.apps.adapter.process import Endpoints, Process, Times
+from springtide.apps.adapter.process import Process, Times
 from springtide.apps.adapter.settings import Deadlines, Served, Settings
 
-__all__ = ["Deadlines", "Endpoints", "Process", "Served", "Settings", "Times"]
+__all__ = ["Deadlines", "Process", "Served", "Settings", "Times"]

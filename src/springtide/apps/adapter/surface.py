@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 import msgspec
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+from prometheus_client import CollectorRegistry
 
 from springtide import __version__
 from springtide.apps.adapter import endpoints
@@ -22,10 +22,11 @@ from springtide.apps.adapter.values import Values
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.cluster.errors import ClusterFault
 from springtide.edge.lines import Log
-from springtide.edge.serving import Asked, Check, Reply, Route, probe
+from springtide.edge.serving import Asked, Reply, Route
 from springtide.edge.serving.routes import Answer
 from springtide.engine.metrics import Answered, AnswerReason, Refused, read_asked
 from springtide.engine.metrics import Asked as Question
+from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
 from springtide.wire import metrics_api
 from springtide.wire.delegation import Attributes
 from springtide.wire.errors import MalformedObject
@@ -72,7 +73,7 @@ class Surface:
         self._log = log
         self._external = external_group(settings)
         self._custom = custom_group(settings)
-        self.is_leaving = False
+        self.readiness = ReadinessChecks()
 
     def calls(self) -> tuple[Route, ...]:
         """Return the routes of the API server, beside the probes."""
@@ -104,7 +105,7 @@ class Surface:
         return (
             *self._probes(),
             Route(endpoint=endpoints.VERSION, answer=_version),
-            Route(endpoint=endpoints.METRICS, answer=self._metrics),
+            metrics_route(self._registry, endpoints.METRICS),
         )
 
     def _custom_calls(self) -> tuple[Route, ...]:
@@ -116,21 +117,7 @@ class Surface:
         )
 
     def _probes(self) -> tuple[Route, ...]:
-        return tuple(
-            Route(endpoint=each, answer=partial(self._probe, each.path[1:]))
-            for each in (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)
-        )
-
-    async def _probe(self, name: str, asked: Asked) -> Reply:
-        checks = [Check(name="ping")]
-        if name == "readyz":
-            stopping = "the process is shutting down" if self.is_leaving else ""
-            checks.append(Check(name="shutdown", why=stopping))
-        return probe(checks, name, asked)
-
-    async def _metrics(self, _asked: Asked) -> Reply:
-        kind = CONTENT_TYPE_LATEST
-        return Reply(body=generate_latest(self._registry), content_type=kind)
+        return probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ))
 
     def _fixed(self, endpoint: Endpoint, body: bytes) -> Route:
         return self._told(endpoint, partial(_same, body))

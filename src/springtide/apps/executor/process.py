@@ -1,7 +1,6 @@
 """The process: the driver and its pages, until told to stop. It ends without ending any member."""
 
 import asyncio
-from typing import Final
 
 import msgspec
 from prometheus_client import CollectorRegistry
@@ -14,11 +13,10 @@ from springtide.apps.executor.surface import Surface
 from springtide.apps.executor.wishes import Wishes
 from springtide.base.clock import Clock
 from springtide.edge.executors import Executor
-from springtide.edge.lines import Log, log_exception
-from springtide.edge.serving import Application, Budget, Listener, Routes, server_for
+from springtide.edge.lines import Log
+from springtide.edge.serving import Listener
 from springtide.engine.replicas.executing import ExecutionRules
-
-DRAIN_S: Final = 1.0
+from springtide.runtime.service import Listeners, Service, serve
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,22 +59,21 @@ class Process:
 
     async def run(self, pages: Listener, stop: asyncio.Event) -> None:
         """Execute and show it until told to stop."""
-        application = Application(
-            Routes(self.surface.routes()), budget=Budget(0), tell_bug=self._tell_bug
-        )
-        server = server_for(application, drain_s=DRAIN_S)
-        async with asyncio.TaskGroup() as group:
-            served = group.create_task(server.serve(sockets=[pages.socket]))
-            driven = group.create_task(self.driver.run())
-            self._log("executing", host=pages.host, port=pages.port)
-            await stop.wait()
-            self._log("stopping")
-            self.surface.is_leaving = True
-            self.driver.stop()
-            await driven
-            server.should_exit = True
-            await served
-        self._log("stopped")
+        finished = asyncio.Event()
 
-    def _tell_bug(self, path: str, bug: Exception) -> None:
-        log_exception(self._log, path, bug)
+        async def run_driver() -> None:
+            await self.driver.run()
+            finished.set()
+
+        async def stop_driver() -> None:
+            self.driver.stop()
+            await finished.wait()
+
+        service = Service(
+            routes=self.surface.routes(),
+            tasks=[run_driver],
+            readiness=self.surface.readiness,
+            before_drain=stop_driver,
+            start_log_event="executing",
+        )
+        await serve(service, Listeners(calls=pages), stop, log=self._log)

@@ -1,12 +1,13 @@
 """What is behind each page of the executor."""
 
 import msgspec
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+from prometheus_client import CollectorRegistry
 
 from springtide.apps.executor import endpoints
 from springtide.apps.executor.driver import Driver
 from springtide.apps.executor.endpoints import Standing, Wished
-from springtide.edge.serving import Asked, Check, Reply, Route, probe
+from springtide.edge.serving import Asked, Check, Reply, Route
+from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
 
 
 class Surface:
@@ -19,14 +20,13 @@ class Surface:
         self._workload = workload
         self._executor = executor
         self._registry = registry
-        self.is_leaving = False
+        self.readiness = ReadinessChecks(lambda: [Check(name="members", why=driver.blind)])
 
     def routes(self) -> tuple[Route, ...]:
         """Return all pages."""
         return (
-            Route(endpoint=endpoints.HEALTHZ, answer=self._healthz),
-            Route(endpoint=endpoints.READYZ, answer=self._readyz),
-            Route(endpoint=endpoints.METRICS, answer=self._metrics),
+            *probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.READYZ)),
+            metrics_route(self._registry, endpoints.METRICS),
             Route(endpoint=endpoints.STATUS, answer=self._status),
         )
 
@@ -54,20 +54,6 @@ class Surface:
             members=list(nodes or ()),
             orders=list(self._driver.orders),
         )
-
-    async def _healthz(self, asked: Asked) -> Reply:
-        return probe([Check(name="ping")], "healthz", asked)
-
-    async def _readyz(self, asked: Asked) -> Reply:
-        stopping = "the process is shutting down" if self.is_leaving else ""
-        checks = [
-            Check(name="members", why=self._driver.blind),
-            Check(name="shutdown", why=stopping),
-        ]
-        return probe(checks, "readyz", asked)
-
-    async def _metrics(self, _asked: Asked) -> Reply:
-        return Reply(body=generate_latest(self._registry), content_type=CONTENT_TYPE_LATEST)
 
     async def _status(self, _asked: Asked) -> Reply:
         return Reply(body=msgspec.json.encode(self.standing()))

@@ -7,16 +7,12 @@ decides. `endpoints` is the API that callers see, `surface` what is behind it. `
 `explaining` answers why a pod has no node, by a process beside this one that is told its `knowledge`.
 """
 
-from springtide.apps.extender.log import Log
-from springtide.apps.extender.process import Candidacy, Endpoints, Process, Times
+from springtide.apps.extender.process import Process, Times
 from springtide.apps.extender.settings import Choosing, Deadlines, Settings, Sizes
 
 __all__ = [
-    "Candidacy",
     "Choosing",
     "Deadlines",
-    "Endpoints",
-    "Log",
     "Process",
     "Settings",
     "Sizes",

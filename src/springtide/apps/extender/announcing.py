@@ -12,7 +12,7 @@ from typing import Final
 from springtide.apps.extender.occurring import Occurrences
 from springtide.base.clock import Calendar
 from springtide.edge.cluster import AlreadyThere, Cluster
-from springtide.engine.live import RecordEvent
+from springtide.model.occurrence import RecordEvent
 
 WAIT_S: Final = 5.0
 """So long an event waits at the most for a moment in which nothing else is to be done."""

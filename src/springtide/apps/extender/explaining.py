@@ -11,12 +11,12 @@ import msgspec
 
 from springtide.apps.extender.following import Following
 from springtide.apps.extender.knowledge import Knowledge
-from springtide.apps.extender.log import Log
 from springtide.apps.extender.scheduling import NOT_READY, STOPPING, Scheduling
 from springtide.apps.extender.settings import Choosing
 from springtide.apps.why.asked import Names
 from springtide.apps.why.question import Question, Told
 from springtide.edge.aside import AsideFault, performed
+from springtide.edge.lines import Log
 from springtide.edge.serving import Asked, Reply
 
 TIME_S_MAX: Final = 60.0

@@ -10,7 +10,6 @@ from typing import Final, Never, Protocol, TypeVar, assert_never
 
 import msgspec
 
-from springtide.apps.extender.log import Log
 from springtide.apps.extender.node_warnings import NodeWarnings
 from springtide.apps.extender.scheduling import Scheduling
 from springtide.base.clock import Clock
@@ -31,7 +30,7 @@ from springtide.edge.cluster import (
     Synced,
     Updated,
 )
-from springtide.edge.lines import log_exception
+from springtide.edge.lines import Log, log_exception
 from springtide.engine.live import Commands
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node

@@ -11,8 +11,6 @@ from typing import Any, Final, Never, Protocol, assert_never
 
 import msgspec
 
-from springtide.apps.extender.log import Log
-from springtide.apps.extender.scheduling import Scheduling
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.cluster import (
     LEASE,
@@ -26,6 +24,7 @@ from springtide.edge.cluster import (
     Scope,
     Updated,
 )
+from springtide.edge.lines import Log
 from springtide.engine.election import (
     Beside,
     Command,
@@ -53,8 +52,33 @@ RELEASE_S_MAX: Final = 5.0
 """So long the end waits for a lease to be given back; after that it runs out by itself."""
 
 
+class Candidacy(msgspec.Struct, frozen=True, kw_only=True):
+    """The Lease that determines the leader.
+
+    With `is_beside`, it belongs to the kube-scheduler in the same pod and `identity` is the host name.
+    Otherwise this process competes for it, and `identity` must be unique to this run.
+    """
+
+    namespace: str
+    name: str
+    identity: str
+    is_beside: bool = True
+
+
+class LeadershipCallback(Protocol):
+    """Receives changes of leadership."""
+
+    def __call__(self, *, is_leading: bool) -> None:
+        """Start or stop acting as the leader."""
+        ...
+
+
 class Leading(Protocol):
-    """Tells the scheduling whether it leads."""
+    """Determines whether this process is the leader."""
+
+    def is_leader(self) -> bool:
+        """Return whether it may act now; after a stall, a lease expires before the callback runs."""
+        ...
 
     async def run(self) -> Never:
         """Go on until cancelled."""
@@ -68,18 +92,22 @@ class Leading(Protocol):
 class Alone:
     """There is only one process, and it leads."""
 
-    def __init__(self, scheduling: Scheduling) -> None:
-        self._scheduling = scheduling
+    def __init__(self, on_change: LeadershipCallback) -> None:
+        self._on_change = on_change
+
+    def is_leader(self) -> bool:
+        """Return True, because there is no lease to lose."""
+        return True
 
     async def run(self) -> Never:
         """Lead."""
-        self._scheduling.lead(is_leading=True)
+        self._on_change(is_leading=True)
         await asyncio.Event().wait()
         raise AssertionError("nobody sets this event")
 
     async def release(self) -> None:
         """Stop to lead."""
-        self._scheduling.lead(is_leading=False)
+        self._on_change(is_leading=False)
 
 
 class Watchdog(Protocol):
@@ -104,15 +132,40 @@ class Office(msgspec.Struct, frozen=True, kw_only=True):
     watchdog: Watchdog | None = None
 
 
+def create_elector(
+    cluster: Cluster,
+    config: Candidacy | None,
+    *,
+    on_change: LeadershipCallback,
+    clock: Clock,
+    calendar: Calendar,
+    log: Log,
+    watchdog: Watchdog | None = None,
+) -> Leading:
+    """Return the leader elector for a configuration; without one, this process always leads."""
+    if config is None:
+        return Alone(on_change)
+    lease = Office(
+        namespace=config.namespace,
+        name=config.name,
+        watchdog=watchdog,
+        clock=clock,
+        calendar=calendar,
+    )
+    if config.is_beside:
+        return BesideScheduler(cluster, on_change, office=lease, host=config.identity, log=log)
+    return Elected(cluster, on_change, office=lease, identity=config.identity, log=log)
+
+
 class _Candidate:
     """What both kinds of candidates share: events come one after the other, and time is one of them."""
 
     def __init__(
-        self, cluster: Cluster, scheduling: Scheduling, *, office: Office, log: Log
+        self, cluster: Cluster, on_change: LeadershipCallback, *, office: Office, log: Log
     ) -> None:
         self.cluster = cluster
         self.office = office
-        self._scheduling = scheduling
+        self._on_change = on_change
         self._log = log
         self._inbox: asyncio.Queue[Event] = asyncio.Queue()
         self._wake_s: float | None = None
@@ -183,10 +236,10 @@ class _Candidate:
             case WakeAt(at_s=at_s):
                 self._wake_s = at_s
             case Led():
-                self._scheduling.lead(is_leading=True)
+                self._on_change(is_leading=True)
             case Lost(why=why):
                 self._log("lost", message=why)
-                self._scheduling.lead(is_leading=False)
+                self._on_change(is_leading=False)
             case ReadLease() | WriteLease():
                 group.create_task(self._performed(command))
             case Finished():
@@ -209,15 +262,18 @@ class BesideScheduler(_Candidate):
     def __init__(
         self,
         cluster: Cluster,
-        scheduling: Scheduling,
+        on_change: LeadershipCallback,
         *,
         office: Office,
         host: str,
         log: Log,
     ) -> None:
-        super().__init__(cluster, scheduling, office=office, log=log)
+        super().__init__(cluster, on_change, office=office, log=log)
         self._state = Beside(host=host)
-        scheduling.holds = lambda: self._state.is_leading(self.now_s())
+
+    def is_leader(self) -> bool:
+        """Return whether the lease is held and has not expired."""
+        return self._state.is_leading(self.now_s())
 
     def fold(self, event: Event) -> tuple[Command, ...]:
         """Take an event, and return what is to be done."""
@@ -236,17 +292,20 @@ class Elected(_Candidate):
     def __init__(
         self,
         cluster: Cluster,
-        scheduling: Scheduling,
+        on_change: LeadershipCallback,
         *,
         office: Office,
         identity: str,
         log: Log,
     ) -> None:
-        super().__init__(cluster, scheduling, office=office, log=log)
+        super().__init__(cluster, on_change, office=office, log=log)
         self._election = Election(namespace=office.namespace, name=office.name, identity=identity)
         self._state = Standing()
         self._finished = asyncio.Event()
-        scheduling.holds = lambda: self._state.is_leading(self._election, self.now_s())
+
+    def is_leader(self) -> bool:
+        """Return whether the lease is held and has not expired."""
+        return self._state.is_leading(self._election, self.now_s())
 
     def fold(self, event: Event) -> tuple[Command, ...]:
         """Take an event, and return what is to be done."""

@@ -1,6 +1,6 @@
 """Logs device registrations that the extender cannot use, once per node and problem."""
 
-from springtide.apps.extender.log import Log
+from springtide.edge.lines import Log
 from springtide.engine.live import Live
 from springtide.model.node import Node
 from springtide.model.unsupported_vendors import HAMI_VENDORS

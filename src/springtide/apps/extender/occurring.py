@@ -10,8 +10,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.live import RecordEvent
-from springtide.model.occurrence import Occurrence, Regarding
+from springtide.model.occurrence import Occurrence, RecordEvent, Regarding
 
 QUIET_S: Final = 60.0
 """So long nothing is said again about a pod for the same reason."""

@@ -15,7 +15,6 @@ from typing import Final, Self, TypeVar, assert_never
 import msgspec
 
 from springtide.apps.extender.announcing import WAITING_MAX, Announcer
-from springtide.apps.extender.log import Log
 from springtide.base.clock import Calendar
 from springtide.edge.cluster import (
     NODES,
@@ -33,7 +32,7 @@ from springtide.edge.cluster import (
     node,
     pod,
 )
-from springtide.edge.lines import log_exception
+from springtide.edge.lines import Log, log_exception
 from springtide.engine.live import (
     AnswerBind,
     Command,
@@ -50,8 +49,8 @@ from springtide.engine.live import (
     PodRead,
     ReadNode,
     ReadPod,
-    RecordEvent,
 )
+from springtide.model.occurrence import RecordEvent
 
 T = TypeVar("T")
 

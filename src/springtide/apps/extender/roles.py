@@ -9,7 +9,6 @@ from typing import Final, Never
 
 import msgspec
 
-from springtide.apps.extender.log import Log
 from springtide.apps.extender.performing import Performer
 from springtide.apps.extender.scheduling import Scheduling
 from springtide.edge.cluster import (
@@ -23,6 +22,7 @@ from springtide.edge.cluster import (
     Scope,
     Updated,
 )
+from springtide.edge.lines import Log
 from springtide.engine.live import PatchPod
 
 ROLE: Final = "hami.io/scheduler-role"

@@ -12,11 +12,11 @@ from typing import Final
 import msgspec
 
 from springtide.apps.extender.figures import Figures
-from springtide.apps.extender.log import Log
 from springtide.apps.extender.performing import Performer
 from springtide.apps.extender.turns import Turns
 from springtide.base.clock import Calendar, Clock
 from springtide.edge.cluster import ClusterFault
+from springtide.edge.lines import Log
 from springtide.engine.live import (
     Admitted,
     AnswerBind,
@@ -25,10 +25,10 @@ from springtide.engine.live import (
     Live,
     Outcome,
     PatchPod,
-    RecordEvent,
     Submitted,
 )
 from springtide.engine.placement.reasons import parse
+from springtide.model.occurrence import RecordEvent
 from springtide.wire.extender import SCORE_MAX, BindingArguments, Candidates, PreemptionArguments
 
 NO_NODES: Final = "extender args missing both Nodes and NodeNames"
@@ -87,7 +87,6 @@ class Scheduling:
         self.figures = figures
         self.is_leading = False
         self.holds: Callable[[], bool] = lambda: True
-        self.is_leaving = False
         self.is_stopping = False
         self.ready = asyncio.Event()
         self.onlookers: list[Callable[[], None]] = []

@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.extender.process import Candidacy
+from springtide.apps.extender.leading import Candidacy
 from springtide.apps.extender.settings import MIB, Choosing, Deadlines, Settings, Sizes
 from springtide.apps.planner.families import Policies, families
 from springtide.base.errors import SpringtideError

@@ -1,7 +1,7 @@
 """What is behind each path: bytes to questions, verdicts to bytes."""
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -12,12 +12,12 @@ from springtide.apps.extender import endpoints
 from springtide.apps.extender.device_metrics import CONTENT_TYPE, exposition
 from springtide.apps.extender.explaining import Explaining, WhyFault
 from springtide.apps.extender.following import Following
-from springtide.apps.extender.probes import liveness, readiness
 from springtide.apps.extender.scheduling import Passed, Rejected, Scheduling, Unanswered, Verdict
 from springtide.apps.extender.settings import Settings
 from springtide.edge.lines import Log
-from springtide.edge.serving import Asked, Limits, Reply, Route, in_words, probe
+from springtide.edge.serving import Asked, Check, Limits, Reply, Route, in_words
 from springtide.engine.live import Admitted, Submitted
+from springtide.runtime.health import ReadinessChecks, probe_routes
 from springtide.wire import admission, extender
 from springtide.wire.errors import MalformedObject
 from springtide.wire.k8s import Parts
@@ -54,6 +54,7 @@ class Surface:
         self._explaining = explaining
         self._settings = settings
         self._registry = registry
+        self.readiness = ReadinessChecks(self._sync_checks)
         self._parts = Parts()
 
     def calls(self) -> tuple[Route, ...]:
@@ -96,9 +97,7 @@ class Surface:
     def pages(self) -> tuple[Route, ...]:
         """Return the routes of probes and metrics."""
         return (
-            Route(endpoint=endpoints.HEALTHZ, answer=self._healthz),
-            Route(endpoint=endpoints.LIVEZ, answer=self._livez),
-            Route(endpoint=endpoints.READYZ, answer=self._readyz),
+            *probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)),
             Route(endpoint=endpoints.VERSION, answer=_version),
             Route(endpoint=endpoints.METRICS, answer=self._metrics),
         )
@@ -106,15 +105,10 @@ class Surface:
     def _limits(self, size: int) -> Limits:
         return Limits(size_max=size, time_s_max=self._settings.deadlines.body_s)
 
-    async def _healthz(self, asked: Asked) -> Reply:
-        return probe(liveness(), "healthz", asked)
-
-    async def _livez(self, asked: Asked) -> Reply:
-        return probe(liveness(), "livez", asked)
-
-    async def _readyz(self, asked: Asked) -> Reply:
-        checks = readiness(self._scheduling, self._following.heard.values())
-        return probe(checks, "readyz", asked)
+    def _sync_checks(self) -> Iterator[Check]:
+        for informer in self._following.heard.values():
+            reason = informer.fault or "the initial list has not finished"
+            yield Check(name=f"{informer.name}-synced", why="" if informer.is_whole else reason)
 
     async def _metrics(self, _asked: Asked) -> Reply:
         devices = await exposition(

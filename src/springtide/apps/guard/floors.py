@@ -4,7 +4,7 @@ from springtide.apps.adapter.values import Values
 from springtide.apps.guard.settings import Settings
 from springtide.engine.guard import GuardReason, Unknown
 from springtide.engine.metrics import Refused, read_asked
-from springtide.wire.admission import Workload
+from springtide.wire.admission.scaling import Workload
 
 
 class Floors:

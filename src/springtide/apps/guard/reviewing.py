@@ -16,7 +16,7 @@ from springtide.edge.cluster.errors import ClusterFault
 from springtide.edge.kube.transport import Transport
 from springtide.edge.lines import Log
 from springtide.engine.guard import Change, GuardReason, Protected, Unknown, verdict
-from springtide.wire.admission import Scaling, Workload
+from springtide.wire.admission.scaling import Scaling, Workload
 
 
 class Outcome(StrEnum):

@@ -4,7 +4,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.adapter.settings import Served, served
-from springtide.wire.admission import Workload
+from springtide.wire.admission.scaling import Workload
 from springtide.wire.crd.adapter import seconds
 from springtide.wire.crd.guard import GuardDocument
 from springtide.wire.origin import Origin

@@ -1,16 +1,17 @@
 """What is behind each path: bytes to questions, verdicts to bytes."""
 
-from functools import partial
 from typing import Final
 
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+from prometheus_client import CollectorRegistry
 
 from springtide.apps.guard import endpoints
 from springtide.apps.guard.figures import Figures
 from springtide.apps.guard.reviewing import Reviewing
 from springtide.base.clock import Clock
-from springtide.edge.serving import Asked, Check, Limits, Reply, Route, probe
+from springtide.edge.serving import Asked, Limits, Reply, Route
+from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
 from springtide.wire import admission
+from springtide.wire.admission.scaling import read_scaling
 from springtide.wire.errors import DocumentFault, MalformedObject
 
 REVIEW_BYTES_MAX: Final = 8 << 20
@@ -34,30 +35,24 @@ class Surface:
         self._figures = figures
         self._registry = registry
         self._clock = clock
-        self.is_leaving = False
+        self.readiness = ReadinessChecks()
 
     def calls(self) -> tuple[Route, ...]:
         """Return the routes of API servers, beside the probes."""
         limits = Limits(size_max=REVIEW_BYTES_MAX, time_s_max=REVIEW_S_MAX)
         return (
             Route(endpoint=endpoints.VALIDATE, answer=self._review, limits=limits, refuse=_fault),
-            *self._probes(),
+            *probe_routes(self.readiness),
         )
 
     def pages(self) -> tuple[Route, ...]:
         """Return the routes of probes and metrics."""
-        return (*self._probes(), Route(endpoint=endpoints.METRICS, answer=self._metrics))
-
-    def _probes(self) -> tuple[Route, ...]:
-        return tuple(
-            Route(endpoint=each, answer=partial(self._probe, each.path[1:]))
-            for each in endpoints.PROBES
-        )
+        return (*probe_routes(self.readiness), metrics_route(self._registry))
 
     async def _review(self, asked: Asked) -> Reply:
         begun_s = self._clock.monotonic_s()
         try:
-            question = admission.read_scaling(bytes(asked.body))
+            question = read_scaling(bytes(asked.body))
         except (DocumentFault, MalformedObject) as fault:
             self._figures.reviewed("malformed", self._clock.monotonic_s() - begun_s)
             return _fault(f"This review cannot be understood: {fault}", UNREADABLE)
@@ -66,16 +61,6 @@ class Surface:
         if found.message:
             return Reply(body=admission.refused(question.review, found.message))
         return Reply(body=admission.allowed(question.review))
-
-    async def _probe(self, name: str, asked: Asked) -> Reply:
-        checks = [Check(name="ping")]
-        if name == "readyz":
-            stopping = "the process is shutting down" if self.is_leaving else ""
-            checks.append(Check(name="shutdown", why=stopping))
-        return probe(checks, name, asked)
-
-    async def _metrics(self, _asked: Asked) -> Reply:
-        return Reply(body=generate_latest(self._registry), content_type=CONTENT_TYPE_LATEST)
 
 
 def _fault(text: str, code: int) -> Reply:

@@ -11,7 +11,7 @@ import msgspec
 from springtide.edge.cluster.errors import Malformed
 from springtide.edge.kube.refusals import object_fault
 from springtide.edge.kube.transport import Request, Transport
-from springtide.wire.admission import Workload
+from springtide.wire.admission.scaling import Workload
 
 TRUE: Final = "true"
 _OK: Final = 200

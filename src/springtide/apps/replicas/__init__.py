@@ -5,7 +5,7 @@ and makes `pages` of snapshots, `process` composes them.
 """
 
 from springtide.apps.replicas.application import Application
-from springtide.apps.replicas.process import Endpoints, Process
+from springtide.apps.replicas.process import Process
 from springtide.apps.replicas.surface import Surface
 
-__all__ = ["Application", "Endpoints", "Process", "Surface"]
+__all__ = ["Application", "Process", "Surface"]

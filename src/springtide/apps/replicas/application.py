@@ -14,6 +14,7 @@ import msgspec
 
 from springtide.apps.replicas.liveness import probe_application
 from springtide.apps.replicas.pages import member_page
+from springtide.base.backoff import backoff_delays
 from springtide.edge.http import Calling, HttpFault
 from springtide.edge.lines import Log
 from springtide.replicas import (
@@ -88,7 +89,7 @@ class Application:
         self._woken.set()
 
     async def _tell(self, news: Occurrence) -> None:
-        wait_s = RETRY_S_MIN
+        delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
         body = msgspec.json.encode(news_page(news))
         while not self._is_outdated(news):
             try:
@@ -97,8 +98,7 @@ class Application:
                 self._log("news_not_taken", is_fault=True, why=str(fault))
             else:
                 return
-            await asyncio.sleep(wait_s)
-            wait_s = min(2 * wait_s, RETRY_S_MAX)
+            await asyncio.sleep(next(delays_s))
 
     def _is_outdated(self, news: Occurrence) -> bool:
         """Return whether something newer of the same kind waits to be told."""

@@ -2,36 +2,18 @@
 
 import asyncio
 import signal
+from functools import partial
 from typing import Final
 
-import msgspec
-import uvicorn
-
-from springtide.apps.replicas.application import Application as Applied
+from springtide.apps.replicas.application import Application
 from springtide.apps.replicas.surface import Surface
-from springtide.edge.lines import Log, log_exception
-from springtide.edge.serving import (
-    Application,
-    Budget,
-    Guard,
-    Listener,
-    Route,
-    Routes,
-    everybody,
-    server_for,
-)
+from springtide.edge.lines import Log
 from springtide.replicas import ReplicaController
 from springtide.replicas.stopping import until_told
+from springtide.runtime.service import Listeners, Service, running_service
 
 BODIES_BYTES: Final = 1 << 20
 SIGTERM_WAIT_S: Final = 10.0
-
-
-class Endpoints(msgspec.Struct, frozen=True, kw_only=True):
-    """Where operators are served, and where probes and metrics are, if anywhere."""
-
-    calls: Listener
-    pages: Listener | None = None
 
 
 class Process:
@@ -40,7 +22,7 @@ class Process:
     def __init__(
         self,
         controller: ReplicaController,
-        application: Applied,
+        application: Application,
         surface: Surface,
         *,
         grace_s: float | None,
@@ -52,28 +34,24 @@ class Process:
         self._grace_s = grace_s
         self._log = log
 
-    async def run(self, endpoints: Endpoints) -> bool:
+    async def run(self, endpoints: Listeners) -> bool:
         """Serve until told to stop and drained; return whether it was drained."""
-        servers = [self._server(self._surface.calls(), self._surface.guard)]
-        sockets = [endpoints.calls.socket]
-        if endpoints.pages is not None:
-            servers.append(self._server(self._surface.pages(), everybody))
-            sockets.append(endpoints.pages.socket)
-        async with asyncio.TaskGroup() as group:
-            for server, socket in zip(servers, sockets, strict=True):
-                group.create_task(server.serve(sockets=[socket]))
-            background = [
-                group.create_task(self._application.run()),
-                group.create_task(self._application.probe(self._controller)),
-                group.create_task(self._exit_after_drain()),
-            ]
+        service = Service(
+            routes=self._surface.calls(),
+            metrics_routes=self._surface.pages(),
+            guard=self._surface.guard,
+            bodies_bytes_max=BODIES_BYTES,
+            tasks=[
+                self._application.run,
+                partial(self._application.probe, self._controller),
+                self._exit_after_drain,
+            ],
+        )
+        # The member stays ready and reachable until it has drained.
+        async with running_service(service, endpoints, log=self._log):
             await self._controller.start()
             self._log("serving", host=endpoints.calls.host, port=endpoints.calls.port)
             was_drained = await until_told(self._controller, grace_s=self._grace_s)
-            for server in servers:
-                server.should_exit = True
-            for task in background:
-                task.cancel()
         self._log("stopped", was_drained=was_drained)
         return was_drained
 
@@ -86,15 +64,3 @@ class Process:
         await self._controller.drained()
         await asyncio.sleep(SIGTERM_WAIT_S)
         signal.raise_signal(signal.SIGTERM)
-
-    def _server(self, routes: tuple[Route, ...], guard: Guard) -> uvicorn.Server:
-        application = Application(
-            Routes(routes),
-            budget=Budget(BODIES_BYTES),
-            tell_bug=self._tell_bug,
-            guard=guard,
-        )
-        return server_for(application, drain_s=1.0)
-
-    def _tell_bug(self, path: str, bug: Exception) -> None:
-        log_exception(self._log, path, bug)

@@ -3,7 +3,6 @@
 import asyncio
 import hmac
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import Final, TypeVar
 
 import msgspec
@@ -13,12 +12,13 @@ from springtide.apps.replicas import endpoints
 from springtide.apps.replicas.pages import member_page, status_page
 from springtide.edge.http import Unusable, bearer
 from springtide.edge.lines import Log
-from springtide.edge.serving import Asked, Check, Limits, Reply, Route, in_words, probe
+from springtide.edge.serving import Asked, Check, Limits, Reply, Route, in_words
 from springtide.edge.store import StoreFault
 from springtide.model.replicas.rules import REPLICAS_MAX, Schedule
 from springtide.replicas import NotLeading, ReplicaController
 from springtide.replicas.configuration import redact
-from springtide.replicas.handlers import handle_prestop, metrics_response
+from springtide.replicas.handlers import handle_prestop
+from springtide.runtime.health import metrics_response, probe_routes
 from springtide.wire.openapi import Endpoint
 from springtide.wire.replica_pages import (
     OrderAsked,
@@ -80,10 +80,7 @@ class Surface:
         wants_prestop = self._prestop_on_metrics if has_prestop is None else has_prestop
         prestop = Route(endpoint=endpoints.PRESTOP, answer=self._prestop)
         return (
-            *(
-                Route(endpoint=each, answer=partial(self._probe, each.path[1:]))
-                for each in (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)
-            ),
+            *probe_routes(self._checks, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)),
             Route(endpoint=endpoints.VERSION, answer=_version),
             Route(endpoint=endpoints.METRICS, answer=self._metrics),
             Route(endpoint=endpoints.OPENAPI, answer=_openapi),
@@ -182,14 +179,11 @@ class Surface:
 
         return Route(endpoint=endpoint, answer=ordered, limits=BODY)
 
-    async def _probe(self, name: str, asked: Asked) -> Reply:
-        checks = [Check(name="ping")]
-        if name == "readyz":
-            found = self._controller.snapshot()
-            age_s = found.status_age_s(found.at_ms)
-            is_away = age_s is None or age_s > FOLLOWED_S_MAX
-            checks.append(Check(name="store", why="the store is not heard" if is_away else ""))
-        return probe(checks, name, asked)
+    def _checks(self) -> list[Check]:
+        snapshot = self._controller.snapshot()
+        age_s = snapshot.status_age_s(snapshot.at_ms)
+        is_stale = age_s is None or age_s > FOLLOWED_S_MAX
+        return [Check(name="store", why="the store is not heard" if is_stale else "")]
 
     async def _metrics(self, _asked: Asked) -> Reply:
         return metrics_response(self.registry)

@@ -9,7 +9,7 @@ What is answered is decided in `apps.sessions`.
 from springtide.apps.simulation.access import Review, Times
 from springtide.apps.simulation.learning import Follow
 from springtide.apps.simulation.live_nodes import LiveNodeCache
-from springtide.apps.simulation.process import Process, Where
+from springtide.apps.simulation.process import Process
 from springtide.apps.simulation.service import rule_maker
 from springtide.apps.simulation.settings import Access, Limits, Settings, settings
 
@@ -22,7 +22,6 @@ __all__ = [
     "Review",
     "Settings",
     "Times",
-    "Where",
     "rule_maker",
     "settings",
 ]

@@ -5,11 +5,9 @@ could write to a cluster: it only watches objects and reviews tokens.
 """
 
 import asyncio
-from collections.abc import Coroutine
-from typing import Any, Final, Never
+from functools import partial
+from typing import Final, Never
 
-import msgspec
-import uvicorn
 from prometheus_client import CollectorRegistry
 
 from springtide.apps.simulation.access import Doorkeeper, Review, Times
@@ -20,29 +18,14 @@ from springtide.apps.simulation.live_nodes import LiveNodeCache
 from springtide.apps.simulation.service import Lanes, MakeRules
 from springtide.apps.simulation.settings import Settings
 from springtide.apps.simulation.surface import MakeName, Surface
-from springtide.edge.lines import Log, log_exception
-from springtide.edge.serving import (
-    Application,
-    Budget,
-    Certificates,
-    Listener,
-    Routes,
-    keep_renewed,
-    server_for,
-)
+from springtide.edge.lines import Log
 from springtide.edge.serving.probes import Check
 from springtide.model.profile import DeviceProfile
+from springtide.runtime.health import ReadinessChecks
+from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
 
 EXPIRY_S: Final = 10.0
 """So often sessions are ended that nobody uses."""
-
-
-class Where(msgspec.Struct, frozen=True, kw_only=True):
-    """Where callers are served, and where probes and metrics are besides, if anywhere."""
-
-    calls: Listener
-    certificates: Certificates
-    pages: Listener | None = None
 
 
 class Process:
@@ -65,7 +48,7 @@ class Process:
         self._log = log
         self.registry = CollectorRegistry()
         self.ready = asyncio.Event()
-        self._is_leaving = False
+        self._readiness = ReadinessChecks(self._checks)
         self._has_profiles = False
         self.lanes = Lanes(
             make,
@@ -79,7 +62,7 @@ class Process:
             limits=settings.limits,
             times=times,
             make_name=make_name,
-            readiness=Readiness(whole=self.ready, checks=self._checks),
+            readiness=Readiness(whole=self.ready, checks=self._readiness),
             registry=self.registry,
             log=log,
         )
@@ -91,52 +74,38 @@ class Process:
             )
         )
         self._guard = Doorkeeper(settings.access, times, review=review)
-        self._budget = Budget(settings.limits.bodies_bytes)
 
     async def run(
         self,
-        where: Where,
+        where: Listeners,
         stop: asyncio.Event,
         *,
         profiles: tuple[DeviceProfile, ...] = (),
         follow: Follow | None = None,
     ) -> None:
         """Serve until told to stop; profiles are those given, or those that are followed."""
-        servers = [self._server(where)]
-        serving = [servers[0].serve(sockets=[where.calls.socket])]
-        if where.pages is not None:
-            servers.append(self._pages())
-            serving.append(servers[1].serve(sockets=[where.pages.socket]))
+        learn = (
+            partial(self._learn, profiles) if follow is None else partial(self.learning.run, follow)
+        )
+        tasks: list[AsyncCallback] = [learn, self._expire]
+        if self._live_nodes is not None:
+            tasks.append(self._live_nodes.run)
+        limits = self._settings.limits
+        service = Service(
+            routes=self.surface.calls(),
+            metrics_routes=self.surface.pages(),
+            guard=self._guard,
+            bodies_bytes_max=limits.bodies_bytes,
+            tasks=tasks,
+            readiness=self._readiness,
+            shutdown_delay_s=limits.leave_s,
+            drain_s=limits.drain_s,
+            start_log_event="simulating",
+        )
         try:
-            async with asyncio.TaskGroup() as group:
-                served = [group.create_task(each) for each in serving]
-                background = [
-                    group.create_task(each)
-                    for each in self._background(where.certificates, profiles, follow)
-                ]
-                self._log("simulating", host=where.calls.host, port=where.calls.port)
-                await stop.wait()
-                self._log("stopping")
-                self._is_leaving = True
-                await asyncio.sleep(self._settings.limits.leave_s)
-                for server in servers:
-                    server.should_exit = True
-                await asyncio.wait(served)
-                for task in background:
-                    task.cancel()
+            await serve(service, where, stop, log=self._log)
         finally:
             self.lanes.end()
-        self._log("stopped")
-
-    def _background(
-        self,
-        certificates: Certificates,
-        profiles: tuple[DeviceProfile, ...],
-        follow: Follow | None,
-    ) -> list[Coroutine[Any, Any, None] | Coroutine[Any, Any, Never]]:
-        learning = self._learn(profiles) if follow is None else self.learning.run(follow)
-        watching = () if self._live_nodes is None else (self._live_nodes.run(),)
-        return [learning, *watching, keep_renewed(certificates, self._log), self._expire()]
 
     async def _learn(self, profiles: tuple[DeviceProfile, ...]) -> None:
         await self.lanes.learn(profiles)
@@ -151,30 +120,9 @@ class Process:
     def _checks(self) -> tuple[Check, ...]:
         unknown = self.learning.fault or "the device profiles have not been read yet"
         return (
-            Check(name="ping"),
             Check(name="profiles", why="" if self._has_profiles else unknown),
             *(() if self._live_nodes is None else self._live_nodes.checks()),
-            Check(name="shutdown", why="the process is shutting down" if self._is_leaving else ""),
         )
-
-    def _server(self, where: Where) -> uvicorn.Server:
-        application = Application(
-            Routes(self.surface.calls()),
-            budget=self._budget,
-            tell_bug=self._tell_bug,
-            guard=self._guard,
-        )
-        drain_s = self._settings.limits.drain_s
-        return server_for(application, tls=where.certificates.context, drain_s=drain_s)
-
-    def _pages(self) -> uvicorn.Server:
-        application = Application(
-            Routes(self.surface.pages()), budget=self._budget, tell_bug=self._tell_bug
-        )
-        return server_for(application, drain_s=1.0)
-
-    def _tell_bug(self, path: str, bug: Exception) -> None:
-        log_exception(self._log, path, bug)
 
     async def _expire(self) -> Never:
         while True:

@@ -1,6 +1,6 @@
 """What is behind each path: requests to calls of the service, and pages about the server itself."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -9,7 +9,6 @@ from prometheus_client import CollectorRegistry, generate_latest
 from springtide import __version__
 from springtide.apps.extender.device_metrics import CONTENT_TYPE
 from springtide.apps.extender.endpoints import Version
-from springtide.apps.extender.probes import liveness
 from springtide.apps.sessions import Moment, Service, failed
 from springtide.apps.sessions import Reply as Answer
 from springtide.apps.simulation import endpoints
@@ -21,7 +20,7 @@ from springtide.apps.simulation.service import Lanes
 from springtide.apps.simulation.settings import Limits
 from springtide.edge.lines import Log
 from springtide.edge.serving import Asked, Reply, Route
-from springtide.edge.serving.probes import Check, probe
+from springtide.runtime.health import probe_routes
 from springtide.wire.simulation import ErrorClass
 from springtide.wire.simulation.calls import DynamicFields
 
@@ -76,10 +75,11 @@ class Surface:
 
     def pages(self) -> tuple[Route, ...]:
         """Return the routes of probes and metrics."""
+        probes = probe_routes(
+            self._readiness.checks, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)
+        )
         return (
-            self._answering.page(endpoints.HEALTHZ, _probe(liveness, "healthz")),
-            self._answering.page(endpoints.LIVEZ, _probe(liveness, "livez")),
-            self._answering.page(endpoints.READYZ, _probe(self._readiness.checks, "readyz")),
+            *(self._answering.page(route.endpoint, route.answer) for route in probes),
             self._answering.page(endpoints.VERSION, _version),
             self._answering.page(endpoints.METRICS, self._metrics),
         )
@@ -135,15 +135,6 @@ class Surface:
 
     async def _metrics(self, _asked: Asked) -> Reply:
         return Reply(body=generate_latest(self._registry), content_type=CONTENT_TYPE)
-
-
-def _probe(
-    checks: Callable[[], tuple[Check, ...]], name: str
-) -> Callable[[Asked], Awaitable[Reply]]:
-    async def answer(asked: Asked) -> Reply:
-        return probe(checks(), name, asked)
-
-    return answer
 
 
 async def _version(_asked: Asked) -> Reply:

@@ -5,7 +5,7 @@ import ssl
 from springtide.edge.http.errors import Unusable
 from springtide.edge.http.tls import client_context
 from springtide.model.scheduler import ExtenderTLSConfig
-from springtide.wire.crd.adapter import ClientTlsEntry
+from springtide.wire.crd.sections import ClientTlsEntry
 from springtide.wire.origin import Origin
 from springtide.wire.validation import Path
 

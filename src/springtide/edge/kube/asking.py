@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.backoff import backoff_delay
 from springtide.base.clock import Rng
 from springtide.edge.cluster.errors import Broken, Failing, Throttled
 from springtide.edge.kube.refusals import list_fault
@@ -14,8 +15,6 @@ from springtide.edge.kube.transport import Answer, Get, Query
 TRIES_MAX: Final = 5
 WAIT_FIRST_S: Final = 0.5
 WAIT_MAX_S: Final = 30.0
-_JITTER_STEPS: Final = 1 << 16
-_DOUBLINGS_MAX: Final = 10
 _OK: Final = 200
 
 Pause = Callable[[float], Awaitable[None]]
@@ -29,9 +28,8 @@ class Patience(msgspec.Struct, frozen=True, kw_only=True):
 
     async def wait(self, tries: int, at_least_s: float | None) -> None:
         """Wait after so many failed tries; longer each time, and as long as the server wants."""
-        longest = min(WAIT_MAX_S, WAIT_FIRST_S * 2 ** min(tries, _DOUBLINGS_MAX))
-        by_chance = longest * (1 + self.rng.choice_index(_JITTER_STEPS) / _JITTER_STEPS) / 2
-        await self.pause(max(by_chance, at_least_s or 0.0))
+        delay_s = backoff_delay(tries, WAIT_FIRST_S, WAIT_MAX_S, jitter=self.rng)
+        await self.pause(max(delay_s, at_least_s or 0.0))
 
 
 async def ask(get: Get, path: str, query: Query, *, patience: Patience) -> bytes:

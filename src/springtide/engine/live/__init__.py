@@ -22,7 +22,6 @@ from springtide.engine.live.commands import (
     PodRead,
     ReadNode,
     ReadPod,
-    RecordEvent,
 )
 from springtide.engine.live.live import Live
 from springtide.engine.live.settings import LiveSettings
@@ -47,7 +46,6 @@ __all__ = [
     "PodRead",
     "ReadNode",
     "ReadPod",
-    "RecordEvent",
     "Submitted",
     "node_as_used",
     "pods_as_held",

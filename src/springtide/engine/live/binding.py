@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.base.annotations import BIND_ALLOCATING, BIND_PHASE, BIND_TIME, NODE_LOCK
+from springtide.base.backoff import backoff_delay
 from springtide.base.durations import SECOND_NS, format_duration
 from springtide.engine.live import lock
 from springtide.engine.live.bind import Bind, Event, LockSeen, Phase, Rules, Step, TimePassed
@@ -158,7 +159,7 @@ def _patch(bind: Bind, notes: Mapping[str, str | None]) -> PatchNode:
 
 def _look(bind: Bind, phase: Phase) -> Step:
     """Read the lock, after a pause if it was tried to change it."""
-    pause_s = FIRST_PAUSE_S * 2 ** (bind.attempts - 1) if bind.attempts else 0.0
+    pause_s = backoff_delay(bind.attempts - 1, FIRST_PAUSE_S) if bind.attempts else 0.0
     command = ReadNode(name=bind.node, after_s=pause_s, bind=bind.uid)
     return replace(bind, phase=phase), command
 

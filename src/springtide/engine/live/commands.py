@@ -11,6 +11,8 @@ from enum import StrEnum
 
 import msgspec
 
+from springtide.model.occurrence import RecordEvent
+
 Notes = Mapping[str, str | None]
 """Annotations or labels of a merge patch: None deletes."""
 
@@ -80,17 +82,6 @@ class AnswerBind(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     uid: str
     error: str = ""
-
-
-class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Record an event on a pod. There is no outcome."""
-
-    uid: str
-    namespace: str
-    name: str
-    reason: str
-    message: str
-    is_warning: bool = False
 
 
 Command = (

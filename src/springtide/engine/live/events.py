@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from springtide.engine.live.commands import RecordEvent
 from springtide.engine.placement.reasons import parse
+from springtide.model.occurrence import RecordEvent
 from springtide.model.pod import Pod
 
 FILTERING_FAILED: Final = "FilteringFailed"

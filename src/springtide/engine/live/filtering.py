@@ -5,12 +5,12 @@ from collections.abc import Mapping, Sequence
 from springtide.engine.live import events
 from springtide.engine.live.answers import Filtered
 from springtide.engine.live.choosing import Choosing
-from springtide.engine.live.commands import RecordEvent
 from springtide.engine.live.offering import Offering
 from springtide.engine.live.tracking import Tracking
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.placement.placing import Placement
+from springtide.model.occurrence import RecordEvent
 from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal
 

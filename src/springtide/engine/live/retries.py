@@ -15,6 +15,7 @@ import msgspec
 import numpy as np
 
 from springtide.base.annotations import RETRY_AT
+from springtide.base.backoff import backoff_delay
 from springtide.engine.live.choosing import Choosing
 from springtide.engine.live.commands import Commands, PatchPod
 from springtide.engine.live.nominations import Nominations
@@ -35,7 +36,7 @@ class _Rejection(msgspec.Struct, kw_only=True):
     layout: int
     is_forced: bool = False
     not_before_s: float = -inf
-    backoff_s: float = FIRST_BACKOFF_S
+    wake_count: int = 0
 
 
 class Retries:
@@ -99,7 +100,7 @@ class Retries:
 
 
 def _wake(rejection: _Rejection, now_s: float) -> PatchPod:
-    rejection.not_before_s = now_s + rejection.backoff_s
-    rejection.backoff_s *= 2
+    rejection.not_before_s = now_s + backoff_delay(rejection.wake_count, FIRST_BACKOFF_S)
+    rejection.wake_count += 1
     pod, annotations = rejection.pod, {RETRY_AT: str(int(now_s))}
     return PatchPod(uid=pod.uid, namespace=pod.namespace, name=pod.name, annotations=annotations)

@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.annotations import BIND_ALLOCATING, BIND_PHASE, BIND_TIME, NODE, RESERVED_AT
+from springtide.base.backoff import backoff_delay
 from springtide.engine.live import events
 from springtide.engine.live.commands import (
     Commands,
@@ -65,7 +66,7 @@ class _Lookup(msgspec.Struct):
     """When to read a pod next that is known only from a filter call."""
 
     due_s: float
-    delay_s: float = LOOKUP_DELAY_S
+    count: int = 0
 
 
 class Tracking:
@@ -199,8 +200,9 @@ class Tracking:
         reads = []
         for _, uid in due[:LOOKUPS_PER_TICK]:
             pod = self.waiting[uid]
-            delay_s = min(2 * self._unseen[uid].delay_s, LOOKUP_DELAY_MAX_S)
-            self._unseen[uid] = _Lookup(now_s + delay_s, delay_s)
+            lookup = self._unseen[uid]
+            lookup.count += 1
+            lookup.due_s = now_s + backoff_delay(lookup.count, LOOKUP_DELAY_S, LOOKUP_DELAY_MAX_S)
             reads.append(
                 ReadPod(namespace=pod.namespace, name=pod.name, uid=uid, bind=LOOKUP + uid)
             )

@@ -1,7 +1,6 @@
-"""Admission webhooks (`admission.k8s.io`, v1 and v1beta1): reviews of pods that are to be created, and of replicas.
+"""Admission webhooks (`admission.k8s.io`, v1 and v1beta1): reviews of pods that are to be created.
 
 `review` reads the question, `patch` says what is to change about the pod, `answer` writes the answer.
-`scaling` reads the question whether a workload may have fewer replicas.
 `shapes` tells documents of an API what both look like.
 """
 
@@ -14,7 +13,6 @@ from springtide.wire.admission.review import (
     creation,
     read_review,
 )
-from springtide.wire.admission.scaling import Scaling, Workload, read_scaling
 
 __all__ = [
     "FORBIDDEN",
@@ -23,13 +21,10 @@ __all__ = [
     "Operation",
     "Patch",
     "Review",
-    "Scaling",
-    "Workload",
     "add_environment",
     "allowed",
     "creation",
     "read_review",
-    "read_scaling",
     "refused",
     "set_amounts",
 ]

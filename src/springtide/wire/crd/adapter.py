@@ -9,10 +9,9 @@ from collections.abc import Mapping
 from typing import Final, Literal
 from urllib.parse import urlsplit
 
-import msgspec
-
 from springtide.base.durations import SECOND_NS, MalformedDuration, parse_duration_ns
 from springtide.wire import strict
+from springtide.wire.crd.sections import ClientTlsEntry, Strict, TlsFilesEntry
 from springtide.wire.origin import Origin
 from springtide.wire.validation import Key, Path
 
@@ -27,31 +26,6 @@ _SERIES: Final = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*")
 _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _HEADER_NAME: Final = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
-
-
-class Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A part of the document in which every field counts."""
-
-
-class TlsFilesEntry(
-    Strict, frozen=True, kw_only=True, rename={"cert_file": "certFile", "key_file": "keyFile"}
-):
-    """The files of the server's certificate."""
-
-    cert_file: str = ""
-    key_file: str = ""
-
-
-class ClientTlsEntry(
-    Strict, frozen=True, kw_only=True, rename={"ca_file": "caFile", "cert_file": "certFile",
-                                                "key_file": "keyFile", "server_name": "serverName"}
-):  # fmt: skip
-    """How a server is known, and how we show ourselves."""
-
-    ca_file: str = ""
-    cert_file: str = ""
-    key_file: str = ""
-    server_name: str = ""
 
 
 class PrometheusEntry(Strict, frozen=True, kw_only=True):

@@ -8,13 +8,10 @@ import re
 from collections.abc import Mapping
 from typing import Final, Literal
 
-import msgspec
-
 from springtide.wire import strict
 from springtide.wire.crd.adapter import (
     NAME_CHARS_MAX,
     SERIES_MAX,
-    ClientTlsEntry,
     PrometheusEntry,
     check_address,
     check_headers,
@@ -23,6 +20,7 @@ from springtide.wire.crd.adapter import (
     seconds,
 )
 from springtide.wire.crd.replica_member import EtcdEntry, check_etcd
+from springtide.wire.crd.sections import ClientTlsEntry, Strict
 from springtide.wire.origin import Origin
 from springtide.wire.validation import Path
 
@@ -34,11 +32,7 @@ _SERIES: Final = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*")
 _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
-class _Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A part of the document in which every field counts."""
-
-
-class ProcessEntry(_Strict, frozen=True, kw_only=True):
+class ProcessEntry(Strict, frozen=True, kw_only=True):
     """Members as processes of this machine; `{index}` stands for their number."""
 
     command: tuple[str, ...]
@@ -48,21 +42,21 @@ class ProcessEntry(_Strict, frozen=True, kw_only=True):
     stop_signal: Literal["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2"] = "SIGTERM"
 
 
-class SystemdEntry(_Strict, frozen=True, kw_only=True):
+class SystemdEntry(Strict, frozen=True, kw_only=True):
     """Members as units of a template, such as `chat@.service`."""
 
     template: str
     user: bool = False
 
 
-class ExecEntry(_Strict, frozen=True, kw_only=True):
+class ExecEntry(Strict, frozen=True, kw_only=True):
     """A command that makes it so many, and one that says how many there are."""
 
     command: tuple[str, ...]
     observe: tuple[str, ...]
 
 
-class WebhookEntry(_Strict, frozen=True, kw_only=True):
+class WebhookEntry(Strict, frozen=True, kw_only=True):
     """A server that makes it so many, and says at another address how many there are."""
 
     url: str
@@ -72,7 +66,7 @@ class WebhookEntry(_Strict, frozen=True, kw_only=True):
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
-class KubeScaleEntry(_Strict, frozen=True, kw_only=True):
+class KubeScaleEntry(Strict, frozen=True, kw_only=True):
     """The scale of a workload in a cluster; a Deployment would not let its highest member go first."""
 
     namespace: str
@@ -82,7 +76,7 @@ class KubeScaleEntry(_Strict, frozen=True, kw_only=True):
     context: str = ""
 
 
-class ExecutorEntry(_Strict, frozen=True, kw_only=True):
+class ExecutorEntry(Strict, frozen=True, kw_only=True):
     """Exactly one of them."""
 
     process: ProcessEntry | None = None
@@ -108,7 +102,7 @@ KINDS: Final = {
 BY_INDEX: Final = frozenset({"process", "systemd"})
 
 
-class BoundsEntry(_Strict, frozen=True, kw_only=True):
+class BoundsEntry(Strict, frozen=True, kw_only=True):
     """Never fewer, never more."""
 
     min: int = 1
@@ -137,14 +131,14 @@ class EtcdSourceEntry(EtcdEntry, frozen=True, kw_only=True):
     max_age: str = "60s"
 
 
-class SourceEntry(_Strict, frozen=True, kw_only=True):
+class SourceEntry(Strict, frozen=True, kw_only=True):
     """Who says how many members are wanted, and which must keep serving: exactly one of these."""
 
     prometheus: PrometheusSourceEntry | None = None
     etcd: EtcdSourceEntry | None = None
 
 
-class ExecutorDocument(_Strict, frozen=True, kw_only=True):
+class ExecutorDocument(Strict, frozen=True, kw_only=True):
     """The document as written; its metadata names it and decides nothing."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION

@@ -12,6 +12,7 @@ import msgspec
 
 from springtide.base.durations import SECOND_NS, MalformedDuration, parse_duration_ns
 from springtide.wire import strict
+from springtide.wire.crd.sections import Strict
 from springtide.wire.crd.simulation import SimulationEntry
 from springtide.wire.origin import Origin
 from springtide.wire.validation import Path
@@ -25,12 +26,8 @@ WHY_ACCOUNT: Final = "springtide-why"
 """The ServiceAccount whose tokens `springtide why` sends to a restricted extender, and their audience."""
 
 
-class _Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A part of the document in which every field counts."""
-
-
 class TlsEntry(
-    _Strict, frozen=True, kw_only=True, rename={"client_ca_file": "clientCAFile",
+    Strict, frozen=True, kw_only=True, rename={"client_ca_file": "clientCAFile",
                                                 "cert_file": "certFile", "key_file": "keyFile"}
 ):  # fmt: skip
     """The files of the server's certificate, and of those who may call it."""
@@ -40,7 +37,7 @@ class TlsEntry(
     client_ca_file: str = ""
 
 
-class AccessEntry(_Strict, frozen=True, kw_only=True):
+class AccessEntry(Strict, frozen=True, kw_only=True):
     """Which clients may call which endpoints. The other fields require `mode: restricted`."""
 
     mode: Literal["open", "restricted"] = "open"
@@ -49,7 +46,7 @@ class AccessEntry(_Strict, frozen=True, kw_only=True):
     why_identities: tuple[str, ...] = ()
 
 
-class LeaderElectionEntry(_Strict, frozen=True, kw_only=True):
+class LeaderElectionEntry(Strict, frozen=True, kw_only=True):
     """Which lease says who leads: that of the kube-scheduler beside us, or one of our own."""
 
     enabled: bool = False
@@ -58,26 +55,26 @@ class LeaderElectionEntry(_Strict, frozen=True, kw_only=True):
     name: str = ""
 
 
-class DeviceProfilesEntry(_Strict, frozen=True, kw_only=True):
+class DeviceProfilesEntry(Strict, frozen=True, kw_only=True):
     """Whether the leader holds nodes against their device profiles."""
 
     enabled: bool = False
 
 
-class PreemptionEntry(_Strict, frozen=True, kw_only=True):
+class PreemptionEntry(Strict, frozen=True, kw_only=True):
     """Whether the extender evicts lower-priority pods to free devices."""
 
     evict: bool = False
 
 
-class LimitsEntry(_Strict, frozen=True, kw_only=True):
+class LimitsEntry(Strict, frozen=True, kw_only=True):
     """How much may be at once."""
 
     body_mib: int = 128
     requests: int = 64
 
 
-class ExtenderDocument(_Strict, frozen=True, kw_only=True):
+class ExtenderDocument(Strict, frozen=True, kw_only=True):
     """The document as written; its metadata names it and decides nothing."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION

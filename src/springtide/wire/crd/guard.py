@@ -16,14 +16,13 @@ from springtide.wire.crd.adapter import (
     INDEX,
     MetricEntry,
     PrometheusEntry,
-    Strict,
-    TlsFilesEntry,
     check_metric,
     check_positive,
     check_prometheus,
     check_tls,
     seconds,
 )
+from springtide.wire.crd.sections import Strict, TlsFilesEntry
 from springtide.wire.origin import Origin
 
 KIND: Final = "ReplicasGuardConfiguration"

@@ -2,21 +2,16 @@
 
 from typing import Final, Literal
 
-import msgspec
-
 from springtide.model.replicas.policy import MetricKind, Multi, Operator, RangeFunction, Reduction
 from springtide.wire.crd.adapter import PrometheusEntry
 from springtide.wire.crd.replica_member import ApplicationEntry, ProcessEntry, StoreEntry
+from springtide.wire.crd.sections import Strict
 
 API_VERSION: Final = "springtide.io/v1alpha1"
 KIND: Final = "ReplicasConfiguration"
 
 
-class _Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A part of the document in which every field counts."""
-
-
-class WorkloadEntry(_Strict, frozen=True, kw_only=True):
+class WorkloadEntry(Strict, frozen=True, kw_only=True):
     """The workload, and how its members name themselves in metrics."""
 
     name: str
@@ -27,14 +22,14 @@ class WorkloadEntry(_Strict, frozen=True, kw_only=True):
     service_namespace: str = ""
 
 
-class BoundsEntry(_Strict, frozen=True, kw_only=True):
+class BoundsEntry(Strict, frozen=True, kw_only=True):
     """The fewest and the most replicas; zero does not limit."""
 
     min: int = 0
     max: int = 0
 
 
-class ScheduleEntry(_Strict, frozen=True, kw_only=True):
+class ScheduleEntry(Strict, frozen=True, kw_only=True):
     """How long after each other a round's start, end and scaling are."""
 
     start_delay: str = "0s"
@@ -42,21 +37,21 @@ class ScheduleEntry(_Strict, frozen=True, kw_only=True):
     scaling_delay: str = "0s"
 
 
-class DirectionEntry(_Strict, frozen=True, kw_only=True):
+class DirectionEntry(Strict, frozen=True, kw_only=True):
     """How long a change must have been asked for, and how far one goes; zero does not limit."""
 
     window: str = "0s"
     step_max: int = 0
 
 
-class MatcherEntry(_Strict, frozen=True, kw_only=True):
+class MatcherEntry(Strict, frozen=True, kw_only=True):
     """A condition that is not plain equality."""
 
     op: Literal["=", "!=", "=~", "!~"] = "="
     value: str
 
 
-class AggregationEntry(_Strict, frozen=True, kw_only=True):
+class AggregationEntry(Strict, frozen=True, kw_only=True):
     """What joins the series of all members."""
 
     operator: Operator
@@ -66,35 +61,35 @@ class AggregationEntry(_Strict, frozen=True, kw_only=True):
     value_label: str = ""
 
 
-class FunctionEntry(_Strict, frozen=True, kw_only=True):
+class FunctionEntry(Strict, frozen=True, kw_only=True):
     """What looks back over a range."""
 
     name: RangeFunction
     range: str
 
 
-class ThresholdsEntry(_Strict, frozen=True, kw_only=True):
+class ThresholdsEntry(Strict, frozen=True, kw_only=True):
     """What one replica may carry before it grows, and below which it shrinks; zero is unused."""
 
     up: int | float = 0
     down: int | float = 0
 
 
-class StepsEntry(_Strict, frozen=True, kw_only=True):
+class StepsEntry(Strict, frozen=True, kw_only=True):
     """How far one policy may ask in one step; zero does not limit."""
 
     up: int = 0
     down: int = 0
 
 
-class WindowsEntry(_Strict, frozen=True, kw_only=True):
+class WindowsEntry(Strict, frozen=True, kw_only=True):
     """For how long one policy must have asked."""
 
     up: str = "0s"
     down: str = "0s"
 
 
-class ValidityEntry(_Strict, frozen=True, kw_only=True):
+class ValidityEntry(Strict, frozen=True, kw_only=True):
     """When a value may count; what is unsaid follows the policy and the export interval."""
 
     data_age_max: str = ""
@@ -110,14 +105,14 @@ class ValidityEntry(_Strict, frozen=True, kw_only=True):
     sparse: bool = False
 
 
-class FallbackEntry(_Strict, frozen=True, kw_only=True):
+class FallbackEntry(Strict, frozen=True, kw_only=True):
     """How many replicas stand for a metric that failed so often in a row; zero replicas are none."""
 
     replicas: int = 0
     failure_threshold: int = 3
 
 
-class PolicyEntry(_Strict, frozen=True, kw_only=True):
+class PolicyEntry(Strict, frozen=True, kw_only=True):
     """One metric."""
 
     metric: str = ""
@@ -143,7 +138,7 @@ class PolicyEntry(_Strict, frozen=True, kw_only=True):
     fallback: FallbackEntry = FallbackEntry()
 
 
-class PoliciesEntry(_Strict, frozen=True, kw_only=True):
+class PoliciesEntry(Strict, frozen=True, kw_only=True):
     """The metrics that every member has, and those of one's own."""
 
     cpu: PolicyEntry | None = None
@@ -154,7 +149,7 @@ class PoliciesEntry(_Strict, frozen=True, kw_only=True):
     custom: tuple[PolicyEntry, ...] = ()
 
 
-class MetricsEntry(_Strict, frozen=True, kw_only=True):
+class MetricsEntry(Strict, frozen=True, kw_only=True):
     """How metrics are asked for."""
 
     enabled: bool = False
@@ -171,7 +166,7 @@ class MetricsEntry(_Strict, frozen=True, kw_only=True):
     without_selectors: tuple[str, ...] = ()
 
 
-class ControllerEntry(_Strict, frozen=True, kw_only=True):
+class ControllerEntry(Strict, frozen=True, kw_only=True):
     """Whether the members decide at all, and how labels follow."""
 
     enabled: bool = False
@@ -182,13 +177,13 @@ class ControllerEntry(_Strict, frozen=True, kw_only=True):
     stop_grace: str = ""
 
 
-class DeploymentEntry(_Strict, frozen=True, kw_only=True):
+class DeploymentEntry(Strict, frozen=True, kw_only=True):
     """Whether the leader says which pods of a Deployment go first."""
 
     coordination: bool = False
 
 
-class ReplicasDocument(_Strict, frozen=True, kw_only=True):
+class ReplicasDocument(Strict, frozen=True, kw_only=True):
     """The document as written; its metadata names it and decides nothing."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION

@@ -7,10 +7,9 @@ import ipaddress
 from typing import Final, Protocol
 from urllib.parse import urlsplit
 
-import msgspec
-
-from springtide.wire.crd.adapter import ClientTlsEntry, PrometheusEntry, check_headers
+from springtide.wire.crd.adapter import PrometheusEntry, check_headers
 from springtide.wire.crd.replica_times import second_ms, whole_ms
+from springtide.wire.crd.sections import ClientTlsEntry, Strict
 from springtide.wire.origin import Origin
 from springtide.wire.validation import Path
 
@@ -22,11 +21,7 @@ MEMBER_MS_MIN: Final = 2_000
 CONFIRM_MS_MIN: Final = 1_000
 
 
-class _Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A part of the document in which every field counts."""
-
-
-class EtcdEntry(_Strict, frozen=True, kw_only=True):
+class EtcdEntry(Strict, frozen=True, kw_only=True):
     """An etcd: where it is, how it knows us, and under which keys members meet."""
 
     endpoints: tuple[str, ...]
@@ -41,7 +36,7 @@ class EtcdEntry(_Strict, frozen=True, kw_only=True):
     tls: ClientTlsEntry = ClientTlsEntry()
 
 
-class KubernetesEntry(_Strict, frozen=True, kw_only=True):
+class KubernetesEntry(Strict, frozen=True, kw_only=True):
     """The cluster that the pods run in; the namespace and the pod are told by the environment."""
 
     selector: str
@@ -51,14 +46,14 @@ class KubernetesEntry(_Strict, frozen=True, kw_only=True):
     container: str = ""
 
 
-class StoreEntry(_Strict, frozen=True, kw_only=True):
+class StoreEntry(Strict, frozen=True, kw_only=True):
     """Where members meet: exactly one of these."""
 
     etcd: EtcdEntry | None = None
     kubernetes: KubernetesEntry | None = None
 
 
-class ApplicationEntry(_Strict, frozen=True, kw_only=True):
+class ApplicationEntry(Strict, frozen=True, kw_only=True):
     """Where the application answers: `true` or `false` to the checks, and any 2xx to events."""
 
     ready: str = ""
@@ -69,7 +64,7 @@ class ApplicationEntry(_Strict, frozen=True, kw_only=True):
     address: str = ""
 
 
-class ProcessEntry(_Strict, frozen=True, kw_only=True):
+class ProcessEntry(Strict, frozen=True, kw_only=True):
     """Where operators are served, and where probes and metrics are.
 
     A kubelet's preStop hook reaches only what the pod shows to others: with `prestop_on_metrics` it is beside

@@ -8,17 +8,14 @@ from typing import Final
 import msgspec
 
 from springtide.base.durations import SECOND_NS, MalformedDuration, parse_duration_ns
+from springtide.wire.crd.sections import Strict
 from springtide.wire.origin import Origin
 
 SECTION: Final = "simulation"
 
 
-class _Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A part of the section in which every field counts."""
-
-
 class SimulationTls(
-    _Strict, frozen=True, kw_only=True, rename={"client_ca_file": "clientCAFile",
+    Strict, frozen=True, kw_only=True, rename={"client_ca_file": "clientCAFile",
                                                 "cert_file": "certFile", "key_file": "keyFile"}
 ):  # fmt: skip
     """The files of the server's certificate, and of the authorities of clients."""
@@ -28,14 +25,14 @@ class SimulationTls(
     client_ca_file: str = ""
 
 
-class TokenReviewEntry(_Strict, frozen=True, kw_only=True):
+class TokenReviewEntry(Strict, frozen=True, kw_only=True):
     """Whether bearer tokens are taken, and for whom they must have been issued."""
 
     enabled: bool = False
     audiences: tuple[str, ...] = ()
 
 
-class SimulationLimits(_Strict, frozen=True, kw_only=True):
+class SimulationLimits(Strict, frozen=True, kw_only=True):
     """How much may be asked at once.
 
     `bodiesMib` bounds the bodies of all calls together, `waiting` how many calls of each kind wait for their
@@ -52,7 +49,7 @@ class SimulationLimits(_Strict, frozen=True, kw_only=True):
     sessions_per_client: int = 16
 
 
-class SimulationEntry(_Strict, frozen=True, kw_only=True):
+class SimulationEntry(Strict, frozen=True, kw_only=True):
     """The section as written; without it nothing is simulated.
 
     `identities` are the common names, SANs and user names that may call. DeviceProfiles are those of the

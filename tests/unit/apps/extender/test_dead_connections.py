@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
-from springtide.apps.extender import Candidacy
+from springtide.apps.extender.leading import Candidacy
 from springtide.edge.kube import Access, KubeCluster, LeaseWatchdog, Waiting, connect
 from springtide.edge.machine import MachineClock
 from springtide.model.lease import Lease

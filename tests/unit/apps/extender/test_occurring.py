@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from springtide.apps.extender.occurring import REMEMBERED_MAX, Occurrences
-from springtide.engine.live import RecordEvent
+from springtide.model.occurrence import RecordEvent
 
 EVENT = RecordEvent(
     uid="u", namespace="team", name="train", reason="FilteringFailed", message="why"

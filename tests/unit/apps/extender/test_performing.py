@@ -19,9 +19,8 @@ from springtide.engine.live import (
     PodRead,
     ReadNode,
     ReadPod,
-    RecordEvent,
 )
-from springtide.model.occurrence import Occurrence
+from springtide.model.occurrence import Occurrence, RecordEvent
 from tests import virtual
 from tests.loopback import Told
 from tests.memorycluster import MemoryCluster

@@ -2,7 +2,8 @@
 
 from contextlib import AsyncExitStack
 
-from springtide.apps.extender import Candidacy, Deadlines, Settings
+from springtide.apps.extender import Deadlines, Settings
+from springtide.apps.extender.leading import Candidacy
 from springtide.apps.extender.roles import ROLE
 from springtide.model.lease import Lease
 from springtide.wire.k8s.leases import lease_object

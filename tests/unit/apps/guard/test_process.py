@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.guard import Deadlines
-from springtide.wire.admission import Workload
+from springtide.wire.admission.scaling import Workload
 from tests.adapting import Authority, S
 from tests.guarding import GUARDED, MARK, guarding, workload
 from tests.promapi import PromApi, Reply, prometheus

@@ -2,7 +2,8 @@
 
 import pytest
 
-from springtide.wire.admission import MalformedReview, Scaling, Workload, read_scaling
+from springtide.wire.admission import MalformedReview
+from springtide.wire.admission.scaling import Scaling, Workload, read_scaling
 from springtide.wire.errors import MalformedObject
 from tests.reviews import maximum, review, scaled
 

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import aclosing
 from typing import Final, Never
 
+from springtide.base.backoff import backoff_delay
 from springtide.base.clock import Rng
 from springtide.edge.store.errors import StoreFault
 from springtide.edge.store.etcd.access import Pace
@@ -24,7 +25,6 @@ from springtide.edge.store.told import ABSENT
 from springtide.model.replicas.values import Folder
 
 TXN: Final = "/v3/kv/txn"
-_DOUBLINGS_MAX: Final = 10
 _JITTER_STEPS: Final = 1000
 
 
@@ -174,9 +174,10 @@ class Following:
             self._known = header
 
     async def _wait(self) -> None:
-        longest = self._pace.again_s_min * 2 ** min(self._tries, _DOUBLINGS_MAX)
+        pace = self._pace
+        delay_s = backoff_delay(self._tries, pace.again_s_min, pace.again_s_max, jitter=self._rng)
         self._tries += 1
-        await asyncio.sleep(min(longest, self._pace.again_s_max) * (1 + self._chance()) / 2)
+        await asyncio.sleep(delay_s)
 
     def _chance(self) -> float:
         return self._rng.choice_index(_JITTER_STEPS) / _JITTER_STEPS

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from springtide.base.backoff import backoff_delay
 from springtide.engine.replicas.executing import words
 from springtide.engine.replicas.executing.records import (
     DOUBLINGS_MAX,
@@ -171,7 +172,7 @@ def _ordered(
     for order in listed:
         number = order.order.desired if isinstance(order, ScaleTo) else order.index
         tries = min(DOUBLINGS_MAX, attempts[number].tries + 1) if number in attempts else 1
-        again_ms = now_ms + rules.retry_ms * 2 ** (tries - 1)
+        again_ms = now_ms + int(backoff_delay(tries - 1, rules.retry_ms))
         attempts[number] = Attempt(tries=tries, at_ms=now_ms, again_ms=again_ms)
     return (
         replace(state, attempts=attempts, awaited=frozenset(_numbers(listed)), why=listed[0].why),

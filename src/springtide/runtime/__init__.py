@@ -1,0 +1,1 @@
+"""Infrastructure that all servers share: lifecycle, health probes, leader election and events."""

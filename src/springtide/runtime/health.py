@@ -1,0 +1,59 @@
+"""Routes for health probes and Prometheus scrapes.
+
+A server that publishes an OpenAPI document passes its own descriptions of these endpoints.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+
+from springtide.edge.serving import Asked, Check, Reply, Route, probe
+from springtide.wire.openapi import Endpoint
+
+Checks = Callable[[], Iterable[Check]]
+
+_PROBES: Final = tuple(
+    Endpoint(method="GET", path=path, summary="Health probe", replies={}, is_public=True)
+    for path in ("/healthz", "/livez", "/readyz")
+)
+_METRICS: Final = Endpoint(
+    method="GET", path="/metrics", summary="Prometheus metrics", replies={}, is_public=True
+)
+
+
+class ReadinessChecks:
+    """A server's own readiness checks, followed by one that fails during shutdown."""
+
+    def __init__(self, checks: Checks = tuple) -> None:
+        self._checks = checks
+        self.is_shutting_down = False
+
+    def __call__(self) -> tuple[Check, ...]:
+        """Run the checks."""
+        reason = "the process is shutting down" if self.is_shutting_down else ""
+        return (*self._checks(), Check(name="shutdown", why=reason))
+
+
+def probe_routes(readiness: Checks, endpoints: Iterable[Endpoint] = _PROBES) -> tuple[Route, ...]:
+    """Return the probe routes. `/readyz` runs the checks; the liveness probes always pass."""
+
+    async def handle(request: Asked) -> Reply:
+        checks = readiness() if request.path == "/readyz" else ()
+        return probe((Check(name="ping"), *checks), request.path[1:], request)
+
+    return tuple(Route(endpoint=endpoint, answer=handle) for endpoint in endpoints)
+
+
+def metrics_route(registry: CollectorRegistry, endpoint: Endpoint = _METRICS) -> Route:
+    """Return the route that exposes a registry."""
+
+    async def handle(_request: Asked) -> Reply:
+        return metrics_response(registry)
+
+    return Route(endpoint=endpoint, answer=handle)
+
+
+def metrics_response(registry: CollectorRegistry) -> Reply:
+    """Return the response to a scrape."""
+    return Reply(body=generate_latest(registry), content_type=CONTENT_TYPE_LATEST)

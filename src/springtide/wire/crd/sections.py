@@ -1,0 +1,28 @@
+"""Sections that the configuration files of servers share."""
+
+import msgspec
+
+
+class Strict(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
+    """A configuration section with camelCase keys that rejects unknown fields."""
+
+
+class TlsFilesEntry(
+    Strict, frozen=True, kw_only=True, rename={"cert_file": "certFile", "key_file": "keyFile"}
+):
+    """The PEM files of the server's certificate and private key."""
+
+    cert_file: str = ""
+    key_file: str = ""
+
+
+class ClientTlsEntry(
+    Strict, frozen=True, kw_only=True, rename={"ca_file": "caFile", "cert_file": "certFile",
+                                                "key_file": "keyFile", "server_name": "serverName"}
+):  # fmt: skip
+    """TLS settings of a client: how to verify the server, and an optional client certificate."""
+
+    ca_file: str = ""
+    cert_file: str = ""
+    key_file: str = ""
+    server_name: str = ""
