@@ -19,7 +19,7 @@ from springtide.engine.framework.framework import (
     Verdicts,
 )
 from springtide.engine.framework.requests import held_requests, pod_host_ports
-from springtide.engine.framework.rule import Rows
+from springtide.model.columns import Rows
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Container, HostPort, Pod, PodSpec

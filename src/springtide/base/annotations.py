@@ -21,3 +21,6 @@ NODE_LOCK: Final = "hami.io/mutex.lock"
 
 RETRY_AT: Final = "springtide.io/retry-at"
 """Springtide's own, on a pending pod: changed to make kube-scheduler retry it, in Unix seconds."""
+
+TEMPLATE_LABEL: Final = "cluster-autoscaler.kubernetes.io/template-node"
+"""Cluster Autoscaler's label for simulated nodes."""

@@ -18,6 +18,7 @@ Int64 = npt.NDArray[np.int64]
 Float32 = npt.NDArray[np.float32]
 Float64 = npt.NDArray[np.float64]
 Bool = npt.NDArray[np.bool_]
+Rows = npt.NDArray[np.intp]
 
 KeyT = TypeVar("KeyT", bound=Hashable)
 AMOUNT_LISTS_MAX = 65_536

@@ -6,8 +6,8 @@ import msgspec
 import numpy as np
 
 from springtide.apps.headroom.report import LimitReport
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.reasons import Reason, parse
+from springtide.model.columns import Rows
 from springtide.model.refusal import Refusal
 
 

@@ -9,9 +9,8 @@ import numpy as np
 from springtide.apps.headroom.plain_devices import UnitsByRow, allocatable_units
 from springtide.base.errors import SpringtideError
 from springtide.base.nearest import nearest
-from springtide.engine.placement.family import Rows
 from springtide.engine.simulation.templates import members
-from springtide.model.columns import Interner
+from springtide.model.columns import Interner, Rows
 from springtide.model.group import NodeGroup
 from springtide.model.ledger import Ledger
 

@@ -17,8 +17,8 @@ from springtide.engine.framework.ask import PodAsk
 from springtide.engine.framework.fit_error import fit_error
 from springtide.engine.framework.framework import PASSES, Framework, PreparedAsk, Verdicts
 from springtide.engine.framework.nominated import NOBODY, Judge, Nominations
-from springtide.engine.framework.rule import Rows
 from springtide.engine.preemption import Evictable, Residents
+from springtide.model.columns import Rows
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal

@@ -13,9 +13,9 @@ import msgspec
 from springtide.engine.framework.dynamic_resources import deallocation
 from springtide.engine.framework.nominated import Judge
 from springtide.engine.framework.preparation import PreparedAsk
-from springtide.engine.framework.rule import Rows
 from springtide.engine.preemption import Evictable, Preempted, preempt
 from springtide.engine.preemption.preemption import NAME as PREEMPTION
+from springtide.model.columns import Rows
 from springtide.model.pod import Pod
 
 DYNAMIC_RESOURCES: Final = "DynamicResources"

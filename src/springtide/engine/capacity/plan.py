@@ -36,8 +36,8 @@ from springtide.engine.gang.settling import Settled, settle, settle_more
 from springtide.engine.gang.shortfall import Shortfall, explained
 from springtide.engine.gang.tally import tally
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Rows
 from springtide.engine.simulation.templates import Template
+from springtide.model.columns import Rows
 from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod

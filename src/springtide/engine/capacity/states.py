@@ -13,9 +13,9 @@ from typing import Final
 import numpy as np
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask, Rows
+from springtide.engine.placement.family import Ask
 from springtide.engine.placement.tables import Tables
-from springtide.model.columns import Bool, Interner
+from springtide.model.columns import Bool, Interner, Rows
 from springtide.model.device import DeviceView, Inventory, Share, empty_view, nameless
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.refusal import Refusal

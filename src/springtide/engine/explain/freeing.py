@@ -15,11 +15,11 @@ from springtide.engine.capacity.causes import device_holders
 from springtide.engine.explain.changes import Change, ChangeKind
 from springtide.engine.explain.words import count, joined
 from springtide.engine.framework.framework import PASSES, Verdicts
-from springtide.engine.framework.rule import Rows
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import Tables
 from springtide.engine.preemption import Evictable, Victims
 from springtide.engine.preemption.victims import find_victims
+from springtide.model.columns import Rows
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal

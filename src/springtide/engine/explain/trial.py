@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from types import MappingProxyType
 
 from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.placing import Placement
 from springtide.engine.placement.tables import Tables
+from springtide.model.columns import Rows
 from springtide.model.pod import Pod
 
 

@@ -33,7 +33,6 @@ from springtide.engine.framework.rule import (
     Reads,
     Ready,
     Rejected,
-    Rows,
     Rule,
     Skipped,
     is_static,
@@ -52,7 +51,7 @@ from springtide.engine.framework.verdicts import (
 from springtide.engine.framework.volume_binding import VolumeBinding
 from springtide.engine.framework.volume_restrictions import VolumeRestrictions
 from springtide.engine.framework.volume_zone import VolumeZone
-from springtide.model.columns import Bool
+from springtide.model.columns import Bool, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.neighbours import SpreadConstraint
 from springtide.model.plugin_arguments import DefaultPreemptionArgs

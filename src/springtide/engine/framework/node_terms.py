@@ -20,8 +20,8 @@ from springtide.base.selectors import (
     term_matches,
 )
 from springtide.engine.framework.label_columns import LabelColumns
-from springtide.engine.framework.rule import Rows, Selection
-from springtide.model.columns import Bool
+from springtide.engine.framework.rule import Selection
+from springtide.model.columns import Bool, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.node import HOSTNAME_LABEL
 

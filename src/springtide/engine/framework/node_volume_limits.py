@@ -12,10 +12,10 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from springtide.base.annotations import TEMPLATE_LABEL
 from springtide.engine.framework.ask import PodAsk
 from springtide.engine.framework.claims import asked_claims, named_disks, stranger
 from springtide.engine.framework.rule import SKIPPED, Outcome, Prepared, Reads, Ready, Selection
-from springtide.engine.simulation.sanitise import TEMPLATE_LABEL
 from springtide.model.ledger import Ledger
 from springtide.model.storage import CsiNode, Storage
 from springtide.model.volumes import DiskKind

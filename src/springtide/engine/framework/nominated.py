@@ -13,8 +13,8 @@ import numpy as np
 
 from springtide.engine.framework.ask import PodAsk
 from springtide.engine.framework.framework import PASSES, Framework, PreparedAsk, Verdicts
-from springtide.engine.framework.rule import Rows
 from springtide.engine.framework.verdicts import chosen, put
+from springtide.model.columns import Rows
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod

@@ -7,6 +7,7 @@ conditions on nothing but the hostname are joined into one.
 from collections.abc import Iterable
 from typing import Final
 
+from springtide.base.annotations import TEMPLATE_LABEL
 from springtide.base.selectors import (
     LabelSelector,
     NodeSelectorRequirement,
@@ -14,7 +15,6 @@ from springtide.base.selectors import (
 )
 from springtide.engine.framework.label_columns import LabelColumns
 from springtide.engine.framework.node_terms import AnyOf, Conjunction, from_selector, from_terms
-from springtide.engine.simulation.sanitise import TEMPLATE_LABEL
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.storage import StorageClass
 

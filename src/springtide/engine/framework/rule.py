@@ -16,11 +16,10 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.framework.ask import PodAsk
-from springtide.model.columns import Bool, Int64
+from springtide.model.columns import Bool, Int64, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.refusal import Refusal
 
-Rows = npt.NDArray[np.intp]
 Bits = npt.NDArray[np.uint64]
 
 

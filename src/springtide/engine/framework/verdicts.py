@@ -7,8 +7,8 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from springtide.engine.framework.rule import Bits, Check, Outcome, Rows, selection
-from springtide.model.columns import Bool
+from springtide.engine.framework.rule import Bits, Check, Outcome, selection
+from springtide.model.columns import Bool, Rows
 from springtide.model.ledger import Ledger
 
 PASSES: Final = 0

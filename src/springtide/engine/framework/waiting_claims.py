@@ -22,8 +22,8 @@ from springtide.engine.framework.reach import (
     reach,
     selected_by,
 )
-from springtide.engine.framework.rule import Rows, Selection
-from springtide.model.columns import Bool
+from springtide.engine.framework.rule import Selection
+from springtide.model.columns import Bool, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.storage import (
     Claim,

@@ -10,9 +10,8 @@ from springtide.engine.headroom.columns import filled
 from springtide.engine.headroom.room import stands_alone
 from springtide.engine.headroom.walking import Walks
 from springtide.engine.placement.classes import Classifier, without_quota
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.tables import Tables
-from springtide.model.columns import Int64
+from springtide.model.columns import Int64, Rows
 from springtide.model.neighbours import ALONE
 from springtide.model.pod import Pod
 

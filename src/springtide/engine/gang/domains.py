@@ -13,7 +13,7 @@ import msgspec
 import numpy as np
 
 from springtide.base.selectors import MalformedSelector, compile_selector
-from springtide.engine.placement.family import Rows
+from springtide.model.columns import Rows
 from springtide.model.gang import Gang
 from springtide.model.ledger import Ledger
 from springtide.model.node import HOSTNAME_LABEL, Node

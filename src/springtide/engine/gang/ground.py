@@ -8,8 +8,8 @@ from springtide.engine.capacity.schedulable import fill
 from springtide.engine.gang.bounds import upper_bounds
 from springtide.engine.gang.domains import Domain, DomainTarget, Placer, list_domains, placers
 from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.tables import Tables
+from springtide.model.columns import Rows
 from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod

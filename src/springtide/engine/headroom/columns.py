@@ -20,10 +20,10 @@ from springtide.engine.headroom.verdicts import (
 )
 from springtide.engine.headroom.walking import Walks
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Filling, Rows
+from springtide.engine.placement.family import Filling
 from springtide.engine.placement.plain_nodes import has_all_families
 from springtide.engine.placement.tables import Tables
-from springtide.model.columns import Bool, Int64
+from springtide.model.columns import Bool, Int64, Rows
 from springtide.model.ledger import Ledger
 
 ROOM_MAX: Final = 100_000

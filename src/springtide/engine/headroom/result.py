@@ -5,8 +5,7 @@ from collections.abc import Collection, Sequence
 import msgspec
 import numpy as np
 
-from springtide.engine.placement.family import Rows
-from springtide.model.columns import Int64
+from springtide.model.columns import Int64, Rows
 from springtide.model.refusal import Refusal
 
 

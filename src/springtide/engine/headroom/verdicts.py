@@ -7,7 +7,7 @@ import numpy.typing as npt
 
 from springtide.engine.framework.verdicts import Verdicts
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask, Rows
+from springtide.engine.placement.family import Ask
 from springtide.engine.placement.table import (
     CLOSED,
     DEVICES,
@@ -18,6 +18,7 @@ from springtide.engine.placement.table import (
     Table,
 )
 from springtide.engine.placement.tables import Tables
+from springtide.model.columns import Rows
 from springtide.model.refusal import Refusal
 
 Refusals = Iterator[tuple[Refusal, Rows]]

@@ -10,9 +10,8 @@ import numpy as np
 
 from springtide.engine.headroom.verdicts import Refusals
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.tables import Tables
-from springtide.model.columns import Int64, Interner
+from springtide.model.columns import Int64, Interner, Rows
 from springtide.model.device import DeviceView, Inventory, nameless
 from springtide.model.ledger import Ledger
 from springtide.model.refusal import Refusal

@@ -19,7 +19,7 @@ from springtide.engine.live.choosing import Choosing
 from springtide.engine.live.commands import Commands, PatchPod
 from springtide.engine.live.nominations import Nominations
 from springtide.engine.placement.device_classes import Classes
-from springtide.engine.placement.family import Rows
+from springtide.model.columns import Rows
 from springtide.model.pod import Pod
 
 CHECKS_PER_TICK: Final = 200

@@ -5,7 +5,6 @@ from itertools import pairwise
 import numpy as np
 import numpy.typing as npt
 
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.table import (
     CLOSED,
     DEVICES,
@@ -15,6 +14,7 @@ from springtide.engine.placement.table import (
     UNREGISTERED,
     Table,
 )
+from springtide.model.columns import Rows
 
 
 def equal_rows(table: Table, below: int) -> list[Rows]:

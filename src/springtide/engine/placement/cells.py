@@ -12,10 +12,10 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.placement import checks
-from springtide.engine.placement.family import ABSENT, Rows, Verdicts
+from springtide.engine.placement.family import ABSENT, Verdicts
 from springtide.engine.placement.filters import Names, uuid_ok
 from springtide.engine.placement.trial import PERCENT
-from springtide.model.columns import Bool, Float32, Int32, Int64, distinct
+from springtide.model.columns import Bool, Float32, Int32, Int64, Rows, distinct
 from springtide.model.device_columns import DeviceColumns
 
 Codes = npt.NDArray[np.uint8]

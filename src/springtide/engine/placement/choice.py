@@ -9,10 +9,9 @@ from collections.abc import Iterator
 import numpy as np
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.placing import Placement
 from springtide.engine.placement.tables import Tables
-from springtide.model.columns import Float32, Int64
+from springtide.model.columns import Float32, Int64, Rows
 
 
 def best_fit(pod_class: PodClass, tables: Tables) -> Placement | None:

@@ -3,8 +3,7 @@
 import numpy as np
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Rows
-from springtide.model.columns import Bool
+from springtide.model.columns import Bool, Rows
 from springtide.model.ledger import Ledger
 
 

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask, Rows
-from springtide.model.columns import Float32
+from springtide.engine.placement.family import Ask
+from springtide.model.columns import Float32, Rows
 from springtide.model.device import DeviceView
 from springtide.model.ledger import Ledger
 

@@ -11,7 +11,7 @@ import numpy as np
 
 from springtide.engine.framework.framework import PreparedAsk
 from springtide.engine.framework.verdicts import PASSES, Verdicts, chosen
-from springtide.engine.placement.family import Ask, Rows
+from springtide.engine.placement.family import Ask
 from springtide.engine.placement.grounds import Grounds
 from springtide.engine.placement.plain_nodes import has_all_families, is_plain
 from springtide.engine.placement.screening import Screen
@@ -26,7 +26,7 @@ from springtide.engine.placement.table import (
     UNREGISTERED,
     Table,
 )
-from springtide.model.columns import Bool, Float32
+from springtide.model.columns import Bool, Float32, Rows
 from springtide.model.ledger import Ledger
 
 Evaluate = Callable[[PreparedAsk, Ledger, Rows], Verdicts]

@@ -6,7 +6,7 @@ placement is asked, and what it says is written back.
 
 from springtide.engine.placement.alike import equal_rows
 from springtide.engine.placement.exact import ExactFit
-from springtide.engine.placement.family import Ask, Rows
+from springtide.engine.placement.family import Ask
 from springtide.engine.placement.grounds import Grounds
 from springtide.engine.placement.table import (
     CLOSED,
@@ -18,6 +18,7 @@ from springtide.engine.placement.table import (
     Table,
 )
 from springtide.engine.placement.unregistered import unregistered
+from springtide.model.columns import Rows
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.refusal import Refusal
 

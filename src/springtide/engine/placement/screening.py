@@ -12,8 +12,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.engine.framework.rule import Rows
-from springtide.model.columns import Bool, Float32, Int32
+from springtide.model.columns import Bool, Float32, Int32, Rows
 from springtide.model.device import Inventory
 from springtide.model.device_columns import DeviceColumns
 

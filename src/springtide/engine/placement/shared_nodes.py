@@ -8,8 +8,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from springtide.engine.placement.family import Rows
-from springtide.model.columns import Float32, Int64
+from springtide.model.columns import Float32, Int64, Rows
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.device_load import loads_of
 

@@ -16,10 +16,10 @@ import numpy.typing as npt
 from springtide.engine.framework.framework import PreparedAsk
 from springtide.engine.framework.verdicts import PASSES, Verdicts
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import ABSENT, Ask, Rows
+from springtide.engine.placement.family import ABSENT, Ask
 from springtide.engine.placement.policy import Policy
 from springtide.engine.placement.screening import Screen
-from springtide.model.columns import Bool, Float32, grown
+from springtide.model.columns import Bool, Float32, Rows, grown
 from springtide.model.refusal import Refusal
 
 FITS: Final = 0

@@ -20,7 +20,7 @@ from springtide.engine.framework.framework import Framework
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.exact import ANSWERS_MAX, ExactFit
 from springtide.engine.placement.extenders import Extenders
-from springtide.engine.placement.family import Ask, DeviceFamily, Rows
+from springtide.engine.placement.family import Ask, DeviceFamily
 from springtide.engine.placement.grounds import Grounds
 from springtide.engine.placement.placing import Placement
 from springtide.engine.placement.policy import PolicyTable
@@ -32,6 +32,7 @@ from springtide.engine.placement.table import (
     FITS,
     Table,
 )
+from springtide.model.columns import Rows
 from springtide.model.device import Allocation, DeviceView, Share
 from springtide.model.ledger import Ledger
 from springtide.model.refusal import Refusal

@@ -15,11 +15,10 @@ import numpy as np
 from springtide.engine.framework.fit_error import fit_error
 from springtide.engine.framework.framework import PASSES
 from springtide.engine.framework.nominated import Judge
-from springtide.engine.framework.rule import Rows
 from springtide.engine.preemption.choice import best
 from springtide.engine.preemption.residents import Residents
 from springtide.engine.preemption.victims import Victims, find_victims
-from springtide.model.columns import Bool
+from springtide.model.columns import Bool, Rows
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.plugin_arguments import DefaultPreemptionArgs
 from springtide.model.pod import Pod

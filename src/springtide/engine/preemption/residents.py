@@ -9,8 +9,7 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from springtide.engine.framework.rule import Rows
-from springtide.model.columns import Bool
+from springtide.model.columns import Bool, Rows
 from springtide.model.pod import Pod
 
 NOBODY: Final = np.iinfo(np.int64).max

@@ -12,8 +12,8 @@ import msgspec
 import numpy as np
 
 from springtide.engine.framework.framework import PASSES, Verdicts
-from springtide.engine.framework.rule import Rows
 from springtide.engine.preemption.budgets import parted
+from springtide.model.columns import Rows
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay

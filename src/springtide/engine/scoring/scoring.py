@@ -12,7 +12,7 @@ import msgspec
 import numpy as np
 
 from springtide.base.clock import Rng
-from springtide.engine.framework.rule import Broken, Rows, Selection, selection
+from springtide.engine.framework.rule import Broken, Selection, selection
 from springtide.engine.scoring.ask import ScoreAsk
 from springtide.engine.scoring.balanced_allocation import BalancedAllocation
 from springtide.engine.scoring.config import ScoringConfig
@@ -24,7 +24,7 @@ from springtide.engine.scoring.pod_topology_spread import PodTopologySpread
 from springtide.engine.scoring.scorer import Answer, Scored, Scorer, Unscored, as_is
 from springtide.engine.scoring.taint_toleration import TaintToleration
 from springtide.engine.scoring.volume_binding import VolumeBinding
-from springtide.model.columns import Int64
+from springtide.model.columns import Int64, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.storage import Storage
 

@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
+from springtide.base.annotations import TEMPLATE_LABEL
 from springtide.base.taints import Taint
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.profile import MISMATCH_TAINT
@@ -45,8 +46,6 @@ MIRRORED_LABELS = (
     ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone"),
 )
 """Labels with an older name that means the same."""
-
-TEMPLATE_LABEL = "cluster-autoscaler.kubernetes.io/template-node"
 
 
 def sanitised(node: Node, name: str, *, ignored_taints: Collection[str] = ()) -> Node:

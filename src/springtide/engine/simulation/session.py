@@ -11,7 +11,6 @@ from contextlib import contextmanager
 import msgspec
 import numpy as np
 
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.reasons import NODE_UNREGISTERED
 from springtide.engine.simulation.bounds import Bounds
 from springtide.engine.simulation.errors import Contradiction, TooLarge
@@ -19,6 +18,7 @@ from springtide.engine.simulation.filtering import Seen, Sight, named
 from springtide.engine.simulation.judge import Fit
 from springtide.engine.simulation.placements import Placed, Placements
 from springtide.engine.simulation.verdicts import SAID_BY_NODE, Refusing, Verdicts
+from springtide.model.columns import Rows
 from springtide.model.device import DeviceView, Inventory
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node

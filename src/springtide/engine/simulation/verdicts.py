@@ -12,11 +12,11 @@ import numpy as np
 
 from springtide.engine.framework.framework import Framework
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask, Rows
+from springtide.engine.placement.family import Ask
 from springtide.engine.placement.table import FITS, Table
 from springtide.engine.placement.tables import Tables
 from springtide.engine.simulation.judge import DEVICES_ALONE, Fit, Judge
-from springtide.model.columns import Bool
+from springtide.model.columns import Bool, Rows
 from springtide.model.device import DeviceView
 from springtide.model.ledger import Ledger
 from springtide.model.refusal import Refusal

@@ -6,9 +6,9 @@ from typing import Final
 import numpy as np
 
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask, DeviceFamily, Rows
+from springtide.engine.placement.family import Ask, DeviceFamily
 from springtide.engine.placement.policy import Ranks
-from springtide.model.columns import Float32, Float64, Int64
+from springtide.model.columns import Float32, Float64, Int64, Rows
 from springtide.model.device import DeviceView
 from springtide.model.ledger import Ledger
 from springtide.policies.fragmentation.shapes import Shapes

@@ -11,8 +11,8 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from springtide.engine.placement.family import Ask, Portion, Rows
-from springtide.model.columns import Bool, Float64, Int32, Int64, distinct, grown
+from springtide.engine.placement.family import Ask, Portion
+from springtide.model.columns import Bool, Float64, Int32, Int64, Rows, distinct, grown
 from springtide.policies.fragmentation.shapes import Shape
 from springtide.policies.fragmentation.states import ASKS_MAX, State, States
 

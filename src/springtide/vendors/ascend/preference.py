@@ -7,10 +7,9 @@ from typing import Final
 import numpy as np
 from msgspec import structs
 
-from springtide.engine.placement.family import Rows
 from springtide.engine.placement.order import SPREAD
 from springtide.engine.placement.trial import INVENTORIES_MAX
-from springtide.model.columns import Float32, Int32, distinct
+from springtide.model.columns import Float32, Int32, Rows, distinct
 from springtide.model.device import Allocation, DeviceView, Inventory, nameless
 from springtide.model.device_columns import DeviceColumns
 from springtide.vendors.ascend.ask import AscendAsk

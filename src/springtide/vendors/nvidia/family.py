@@ -11,13 +11,13 @@ from springtide.engine.placement.family import (
     Filling,
     Portion,
     Registration,
-    Rows,
     Spelling,
     Verdicts,
 )
 from springtide.engine.placement.order import SPREAD
 from springtide.engine.placement.screening import Screen
 from springtide.engine.placement.wishes import Wish
+from springtide.model.columns import Rows
 from springtide.model.device import Allocation, Device, DeviceView, Inventory, Share
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.node import Node

@@ -2,10 +2,10 @@
 
 import pytest
 
+from springtide.base.annotations import TEMPLATE_LABEL
 from springtide.engine.framework.framework import Framework
 from springtide.engine.placement.classes import Classifier
 from springtide.engine.placement.tables import Tables
-from springtide.engine.simulation.sanitise import TEMPLATE_LABEL
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.storage import CsiDriver, CsiNode

@@ -5,11 +5,11 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.base import quantity
+from springtide.base.annotations import TEMPLATE_LABEL
 from springtide.base.selectors import label_selector
 from springtide.engine.framework.ask import ask_of
 from springtide.engine.framework.rule import Ready, selection
 from springtide.engine.framework.volume_binding import VolumeBinding
-from springtide.engine.simulation.sanitise import TEMPLATE_LABEL
 from springtide.model.pod import Owner
 from springtide.model.storage import Claim, CsiDriver, PersistentVolume, StorageCapacity
 from springtide.model.volumes import EphemeralVolume
