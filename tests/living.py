@@ -57,8 +57,8 @@ def both_families() -> dict[str, DeviceFamily]:
 class Cluster:
     """Nodes and pods as the API server has them, and a live scheduler that sees them."""
 
-    def __init__(self, settings: LiveSettings | None = None) -> None:
-        self.families = both_families()
+    def __init__(self, settings: LiveSettings | None = None, families=None) -> None:
+        self.families = families or both_families()
         self.settings = settings or LiveSettings(scheduler_name="hami-scheduler")
         self.live = Live(self.families, self.settings)
         self.now_s = NOW_S

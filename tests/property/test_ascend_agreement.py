@@ -8,12 +8,13 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from springtide.engine.devices.standard_request import ChipRequest, ChipRequests
 from springtide.engine.placement.score import Weights
 from springtide.model.device import Allocation, Device, Inventory, Share
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.refusal import Refusal
 from springtide.vendors.ascend import FAMILY, AscendAsk
-from springtide.vendors.ascend.ask import Request, Wanted
+from springtide.vendors.ascend.ask import needs_pairs
 from springtide.vendors.ascend.config import DEFAULT_CHIPS
 from tests.reference import ascend as reference
 
@@ -26,8 +27,8 @@ ids = st.none() | st.lists(st.sampled_from("abcdef"), min_size=1, max_size=3).ma
 
 
 @st.composite
-def requests(draw: st.DrawFn, word: str) -> Request:
-    return Request(
+def requests(draw: st.DrawFn, word: str) -> ChipRequest:
+    return ChipRequest(
         chip=CHIPS[word],
         count=draw(st.sampled_from([1, 1, 2, 2, 3, 4])),
         memory_mib=draw(st.sampled_from([0, 8192, 16384, 32768])),
@@ -38,7 +39,7 @@ def requests(draw: st.DrawFn, word: str) -> Request:
 
 
 @st.composite
-def containers(draw: st.DrawFn) -> Wanted | None:
+def containers(draw: st.DrawFn) -> ChipRequests | None:
     words = draw(st.lists(st.sampled_from(WORDS), max_size=2, unique=True))
     return tuple(draw(requests(word)) for word in words) or None
 
@@ -187,7 +188,7 @@ def test_chips_that_form_modules_are_given_in_whole_modules(made: Made, ask: Asc
                 index_of[each.device_id] // 2 for each in grants if each.type == request.chip.word
             ]
             assert len(own) == request.count
-            if request.needs_pairs:
+            if needs_pairs(ask, request):
                 assert all(own.count(module) == 2 for module in own)
 
 

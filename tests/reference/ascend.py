@@ -10,9 +10,9 @@ from typing import Any
 
 import numpy as np
 
+from springtide.engine.devices.standard_request import ChipRequest, ChipRequests
 from springtide.model.device import DeviceView
 from springtide.vendors.ascend import AscendAsk
-from springtide.vendors.ascend.ask import Request, Wanted
 
 Card = dict[str, Any]
 Picks = list[tuple[str, int, int]]
@@ -45,7 +45,7 @@ def cards_of(view: DeviceView) -> list[Card]:
     ]
 
 
-def fit(ask: AscendAsk, request: Request, ordered: list[Card]) -> str | Picks:
+def fit(ask: AscendAsk, request: ChipRequest, ordered: list[Card]) -> str | Picks:
     """Serve one request and charge it, or say why it does not fit."""
     word, count = request.chip.word, request.count
     candidates = [card for card in ordered if word.lower() in card["device"].type.lower()]
@@ -100,7 +100,7 @@ def networks(picked: list[Card], count: int) -> list[Card]:
 
 
 def refusal(  # noqa: PLR0911 - one line a rule, in their order
-    ask: AscendAsk, request: Request, card: Card
+    ask: AscendAsk, request: ChipRequest, card: Card
 ) -> str:
     """Return why the chip does not serve this request."""
     device = card["device"]
@@ -126,7 +126,7 @@ def refusal(  # noqa: PLR0911 - one line a rule, in their order
     return ""
 
 
-def charge(request: Request, card: Card) -> tuple[str, int, int]:
+def charge(request: ChipRequest, card: Card) -> tuple[str, int, int]:
     """Charge one pick to the trial usage and return it as it is recorded."""
     memory = request.memory_mib or card["device"].memory_mib
     cores = min(request.cores, 100)
@@ -136,7 +136,7 @@ def charge(request: Request, card: Card) -> tuple[str, int, int]:
     return card["device"].id, memory, cores
 
 
-def sorted_cards(ask: AscendAsk, wanted: Wanted, trial: list[Card]) -> list[Card]:
+def sorted_cards(ask: AscendAsk, wanted: ChipRequests, trial: list[Card]) -> list[Card]:
     """Return the chips in policy order; the last one is tried first."""
     load = {id(card): score(ask, wanted, card) for card in trial}
     numa = {id(card): card["device"].numa for card in trial}
@@ -157,7 +157,7 @@ def sorted_cards(ask: AscendAsk, wanted: Wanted, trial: list[Card]) -> list[Card
             return sorted(trial, key=lambda card: (-load[id(card)], numa[id(card)]))
 
 
-def score(ask: AscendAsk, wanted: Wanted, card: Card) -> np.float32:
+def score(ask: AscendAsk, wanted: ChipRequests, card: Card) -> np.float32:
     """Return the chip's load in single precision, operation by operation."""
     device = card["device"]
     if not device.slots or not device.cores or not device.memory_mib:

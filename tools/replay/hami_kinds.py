@@ -12,9 +12,10 @@ from typing import Any, Final, Protocol
 import msgspec
 import yaml
 
+from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.placement.family import DeviceFamily
-from springtide.vendors import ascend, nvidia
-from springtide.vendors.ascend import codec as ascend_codec
+from springtide.vendors import ascend, hygon, nvidia
+from springtide.vendors.ascend.family import PARTITIONS, SOFT_SPLIT
 from springtide.vendors.nvidia import codec as nvidia_codec
 from springtide.wire.hami import keys
 
@@ -87,22 +88,34 @@ def _ascend(config: str, flags: Json, *, is_strict: bool) -> Kind:
     read = ascend.config_from(_document(config))
     if not flags.get("enableAscend", True):
         read = ascend.AscendConfig()
-    words = [chip.word for chip in read.chips]
-    texts = (ascend_codec.ALLOCATED, ascend_codec.TO_ALLOCATE)
-    return Kind(
-        family=ascend.Ascend(read, **_policies(flags), is_strict=is_strict),
-        registers={
-            chip.word: (ascend_codec.REGISTER.format(word=chip.word), chip.count_name)
-            for chip in read.chips
-        },
-        handshakes=tuple(f"hami.io/node-handshake-{word}" for word in words),
-        is_reread_on_report=True,
+    return msgspec.structs.replace(
+        _standard(ascend.Ascend(read, **_policies(flags), is_strict=is_strict)),
         is_own_denial=lambda message: any(part in message for part in _ASCEND_DENIALS),
-        texts=frozenset(key.format(word=word) for word in words for key in texts),
-        documents=frozenset(ascend_codec.CUT.format(word=word) for word in words),
-        at_once=ascend_codec.SOFT_SPLIT,
+        documents=frozenset(PARTITIONS.format(word=chip.word) for chip in read.chips),
+        at_once=SOFT_SPLIT,
         has_mode=False,
         groups_by_chance=True,
+    )
+
+
+def _dcu(config: str, flags: Json, *, is_strict: bool) -> Kind:
+    document = _document(config)
+    return _standard(hygon.HygonDcu.from_config(document, **_policies(flags), is_strict=is_strict))
+
+
+def _standard(family: StandardFamily) -> Kind:
+    registrations = family.registrations()
+    return Kind(
+        family=family,
+        registers={each.word: (each.annotations[0], each.count) for each in registrations},
+        handshakes=tuple(each.handshake for each in registrations),
+        is_reread_on_report=True,
+        is_own_denial=lambda _message: False,
+        texts=frozenset(key for each in registrations for key in family.codec.keys(each.word)),
+        documents=frozenset(),
+        at_once="",
+        has_mode=True,
+        groups_by_chance=False,
     )
 
 
@@ -119,4 +132,4 @@ def _document(text: str) -> dict[str, object]:
     return document
 
 
-_KINDS: Final[Mapping[str, MakeKind]] = {"nvidia": _nvidia, "ascend": _ascend}
+_KINDS: Final[Mapping[str, MakeKind]] = {"nvidia": _nvidia, "ascend": _ascend, "dcu": _dcu}

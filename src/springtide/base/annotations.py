@@ -24,3 +24,15 @@ RETRY_AT: Final = "springtide.io/retry-at"
 
 TEMPLATE_LABEL: Final = "cluster-autoscaler.kubernetes.io/template-node"
 """Cluster Autoscaler's label for simulated nodes."""
+
+NODE_POLICY: Final = "hami.io/node-scheduler-policy"
+DEVICE_POLICY: Final = "hami.io/gpu-scheduler-policy"
+SCORING_WEIGHTS: Final = "hami.io/device-scoring-weights"
+
+NUMA_BIND: Final = "nvidia.com/numa-bind"
+"""On a pod: devices of one NUMA node are tried together, whatever the maker."""
+
+POLICY_KEYS: Final = frozenset({NODE_POLICY, DEVICE_POLICY, SCORING_WEIGHTS, NUMA_BIND})
+
+TRUE_VALUES: Final = ("1", "t", "T", "TRUE", "true", "True")
+"""The annotation values that Go parses as true."""

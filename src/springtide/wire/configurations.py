@@ -16,7 +16,7 @@ SCHEDULER_GROUP: Final = "kubescheduler.config.k8s.io"
 SCHEDULER_KIND: Final = "KubeSchedulerConfiguration"
 DEVICE_CONFIG_KEY: Final = "device-config.yaml"
 # A device configuration of HAMi has one of these sections at least.
-_MARKS: Final = ("nvidia", "vnpus")
+_MARKS: Final = ("nvidia", "vnpus", "hygon")
 
 
 class Given(msgspec.Struct, frozen=True, kw_only=True):

@@ -108,8 +108,6 @@ def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, growt
 @pytest.mark.parametrize(
     ("case", "vendor"),
     [
-        ("other-vendor-false-yes", "Hygon DCU"),
-        ("other-vendor-false-no", "Hygon DCU"),
         ("volcano-vgpu-two-cards", "Volcano vGPU"),
     ],
 )
@@ -121,7 +119,7 @@ def test_an_unsupported_vendor_makes_the_result_incomplete(cli, command, case, v
     assert cli(command, case, "--device-model", "plain")["problems"] == []
 
 
-def test_an_unsupported_device_does_not_fit_a_node_without_it(cli):
+def test_a_dcu_does_not_fit_a_node_without_it(cli):
     assert fit_now(cli("plan", "other-vendor-false-yes")) == 0
 
 

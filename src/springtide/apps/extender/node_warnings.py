@@ -12,6 +12,8 @@ class NodeWarnings:
     def __init__(self, live: Live, log: Log) -> None:
         self._stock = live.stock
         self._log = log
+        families = live.families.values()
+        self._supported = {each.annotations[0] for f in families for each in f.registrations()}
         self._logged: dict[str, set[tuple[str, str]]] = {}
 
     def node_seen(self, node: Node) -> None:
@@ -21,7 +23,7 @@ class NodeWarnings:
             ("unsupported_devices", f"{key}: Springtide cannot allocate {vendor.name} devices")
             for vendor in HAMI_VENDORS
             for key in vendor.registrations
-            if key in node.annotations
+            if key in node.annotations and key not in self._supported
         }
         for event, message in sorted(problems - self._logged.pop(node.name, set())):
             self._log(event, is_fault=True, node=node.name, message=message)

@@ -1,15 +1,17 @@
 """The one table of device families: who answers for which accelerator."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Final
 
 import msgspec
 
+from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.placement.policy import Policy, PolicyTable
 from springtide.model.device_model import DeviceModelOption
 from springtide.policies import fragmentation
-from springtide.vendors import ascend, nvidia
+from springtide.vendors import ascend, hygon, nvidia
 
 
 class Policies(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,6 +38,18 @@ POLICIES: Final[Mapping[str, Callable[[Mapping[str, DeviceFamily]], Policy]]] = 
 DeviceConfig = Mapping[str, object]
 """HAMi's device configuration, decoded; empty where there is none."""
 
+
+def _standard(
+    family: type[StandardFamily], config: DeviceConfig, policies: Policies
+) -> DeviceFamily:
+    return family.from_config(
+        config,
+        node_policy=policies.node,
+        device_policy=policies.device,
+        is_strict=policies.is_strict,
+    )
+
+
 FAMILIES: Mapping[str, Callable[[DeviceConfig, Policies], DeviceFamily]] = {
     nvidia.FAMILY.name: lambda config, policies: nvidia.Nvidia(
         nvidia.config_from(config),
@@ -49,6 +63,7 @@ FAMILIES: Mapping[str, Callable[[DeviceConfig, Policies], DeviceFamily]] = {
         device_policy=policies.device,
         is_strict=policies.is_strict,
     ),
+    hygon.HygonDcu.name: partial(_standard, hygon.HygonDcu),
 }
 
 

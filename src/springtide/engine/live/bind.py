@@ -1,12 +1,13 @@
 """One bind as it stands: what it is doing, what it knows of its node's lock, what can happen to it."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from enum import Enum
 
 import msgspec
 
 from springtide.engine.live.commands import Command, Notes, Outcome
 from springtide.engine.live.lock import Owner
+from springtide.engine.placement.family import NodeLockSpec
 
 
 class Phase(Enum):
@@ -41,18 +42,18 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Bind(msgspec.Struct, frozen=True, kw_only=True):
-    """One bind. It `locks` unless the pod asks for no devices, and waits until `deadline_s`.
+    """One bind. It takes all `locks` in one patch, and waits until `deadline_s`.
 
     `annotations` and `labels` are written on the pod as it is marked as being bound, `marked_s` is when.
     `attempts` counts the changes of the lock that were tried, and `error` is why the bind has failed.
-    `lock` and `version` are what it knows of the lock: the value, and the node's resource version.
+    `seen` has the node's locks at resource version `version`, and `written` those it last wrote.
     """
 
     uid: str
     namespace: str
     name: str
     node: str
-    locks: bool
+    locks: tuple[NodeLockSpec, ...]
     begun_s: float
     deadline_s: float
     annotations: Notes = {}
@@ -61,8 +62,14 @@ class Bind(msgspec.Struct, frozen=True, kw_only=True):
     marked_s: int = 0
     attempts: int = 0
     error: str = ""
-    lock: str | None = None
+    seen: Mapping[str, str] = {}
+    written: Mapping[str, str] = {}
     version: str = ""
+
+    @property
+    def lock(self) -> str | None:
+        """Return the value of the lock that names its owner, if the bind needs it and it is set."""
+        return next((self.seen.get(each.key) for each in self.locks if each.names_owner), None)
 
     @property
     def owner(self) -> Owner:
@@ -83,7 +90,7 @@ class Bind(msgspec.Struct, frozen=True, kw_only=True):
 class LockSeen(msgspec.Struct, frozen=True, kw_only=True):
     """The node's lock as it is known now, with the resource version; none if it must be read."""
 
-    value: str | None
+    values: Mapping[str, str]
     version: str
 
 

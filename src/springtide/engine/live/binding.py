@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.base.annotations import BIND_ALLOCATING, BIND_PHASE, BIND_TIME, NODE_LOCK
+from springtide.base.annotations import BIND_ALLOCATING, BIND_PHASE, BIND_TIME
 from springtide.base.durations import SECOND_NS, format_duration
 from springtide.engine.live import lock
 from springtide.engine.live.bind import Bind, Event, LockSeen, Phase, Rules, Step, TimePassed
@@ -27,6 +27,7 @@ from springtide.engine.live.commands import (
     ReadPod,
 )
 from springtide.engine.live.lock import Hold, Lock, MalformedLock
+from springtide.engine.placement.family import NodeLockSpec
 
 ATTEMPTS_MAX: Final = 5
 FIRST_PAUSE_S: Final = 0.1
@@ -40,8 +41,8 @@ _RETRIES: Final = "{Duration:100ms Factor:2 Jitter:0.5 Steps:5 Cap:0s}"
 def step(bind: Bind, event: Event, rules: Rules, *, now_s: float) -> Step:
     """Return the bind after an event, and what to do next."""
     match event:
-        case LockSeen(value=value, version=version):
-            return _with_lock(bind, value, version, rules, now_s=now_s)
+        case LockSeen(values=values, version=version):
+            return _with_lock(bind, values, version, rules, now_s=now_s)
         case TimePassed():
             return _waited(bind, rules, now_s=now_s)
         case NodeRead(annotations=annotations, version=version):
@@ -55,45 +56,52 @@ def step(bind: Bind, event: Event, rules: Rules, *, now_s: float) -> Step:
 
 
 def begin_without_lock(bind: Bind, *, now_s: float) -> Step:
-    """Begin to bind a pod that asks for no devices, so that no plugin looks for it."""
+    """Begin to bind a pod that needs no node lock."""
     return _mark(bind, now_s)
 
 
 # Taking the lock
 
 
-def _with_lock(bind: Bind, value: str | None, version: str, rules: Rules, *, now_s: float) -> Step:
+def _with_lock(
+    bind: Bind, values: Mapping[str, str], version: str, rules: Rules, *, now_s: float
+) -> Step:
     """Go on with what is known of the lock; what is not known is read."""
     if not bind.waits:
         return bind, None
     if not version:
         return _look(bind, Phase.READING)
-    return _considered(replace(bind, lock=value, version=version), rules, now_s=now_s)
+    return _considered(replace(bind, seen=values, version=version), rules, now_s=now_s)
 
 
 def _considered(bind: Bind, rules: Rules, *, now_s: float) -> Step:
     """Decide by the lock as it is."""
-    found = None if bind.lock is None else lock.read(bind.lock)
-    if isinstance(found, MalformedLock):
-        # The next one finds the node unlocked; this one says what was there.
-        releasing = replace(bind, phase=Phase.RELEASING, error=found.fault)
-        return releasing, _patch(bind, {NODE_LOCK: None})
-    timeout_s = rules.lock_timeout_s
-    if found and found.owner and rules.is_allocating(found.owner, bind.node):
-        timeout_s *= ALLOCATION_TIMEOUT_FACTOR
-    match lock.standing(found, bind.owner, now_s=now_s, timeout_s=timeout_s):
-        case Hold.OWN if found and bind.attempts and found.taken_s >= int(bind.begun_s):
-            # This bind wrote the lock, and the response was lost. Older locks are renewed.
-            return _mark_locked(bind, rules, now_s=now_s)
-        case Hold.FREE | Hold.EXPIRED | Hold.OWN:
-            return _lock(bind, now_s)
-        case Hold.OTHERS:
+    # Locks without an owner come first: probing an owner may end in taking all locks.
+    for spec in sorted(bind.locks, key=lambda spec: spec.names_owner):
+        found = lock.read(bind.seen[spec.key]) if spec.key in bind.seen else None
+        if isinstance(found, MalformedLock):
+            # The next bind finds the node unlocked; this one reports the value.
+            return _release(replace(bind, error=found.fault), [spec.key])
+        if found is None or _owns(bind, spec):
+            continue
+        timeout_s = spec.timeout_s or rules.lock_timeout_s
+        if found.owner and rules.is_allocating(found.owner, bind.node):
+            timeout_s *= ALLOCATION_TIMEOUT_FACTOR
+        if lock.standing(found, bind.owner, now_s=now_s, timeout_s=timeout_s) is Hold.OTHERS:
             return _contended(bind, found, rules, now_s=now_s)
+    if bind.written and bind.written.items() <= bind.seen.items():
+        # This bind wrote the locks, and the response was lost. Older locks are renewed.
+        return _mark_locked(bind, rules, now_s=now_s)
+    return _lock(bind, now_s)
 
 
-def _contended(bind: Bind, found: Lock | None, rules: Rules, *, now_s: float) -> Step:
+def _owns(bind: Bind, spec: NodeLockSpec) -> bool:
+    value = bind.seen.get(spec.key)
+    return lock.is_own(value, bind.owner) or (spec.key, value) in bind.written.items()
+
+
+def _contended(bind: Bind, found: Lock, rules: Rules, *, now_s: float) -> Step:
     """Wait for the owner, unless it may be gone; a lock without an owner runs out some time."""
-    assert found is not None
     if now_s >= bind.deadline_s:
         return _fail(bind, _locked(bind, rules, now_s))
     if found.owner is None or rules.is_alive(found.owner, bind.node):
@@ -147,9 +155,16 @@ def _wait(bind: Bind) -> Step:
 
 
 def _lock(bind: Bind, now_s: float) -> Step:
-    notes: dict[str, str | None] = {NODE_LOCK: lock.written(now_s, bind.owner)}
-    locking = replace(bind, phase=Phase.LOCKING, attempts=bind.attempts + 1, lock=notes[NODE_LOCK])
-    return locking, _patch(bind, notes)
+    notes = {
+        spec.key: lock.written(now_s, bind.owner if spec.names_owner else ()) for spec in bind.locks
+    }
+    locking = replace(bind, phase=Phase.LOCKING, attempts=bind.attempts + 1)
+    return replace(locking, seen={**bind.seen, **notes}, written=notes), _patch(bind, notes)
+
+
+def _release(bind: Bind, keys: list[str]) -> Step:
+    rest = {key: value for key, value in bind.seen.items() if key not in keys}
+    return replace(bind, phase=Phase.RELEASING, seen=rest), _patch(bind, dict.fromkeys(keys))
 
 
 def _patch(bind: Bind, notes: Mapping[str, str | None]) -> PatchNode:
@@ -166,15 +181,12 @@ def _look(bind: Bind, phase: Phase) -> Step:
 def _read(
     bind: Bind, annotations: Mapping[str, str], version: str, rules: Rules, *, now_s: float
 ) -> Step:
-    value = annotations.get(NODE_LOCK)
-    seen = replace(bind, lock=value, version=version)
+    seen = replace(bind, seen=annotations, version=version)
     if bind.phase is Phase.READING:
         return _considered(seen, rules, now_s=now_s)
     assert bind.phase is Phase.LOOKING
-    if not lock.is_own(value, bind.owner):
-        return _end(seen)
-    releasing = replace(seen, phase=Phase.RELEASING, attempts=bind.attempts + 1)
-    return releasing, _patch(seen, {NODE_LOCK: None})
+    owned = [spec.key for spec in bind.locks if _owns(seen, spec)]
+    return _release(replace(seen, attempts=bind.attempts + 1), owned) if owned else _end(seen)
 
 
 # Going on
@@ -201,7 +213,7 @@ def _done(bind: Bind, version: str, rules: Rules, *, now_s: float) -> Step:
             )
             return creating, command
         case Phase.RELEASING:
-            return _end(replace(bind, lock=None, version=version))
+            return _end(replace(bind, version=version))
         case _:
             assert bind.phase is Phase.CREATING, bind.phase
             return _end(bind)
@@ -266,7 +278,7 @@ def _not_released(bind: Bind, failure: Failed) -> Step:
     """Try again; a lock that stays is void after some time. The answer is why the bind has failed."""
     if failure.fault is not Fault.NOT_FOUND and bind.attempts < ATTEMPTS_MAX:
         return _look(replace(bind, attempts=bind.attempts + 1), Phase.LOOKING)
-    return _end(bind)
+    return _end(replace(bind, version=""))
 
 
 def _fail(bind: Bind, error: str) -> Step:

@@ -32,7 +32,7 @@ from springtide.engine.live.tracking import LOOKUP, Tracking
 from springtide.engine.live.unsupported import UnsupportedResources
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.device_classes import Classes
-from springtide.engine.placement.family import DeviceFamily
+from springtide.engine.placement.family import DeviceFamily, NodeLockSpec
 from springtide.engine.placement.policy import PolicyTable
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
@@ -229,11 +229,14 @@ class Live:
         if node not in self.stock:
             told = events.not_bound(pod, f"failed to get node {node}")
             return self._refused(pod, f'node "{node}" not found', told)
-        locks = self._asks_devices(pod)
-        fault = self._prepare_bind(pod, node, locks=locks, now_s=now_s)
+        has_devices, locks = self._asks_devices(pod), self._locks_of(pod)
+        fault = self._prepare_bind(pod, node, has_devices=has_devices, now_s=now_s)
+        if has_devices and not locks:
+            # Other binds are checked once they hold their locks.
+            fault = fault or self._objecting.outdated(uid)
         if fault:
             return self._refused(pod, fault, events.not_bound(pod, fault))
-        writes = self.tracking.begin_binding(uid) if locks else None
+        writes = self.tracking.begin_binding(uid) if has_devices else None
         wait_s = self.settings.lock_wait_s if pod.gang_links else self.settings.single_wait_s
         bind = Bind(
             uid=uid,
@@ -296,6 +299,11 @@ class Live:
         pod_class = self.class_of(pod)
         return bool(pod_class.asks) or pod_class.refusal is not None
 
+    def _locks_of(self, pod: Pod) -> tuple[NodeLockSpec, ...]:
+        families = (self.families[request.family] for request in self.class_of(pod).asks)
+        locks = (each.lock for family in families for each in family.registrations())
+        return tuple(dict.fromkeys(filter(None, locks)))
+
     def _unknown(self, uid: str, name: str, node: str) -> Commands:
         """Answer a bind of a pod that does not wait: it is gone, or bound already."""
         held = self.holders.get(uid)
@@ -303,16 +311,16 @@ class Live:
             return (AnswerBind(uid=uid),)
         return (AnswerBind(uid=uid, error=f'pod "{name}" not found'),)
 
-    def _prepare_bind(self, pod: Pod, node: str, *, locks: bool, now_s: float) -> str:
+    def _prepare_bind(self, pod: Pod, node: str, *, has_devices: bool, now_s: float) -> str:
         """Return why a bind must not start; if empty, the pod's devices are reserved on the node."""
         if unsupported := self._unsupported.scheduling_error(pod):
             return unsupported
         if self._queues.is_full(node):
             return f"too many pods wait for node {node} to be unlocked: node lock contention"
-        if locks and not self.settings.leaves_choice:
+        if has_devices and not self.settings.leaves_choice:
             return self._objecting.unreserved(pod, node)
         error = self._objecting.foreign(pod, self.settings.scheduler_name)
-        if error or not locks:
+        if error or not has_devices:
             return error
         with self.nominations.applied_to(pod):
             return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)

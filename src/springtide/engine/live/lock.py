@@ -37,7 +37,7 @@ class Hold(Enum):
     OTHERS = "others"
 
 
-def written(now_s: float, owner: Owner) -> str:
+def written(now_s: float, owner: Owner | tuple[()]) -> str:
     """Return the value by which a pod takes the lock."""
     moment = datetime.fromtimestamp(int(now_s), UTC)
     return ",".join((moment.strftime("%Y-%m-%dT%H:%M:%SZ"), *owner))

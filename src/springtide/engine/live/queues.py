@@ -174,8 +174,8 @@ class Queues:
     def _lock_of(self, node: str) -> LockSeen:
         known = self._stock.get(node)
         if known is None:
-            return LockSeen(value=None, version="")
-        return LockSeen(value=known.lock, version=known.version)
+            return LockSeen(values={}, version="")
+        return LockSeen(values=known.locks, version=known.version)
 
     def _note_lock(self, before: Bind, after: Bind) -> None:
         """Remember what a bind has learned of its node's lock, so that nobody has to read it again."""
@@ -188,4 +188,4 @@ class Queues:
         has_released = before.phase is Phase.RELEASING and after.is_ended
         has_read = before.phase is Phase.READING and after.phase in {Phase.WAITING, Phase.PROBING}
         if has_locked or has_released or has_read:
-            known.lock, known.version = after.lock, after.version
+            known.locks, known.version = after.seen, after.version

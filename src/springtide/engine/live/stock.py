@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.annotations import NODE_LOCK
 from springtide.engine.live.health import Seen, judged, request
 from springtide.engine.live.holders import Closures, Holders
 from springtide.engine.live.settings import LiveSettings
@@ -34,11 +33,11 @@ class Kept(msgspec.Struct):
 
 
 class Known(msgspec.Struct):
-    """One node as it was last seen. `lock` is what is known of its lock, at this resource version."""
+    """One node as it was last seen. `locks` has its lock annotations at resource version `version`."""
 
     node: Node
     kinds: dict[str, Kept]
-    lock: str | None = None
+    locks: Mapping[str, str] = {}
     version: str = ""
     until_s: float | None = None
     inventories: Mapping[str, Inventory] = {}
@@ -79,7 +78,7 @@ class Stock:
             known = self._nodes[node.name] = Known(node=node, kinds={})
         known.node = node
         if not _is_older(version, known.version):
-            known.lock, known.version = node.annotations.get(NODE_LOCK), version
+            known.locks, known.version = node.annotations, version
         return self.judge(known, now_s=now_s)
 
     def forget(self, name: str) -> None:
@@ -195,7 +194,7 @@ def _read(kept: Kept, family: DeviceFamily, kind: Registration, node: Node) -> N
     elif answer is None:
         kept.fault = ""
         # Where the kubelet counts the devices, a list of none is taken for a fault, as HAMi does.
-        if texts[0] is not None and not kind.is_counted:
+        if texts[0] is not None and kind.allows_empty and not kind.is_counted:
             kept.texts, kept.inventory = texts, None
 
 

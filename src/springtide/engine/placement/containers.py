@@ -10,12 +10,24 @@ from copy import copy
 from typing import TypeVar
 
 from springtide.model.device import Grant
+from springtide.model.pod import Pod
 from springtide.model.refusal import Refusal
 
 RequestT = TypeVar("RequestT")
 TrialT = TypeVar("TrialT")
 
 Grants = tuple[Grant, ...]
+
+
+def sidecars_of(pod: Pod, entries: Sequence[object], *, is_strict: bool) -> tuple[int, ...]:
+    """Return the positions of the native sidecars whose entry is not empty.
+
+    Strict mode finds none, because HAMi 2.10 treats them as ordinary init containers.
+    """
+    init = pod.spec.init_containers
+    if is_strict or not init:
+        return ()
+    return tuple(at for at, each in enumerate(init) if each.is_sidecar and entries[at])
 
 
 def long_running(

@@ -14,9 +14,14 @@ def described(refusal: Refusal, devices: Devices, by_reason: Mapping[str, Descri
     """Return a sentence part for every reason that is named, empty where there is none to tell."""
     if refusal.detail:
         return refusal.detail
-    named = set(parse(refusal.text)) | {reason for reason in refusal.reasons if " " not in reason}
+    named = reasons_in(refusal)
     parts = (describe(devices) for reason, describe in by_reason.items() if reason in named)
     return "; ".join(dict.fromkeys(part for part in parts if part))
+
+
+def reasons_in(refusal: Refusal) -> set[str]:
+    """Return the reasons of a rejection without their counts."""
+    return set(parse(refusal.text)) | {reason for reason in refusal.reasons if " " not in reason}
 
 
 def memory(asked_mib: int, devices: Devices) -> str:

@@ -6,12 +6,13 @@ is refused by `place` for the same counted reasons; a row that `evaluate` lets p
 """
 
 from collections.abc import Hashable, Mapping
-from typing import Protocol
+from typing import Final, Protocol
 
 import msgspec
 import numpy as np
 import numpy.typing as npt
 
+from springtide.base.annotations import NODE_LOCK
 from springtide.engine.placement.screening import Screen
 from springtide.engine.placement.wishes import Wish
 from springtide.model.columns import Rows
@@ -73,12 +74,27 @@ class Spelling(msgspec.Struct, frozen=True):
     annotations: tuple[tuple[str, str], ...] = ()
 
 
+class NodeLockSpec(msgspec.Struct, frozen=True):
+    """A node annotation that the scheduler sets before a bind and the device plugin removes.
+
+    `timeout_s` overrides the scheduler's lock timeout.
+    """
+
+    key: str
+    names_owner: bool = True
+    timeout_s: float | None = None
+
+
+MUTEX_LOCK: Final = NodeLockSpec(NODE_LOCK)
+
+
 class Registration(msgspec.Struct, frozen=True, kw_only=True):
     """How the nodes of one kind of device tell what they have, and that somebody looks after it.
 
     `annotations` are what the device plugin registers in, the first of them the devices, `handshake`
     is what scheduler and plugin overwrite in turn, and `count` the resource that the kubelet counts.
     A plugin that `is_counted` never answers a handshake: it is there as long as the kubelet counts devices.
+    With `allows_empty`, an empty list removes the devices; otherwise the previous list stays in use.
     """
 
     word: str
@@ -86,6 +102,8 @@ class Registration(msgspec.Struct, frozen=True, kw_only=True):
     handshake: str
     count: str
     is_counted: bool = False
+    allows_empty: bool = True
+    lock: NodeLockSpec | None = MUTEX_LOCK
 
 
 class Additions(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,9 +1,7 @@
 """Ascend NPUs as HAMi shares them: whole chips, templates, modules of two, or the soft split.
 
-`ask` and `admission` read pods, `codec` nodes and running pods; `fit` places a pod exactly on one
-node, `vector` judges many nodes at once, and a test holds the two together. `topology` chooses among
-chips of modules and networks, `preference` among nodes. All kinds of chip are one family, because
-HAMi looks for a request's chips among all of a node, by a part of their type.
+All chip models form one family, because HAMi matches a request against all chips of a node by a
+substring of their type.
 """
 
 from typing import Final

@@ -4,24 +4,13 @@ Memory is rounded up to the next template, and chips that form modules are given
 file or a workload's template has not been through this; without it, it would ask for something else.
 """
 
-from functools import lru_cache, partial
-from typing import Final
-
 from springtide.base.quantity import Quantity
-from springtide.engine.placement.amounts import each_admitted, first, with_amount
+from springtide.engine.placement.amounts import first, with_amount
 from springtide.engine.placement.family import Additions
-from springtide.model.pod import Container, Pod, PodSpec
+from springtide.model.pod import Container, Pod
 from springtide.model.refusal import Refusal
 from springtide.model.resources import lookup
 from springtide.vendors.ascend.config import FAMILY_NAME, AscendConfig, Chip
-
-_SPECS_MAX: Final = 16384
-
-
-@lru_cache(maxsize=_SPECS_MAX)
-def admitted(spec: PodSpec, config: AscendConfig, *, is_soft: bool) -> PodSpec | Refusal:
-    """Return the spec as it is stored (the same object if nothing changes), or a denial."""
-    return each_admitted(spec, partial(_admitted, config=config, is_soft=is_soft))
 
 
 def additions_of(pod: Pod, config: AscendConfig) -> Additions:
@@ -45,7 +34,10 @@ def additions_of(pod: Pod, config: AscendConfig) -> Additions:
     )
 
 
-def _admitted(container: Container, *, config: AscendConfig, is_soft: bool) -> Container | Refusal:
+def mutate_container(
+    container: Container, config: AscendConfig, *, is_soft: bool
+) -> Container | Refusal:
+    """Return a container as admission stores it, or why the pod is denied."""
     for chip in config.chips:
         answer = _with_chip(container, chip, is_soft=is_soft)
         if isinstance(answer, Refusal):

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 from msgspec import structs
 
+from springtide.engine.devices.standard_request import ChipConfig
 from springtide.engine.placement.configured import read_section
 
 FAMILY_NAME: Final = "Ascend"
@@ -32,7 +33,7 @@ class Template(msgspec.Struct, frozen=True, gc=False):
     memory_mib: int = msgspec.field(name="memory", default=0)
 
 
-class Chip(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
+class Chip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
     """One kind of chip: its resource names, its memory, and its templates, the smallest first.
 
     A whole chip counts as `allocatable_mib`; up to `capacity_mib` may be asked for. `memory_factor`
@@ -40,13 +41,9 @@ class Chip(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     if it `hides_chips`, containers without them see none.
     """
 
-    word: str = msgspec.field(name="commonWord", default="")
     count_name: str = msgspec.field(name="resourceName", default="")
-    memory_name: str = msgspec.field(name="resourceMemoryName", default="")
-    cores_name: str = msgspec.field(name="resourceCoreName", default="")
     allocatable_mib: int = msgspec.field(name="memoryAllocatable", default=0)
     capacity_mib: int = msgspec.field(name="memoryCapacity", default=0)
-    memory_factor: int = msgspec.field(name="memoryFactor", default=1)
     is_super_pod: bool = msgspec.field(name="superPod", default=False)
     hides_chips: bool = msgspec.field(name="overwriteEnv", default=False)
     runtime_class: str = msgspec.field(name="runtimeClassName", default="")
@@ -71,6 +68,12 @@ class Chip(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
             if memory_mib <= template.memory_mib:
                 return template
         return Template("", self.allocatable_mib if memory_mib <= self.capacity_mib else 0)
+
+
+def ascend_chip(chip: ChipConfig) -> Chip:
+    """Narrow the type of a chip model that belongs to this family."""
+    assert isinstance(chip, Chip)
+    return chip
 
 
 def _chip(word: str, *templates: Template, mib: int, is_super_pod: bool = False) -> Chip:

@@ -1,41 +1,65 @@
-"""The Ascend family as the engine knows it: the rules of this package under one roof."""
+"""The Ascend device family."""
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Final
 
-import numpy as np
-import numpy.typing as npt
+import msgspec
+from msgspec.structs import asdict, replace
 
-from springtide.engine.placement.charges import plain_shares
-from springtide.engine.placement.checks import refusal_of_codes
-from springtide.engine.placement.family import (
-    Additions,
-    Filling,
-    Portion,
-    Registration,
-    Spelling,
-    Verdicts,
-)
-from springtide.engine.placement.screening import Screen
-from springtide.engine.placement.wishes import Wish
-from springtide.model.columns import Rows
-from springtide.model.device import Allocation, Device, DeviceView, Inventory, Share
+from springtide.engine.devices.standard import StandardFamily
+from springtide.engine.devices.standard_request import ChipConfig, StandardPodRequest
+from springtide.engine.placement.containers import Grants
+from springtide.engine.placement.family import Additions, Portion, Spelling
+from springtide.engine.placement.reasons import Reason
+from springtide.model.columns import Float32, Rows
+from springtide.model.device import Device, Inventory
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.node import Node
-from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod import Container, Pod
 from springtide.model.refusal import Refusal
-from springtide.model.resources import AmountList
-from springtide.vendors.ascend import codec, filling, fit, preference, quota, vector
-from springtide.vendors.ascend.admission import additions_of, admitted
-from springtide.vendors.ascend.ask import AscendAsk, annotations_of, ask_of, is_soft
-from springtide.vendors.ascend.config import DEFAULT_CONFIG, FAMILY_NAME, AscendConfig
-from springtide.vendors.ascend.detail import detail_of
-from springtide.vendors.ascend.portion import portion_of
-from springtide.vendors.ascend.spelling import spelled
-from springtide.vendors.ascend.wishes import wishes_of
+from springtide.vendors.ascend import preference
+from springtide.vendors.ascend.admission import additions_of, mutate_container
+from springtide.vendors.ascend.ask import AscendAsk, needs_pairs
+from springtide.vendors.ascend.config import (
+    DEFAULT_CONFIG,
+    FAMILY_NAME,
+    SOFT,
+    AscendConfig,
+    ascend_chip,
+)
+from springtide.vendors.ascend.fit import AscendFit
+from springtide.wire.hami import register
+from springtide.wire.hami.codec import AnnotationReader, HamiCodec
+
+SPLIT_MODE: Final = "huawei.com/vnpu-mode"
+SOFT_SPLIT: Final = "hami-vnpu-core"
+"""On a node: whether it supports the soft split. Overrides the configuration."""
+PARTITIONS: Final = "huawei.com/{word}"
+"""On a pod: how the device plugin partitions its chips."""
+PREDICATE_TIME: Final = "predicate-time"
 
 
-class Ascend:
-    """Ascend NPUs: whole chips, chips cut by templates, modules of two, and the soft split."""
+class _Partition(msgspec.Struct, frozen=True, omit_defaults=True):
+    device_id: str = msgspec.field(name="UUID", default="")
+    template: str = msgspec.field(name="temp", default="")
+    memory_mib: int = msgspec.field(name="memory", default=0)
+    cores: int = msgspec.field(name="core", default=0)
+
+
+class Ascend(StandardFamily):
+    """Ascend NPUs: whole chips, chips partitioned by templates, modules of two, and the soft split."""
+
+    name = FAMILY_NAME
+    section = "vnpus"
+    reader = AnnotationReader("hami.io/node-register-{word}", register.decode)
+    handshake = "hami.io/node-handshake-{word}"
+    allows_empty = True
+    codec = HamiCodec("hami.io/{word}-devices")
+    fit = AscendFit
+    id_keys = ("hami.io/use-{word}-uuid", "hami.io/no-use-{word}-uuid")
+    pod_keys = (SPLIT_MODE,)
+    node_keys = (SOFT_SPLIT,)
+    output_keys = (PARTITIONS, PREDICATE_TIME)
 
     def __init__(
         self,
@@ -46,140 +70,58 @@ class Ascend:
         is_strict: bool = False,
     ) -> None:
         self.config = DEFAULT_CONFIG if config is None else config
-        self._node_policy = node_policy
-        self._device_policy = device_policy
-        self._is_strict = is_strict
-
-    @property
-    def name(self) -> str:
-        """Return the family's name."""
-        return FAMILY_NAME
-
-    def resource_names(self) -> frozenset[str]:
-        """Return the resource names that this family manages, as configured."""
-        return self.config.names
-
-    def relevant_annotations(self) -> frozenset[str]:
-        """Return the pod annotations that change this family's verdicts."""
-        return annotations_of(self.config)
+        self.chips = self.config.chips
+        super().__init__(node_policy=node_policy, device_policy=device_policy, is_strict=is_strict)
 
     def inventory(self, node: Node) -> Inventory | Refusal | None:
-        """Return what the node registers; a Refusal if malformed, None if nothing is registered."""
-        return codec.inventory_of(node, self.config)
+        found = super().inventory(node)
+        if not isinstance(found, Inventory):
+            return found
+        override = node.annotations.get(SOFT_SPLIT)
+        is_soft = self.config.has_soft_split if override is None else override == "true"
+        mode = SOFT if is_soft else ""
+        return Inventory(self.name, tuple(replace(each, mode=mode) for each in found.devices))
 
-    def registrations(self) -> tuple[Registration, ...]:
-        """Return how nodes register each kind of chip."""
-        return codec.registrations_of(self.config)
-
-    def written_annotations(self) -> frozenset[str]:
-        """Return the pod annotations that `encode` writes, which nobody else may."""
-        return codec.written(self.config)
+    def mutate(self, container: Container, options: Mapping[str, str]) -> Container | Refusal:
+        return mutate_container(container, self.config, is_soft=options.get(SPLIT_MODE) == SOFT)
 
     def additions(self, pod: Pod) -> Additions:
-        """Return what admission adds to a pod whose resources have been filled in."""
         return additions_of(pod, self.config)
 
-    def admit(self, pod: Pod) -> PodSpec | Refusal:
-        """Return the pod's spec as it stands after admission (defaults filled in)."""
-        return admitted(pod.spec, self.config, is_soft=is_soft(pod))
-
     def ask(self, pod: Pod) -> AscendAsk | Refusal | None:
-        """Return what the pod wants of this family; None if nothing, a Refusal if it makes no sense."""
-        return ask_of(
-            pod,
-            self.config,
-            node_policy=self._node_policy,
-            device_policy=self._device_policy,
-            is_strict=self._is_strict,
-        )
+        request = super().ask(pod)
+        if not isinstance(request, StandardPodRequest):
+            return request
+        return AscendAsk(**asdict(request), is_soft=pod.annotations.get(SPLIT_MODE) == SOFT)
 
     def spell(self, portion: Portion) -> Spelling | Refusal:
-        """Return how a pod asks for these chips; a Refusal if no kind of chip is just these."""
-        return spelled(portion, self.config)
+        if portion.cores:
+            return self.reject(f"Ascend cores are shared only with {SPLIT_MODE}: {SOFT}")
+        return super().spell(portion)
 
-    def portion(self, ask: Hashable, device: Device) -> Portion | None:
-        """Return what the ask takes of each device like this one; None if it takes none like it."""
-        return portion_of(_own(ask), device)
-
-    def wishes(self, pod: Pod) -> tuple[Wish, ...]:
-        """Return what the pod asks of this family as amounts that could be lowered one by one."""
-        return wishes_of(pod, self.config)
-
-    def fill(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> Filling:
-        """Return how many such pods these rows take until they refuse one, vectorised."""
-        return filling.fill(_own(ask), columns, rows)
-
-    def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> Verdicts:
-        """Return the verdicts over these rows, vectorised."""
-        return vector.evaluate(_own(ask), columns, rows)
-
-    def screen(self, ask: Hashable) -> Screen | None:
-        """Return None: what pairs and shares of cores leave is told by `evaluate`."""
-        _own(ask)
-        return None
-
-    def refusal(self, ask: Hashable, codes: npt.NDArray[np.uint8]) -> Refusal:
-        """Return the refusal that one row's codes amount to."""
-        _own(ask)
-        return refusal_of_codes(FAMILY_NAME, codes)
+    def default_memory(self, chip: ChipConfig) -> int | None:
+        return ascend_chip(chip).allocatable_mib or None
 
     def scores(
-        self,
-        ask: Hashable,
-        columns: DeviceColumns,
-        rows: Rows,
-        *,
-        loads: npt.NDArray[np.float32],
-    ) -> npt.NDArray[np.float32]:
-        """Return each row's node score; the highest is preferred under the ask's node policy."""
-        return preference.scores(_own(ask), columns, rows, loads=loads)
+        self, ask: Hashable, columns: DeviceColumns, rows: Rows, *, loads: Float32
+    ) -> Float32:
+        assert isinstance(ask, AscendAsk)
+        return preference.scores(ask, columns, rows, loads=loads)
 
-    def place(
-        self, ask: Hashable, view: DeviceView, *, ranks: tuple[int, ...] = ()
-    ) -> Allocation | Refusal:
-        """Return the exact allocation on one node; devices of a lower rank, if any, are tried first."""
-        return fit.place(_own(ask), view, ranks=ranks)
+    def extra_annotations(
+        self, chip: ChipConfig, granted: Sequence[Grants], at_s: int | None
+    ) -> Mapping[str, str]:
+        partitions = [
+            _Partition(grant.device_id, grant.profile, grant.memory_mib, grant.cores)
+            for grants in granted
+            for grant in grants
+        ]
+        written = {PARTITIONS.format(word=chip.word): msgspec.json.encode(partitions).decode()}
+        return written if at_s is None else {**written, PREDICATE_TIME: str(at_s)}
 
-    def shares(self, allocation: Allocation, inventory: Inventory) -> tuple[Share, ...]:
-        """Return what the ledger charges for this allocation; unknown devices are left out."""
-        return plain_shares(allocation, inventory)
-
-    def quota_factors(self) -> Mapping[str, int]:
-        """Return the resources that a namespace's quota may limit, with what limits are multiplied by."""
-        return quota.factors_of(self.config)
-
-    def charges(self, allocation: Allocation) -> AmountList:
-        """Return what an allocation counts for against a quota, by resource."""
-        return quota.charges_of(allocation, self.config)
-
-    def stated(self, pod: Pod) -> AmountList:
-        """Return what admission holds against a quota: amounts that the pod states outright."""
-        return quota.stated_by(pod, self.config, is_strict=self._is_strict)
-
-    def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
-        """Return nothing: quotas are not looked at when a pod is placed."""
-        del ask, columns
-        return ()
-
-    def within(self, ask: Hashable, left: Mapping[str, int]) -> AscendAsk:
-        """Return the ask as it is, since quotas are not looked at when a pod is placed."""
-        del left
-        return _own(ask)
-
-    def encode(self, allocation: Allocation, *, at_s: int | None = None) -> dict[str, str]:
-        """Return the pod annotations that the device plugin reads, with the time if one is given."""
-        annotations = codec.encode(allocation, self.config)
-        return annotations if at_s is None else {**annotations, codec.CHOSEN_AT: str(at_s)}
-
-    def decode(self, pod: Pod) -> Allocation | Refusal | None:
-        """Return what a running pod holds; a Refusal if unreadable, None if nothing is written."""
-        return codec.decode(pod, self.config, is_strict=self._is_strict)
-
-    def detail(self, ask: Hashable, inventory: Inventory, refusal: Refusal) -> str:
-        """Return the numbers behind a refusal, such as `12000 MiB asked, 11441 MiB a card`."""
-        return detail_of(_own(ask), inventory, refusal)
-
-
-def _own(ask: Hashable) -> AscendAsk:
-    assert isinstance(ask, AscendAsk)
-    return ask
+    def explain(self, pod: StandardPodRequest, devices: tuple[Device, ...]) -> dict[str, str]:
+        texts = super().explain(pod, devices)
+        if needs_pairs(pod, max(pod.all_requests(), key=lambda request: request.count)):
+            texts[Reason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST] += ", in whole modules of two"
+        mode = f"soft split asked, and the node does not support it ({SOFT_SPLIT})"
+        return {**texts, Reason.MODE_NOT_FIT: mode}

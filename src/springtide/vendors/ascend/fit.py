@@ -1,180 +1,93 @@
-"""Whether and where a pod fits on the chips of one node, exactly.
+"""What Ascend adds to the standard fit: the soft split, templates, modules of two and networks."""
 
-Chips are tried from the most preferred one; each refuses for the first check that fails or is picked.
-Where chips belong together all that would do are collected first, and those are chosen that do.
-"""
+from collections.abc import Iterator
 
-from collections.abc import Sequence
-from functools import lru_cache, partial
+import numpy as np
+from msgspec.structs import replace
 
+from springtide.engine.devices.standard_fit import StandardFit, candidate_positions
+from springtide.engine.devices.standard_request import ChipRequest, StandardPodRequest
 from springtide.engine.placement import checks
-from springtide.engine.placement.containers import Grants, place_containers
-from springtide.engine.placement.filters import type_matches, uuid_ok
-from springtide.engine.placement.order import MUTEX, has_token
-from springtide.engine.placement.trial import (
-    INVENTORIES_MAX,
-    PERCENT,
-    Added,
-    Trial,
-    charged_positions,
-)
-from springtide.model.device import Allocation, Device, DeviceView, Grant, Inventory
+from springtide.engine.placement.cells import Cells, Codes, looked_up, note, per_row, table
+from springtide.engine.placement.family import ACCEPTED, Verdicts
+from springtide.engine.placement.trial import Trial
+from springtide.model.columns import Bool, Int32, distinct
+from springtide.model.device import Grant
 from springtide.model.refusal import Refusal
 from springtide.vendors.ascend import topology
-from springtide.vendors.ascend.ask import AscendAsk, Request, Wanted, cores_asked, memory_asked
-from springtide.vendors.ascend.config import FAMILY_NAME, SOFT
+from springtide.vendors.ascend.ask import AscendAsk, needs_pairs
+from springtide.vendors.ascend.config import FAMILY_NAME, SOFT, ascend_chip
 
 
-def place(ask: AscendAsk, view: DeviceView, *, ranks: tuple[int, ...] = ()) -> Allocation | Refusal:
-    """Return what each container of the pod gets on this node, or why the pod does not fit."""
+class AscendFit(StandardFit):
+    """Fits a pod to Ascend chips."""
 
-    def fresh() -> Trial:
-        return Trial(view, ranks)
+    def __init__(self, pod: StandardPodRequest) -> None:
+        super().__init__(pod)
+        self._is_soft = isinstance(pod, AscendAsk) and pod.is_soft
 
-    def fit(trial: Trial, wanted: Wanted) -> Grants | Refusal:
-        return fit_container(ask, wanted, trial)
-
-    containers = place_containers(
-        ask.requests, init_count=ask.init_count, fresh=fresh, fit=fit, sidecars=ask.sidecars
-    )
-    if isinstance(containers, Refusal):
-        return containers
-    return Allocation(
-        family=FAMILY_NAME, containers=containers, init_count=ask.init_count, sidecars=ask.sidecars
-    )
-
-
-def fit_container(ask: AscendAsk, wanted: Wanted, trial: Trial) -> Grants | Refusal:
-    """Return the chips that one container gets, charged to the trial, or why it gets none."""
-    order = trial.order(
-        ask.device_policy, partial(_added, wanted), weights=ask.weights, numa_bind=ask.numa_bind
-    )
-    grants: list[Grant] = []
-    for request in wanted:
-        answer = _fit_request(ask, request, trial, order)
-        if isinstance(answer, Refusal):
-            return answer
-        grants += answer
-    return tuple(grants)
-
-
-@lru_cache(maxsize=INVENTORIES_MAX)
-def candidates_of(word: str, inventory: Inventory) -> frozenset[int]:
-    """Return the positions of the chips whose type contains this word, in any case.
-
-    So a request for `Ascend910B4` may be served by an `Ascend910B4-1` on the same node.
-    """
-    return frozenset(
-        position
-        for position, device in enumerate(inventory.devices)
-        if type_matches(word, device.type)
-    )
-
-
-def is_by_network(request: Request, networks: Sequence[int | None]) -> bool:
-    """Return whether chips are chosen by network, given those of all candidates."""
-    return request.chip.is_networked and None not in networks
-
-
-def _fit_request(
-    ask: AscendAsk, request: Request, trial: Trial, order: Sequence[int]
-) -> list[Grant] | Refusal:
-    candidates = candidates_of(request.chip.word, trial.inventory)
-    if request.count > len(candidates):
-        return checks.node_short(FAMILY_NAME)
-    devices = trial.devices
-    if ask.is_soft and any(devices[position].mode != SOFT for position in candidates):
-        return checks.node_mode(FAMILY_NAME, len(candidates))
-    walk = _Walk(ask, request, trial)
-    by_network = is_by_network(request, [devices[position].network for position in candidates])
-    tries = [position for position in order if position in candidates]
-    walk.along(tries, wants_all=request.needs_pairs or by_network)
-    picked = _chosen(request, walk.picked, devices, by_network=by_network)
-    if len(picked) == request.count:
-        return [_granted(ask, request, trial, position) for position in picked]
-    # HAMi counts pairs out of the chips that are asked for, not out of the candidates.
-    total = request.count if request.needs_pairs else len(candidates)
-    return checks.refusal_of(
-        FAMILY_NAME, walk.counts, picked=len(picked), total=total, tells_none=request.needs_pairs
-    )
-
-
-def _chosen(
-    request: Request, collected: list[int], devices: Sequence[Device], *, by_network: bool
-) -> list[int]:
-    """Return the chips that are given of those that would do; not as many if they do not suffice."""
-    if request.needs_pairs:
-        return topology.whole_modules(devices, collected, request.count)
-    if by_network and len(collected) > request.count:
-        return topology.nearest(devices, collected, request.count)
-    return collected
-
-
-class _Walk:
-    """One walk over the chips for one request: what was picked, and why others refused."""
-
-    __slots__ = ("_cores", "_is_mutex", "_is_soft", "_request", "_trial", "counts", "picked")
-
-    def __init__(self, ask: AscendAsk, request: Request, trial: Trial) -> None:
-        self._request = request
-        self._trial = trial
-        self._is_soft = ask.is_soft
-        self._is_mutex = has_token(ask.device_policy, MUTEX)
-        self._cores = cores_asked(request)
-        self.counts: dict[int, int] = {}
-        self.picked: list[int] = []
-
-    def along(self, tries: Sequence[int], *, wants_all: bool) -> None:
-        """Try these chips in turn, until there are enough unless all are wanted."""
-        for position in tries:
-            code = self._check(position)
-            if code:
-                self.counts[code] = self.counts.get(code, 0) + 1
-                continue
-            self.picked.append(position)
-            if len(self.picked) == self._request.count and not wants_all:
-                return
-
-    def _check(self, position: int) -> int:
-        """Return the first check that refuses this chip, or 0."""
-        request, trial = self._request, self._trial
-        device = trial.devices[position]
-        if not device.is_healthy:
-            return checks.UNHEALTHY
-        if not uuid_ok(device.id, use=request.use_ids, avoid=request.avoid_ids):
-            return checks.OTHER_ID
-        return (
-            trial.check_slots(position, is_mutex=self._is_mutex)
-            or trial.check_memory(position, memory_asked(request, device))
-            or trial.check_cores(position, self._cores, total=self._cores_of(device))
+    def search(self, request: ChipRequest, trial: Trial, order: list[int]) -> list[int] | Refusal:
+        if self._is_soft and any(trial.devices[position].mode != SOFT for position in order):
+            return checks.node_mode(FAMILY_NAME, len(order))
+        if not needs_pairs(self.pod, request):
+            return super().search(request, trial, order)
+        rejected: dict[int, int] = {}
+        passing = list(self.passing(request, trial, order, rejected))
+        picked = topology.whole_modules(trial.devices, passing, request.count)
+        if len(picked) == request.count:
+            return picked
+        # HAMi counts pairs out of the requested chips, not out of the candidates.
+        return checks.refusal_of(
+            FAMILY_NAME, rejected, picked=len(picked), total=request.count, tells_none=True
         )
 
-    def _cores_of(self, device: Device) -> int:
-        # Cores are per cent of a chip under the soft split, and the chip's own unit otherwise.
-        return PERCENT if self._is_soft else device.cores
+    def select(self, request: ChipRequest, trial: Trial, passing: Iterator[int]) -> list[int]:
+        if request.count == 1 or not ascend_chip(request.chip).is_networked:
+            return super().select(request, trial, passing)
+        candidates = candidate_positions(request.chip.word, trial.inventory)
+        if any(trial.devices[position].network is None for position in candidates):
+            return super().select(request, trial, passing)
+        return topology.nearest(trial.devices, list(passing), request.count)
+
+    def grant(self, request: ChipRequest, trial: Trial, position: int) -> Grant:
+        grant = super().grant(request, trial, position)
+        if self._is_soft:
+            return grant
+        return replace(grant, profile=ascend_chip(request.chip).trimmed(grant.memory_mib).name)
+
+    def is_countable(self, request: ChipRequest) -> bool:
+        return not needs_pairs(self.pod, request)
+
+    def search_rows(self, request: ChipRequest, cells: Cells, is_candidate: Bool) -> Verdicts:
+        results = super().search_rows(request, cells, is_candidate)
+        if needs_pairs(self.pod, request):
+            accepts = (results.codes == ACCEPTED) & is_candidate
+            results = _in_pairs(cells, request, results.codes, accepts)
+        if self._is_soft:
+            is_hard = table([mode != SOFT for mode in cells.columns.modes.values])
+            rejected: Bool = per_row(looked_up(is_hard, cells.mode) & is_candidate) > 0
+            note(results.codes, rejected[:, None] & is_candidate, checks.NODE_MODE)
+            results.fits[rejected] = False
+            results.is_exact[rejected] = True
+        return results
 
 
-def _added(wanted: Wanted, device: Device) -> Added | None:
-    # HAMi adds to a device's load what requests of exactly its type ask.
-    same = [request for request in wanted if request.chip.word == device.type]
-    if not same:
-        return None
-    return Added(
-        len(same),
-        sum(request.cores for request in same),
-        sum(memory_asked(request, device) for request in same),
-    )
-
-
-def _granted(ask: AscendAsk, request: Request, trial: Trial, position: int) -> Grant:
-    memory_mib = memory_asked(request, trial.devices[position])
-    cores = cores_asked(request)
-    charged = charged_positions(trial.inventory)[position]
-    trial.charge(charged, memory_mib=memory_mib, cores=cores)
-    return Grant(
-        device_id=trial.devices[charged].id,
-        type=request.chip.word,
-        memory_mib=memory_mib,
-        cores=cores,
-        profile="" if ask.is_soft else request.chip.trimmed(memory_mib).name,
-    )
+def _in_pairs(cells: Cells, request: ChipRequest, found: Codes, accepts: Bool) -> Verdicts:
+    """Return which rows have as many chips in whole modules, per distinct inventory."""
+    present = distinct(cells.inventory)
+    partner: Int32 = np.tile(np.arange(cells.columns.width, dtype=np.int32), (len(present), 1))
+    is_clear = np.ones(len(present), np.bool_)
+    for index, code in enumerate(present.tolist()):
+        positions = topology.partners(cells.columns.inventories.values[code]) if code >= 0 else ()
+        if positions is None:
+            is_clear[index] = False
+        else:
+            partner[index, : len(positions)] = positions
+    which = np.searchsorted(present, cells.inventory)
+    others = partner.take(which, axis=0)
+    is_own = others == np.arange(cells.columns.width)
+    paired = accepts & np.take_along_axis(accepts, others, axis=1) & ~is_own
+    clear = is_clear.take(which)
+    enough = np.where(clear, per_row(paired), per_row(accepts)) >= request.count
+    fits: Bool = np.logical_and(enough, request.count % 2 == 0)
+    return Verdicts(fits=fits, is_exact=fits & clear, codes=found)

@@ -7,14 +7,15 @@ from typing import Final
 import numpy as np
 from msgspec import structs
 
+from springtide.engine.devices.standard_fit import candidate_positions
 from springtide.engine.placement.order import SPREAD
 from springtide.engine.placement.trial import INVENTORIES_MAX
 from springtide.model.columns import Float32, Int32, Rows, distinct
 from springtide.model.device import Allocation, DeviceView, Inventory, nameless
 from springtide.model.device_columns import DeviceColumns
 from springtide.vendors.ascend.ask import AscendAsk
-from springtide.vendors.ascend.config import FAMILY_NAME, NETWORKED_PREFIX
-from springtide.vendors.ascend.fit import candidates_of, place
+from springtide.vendors.ascend.config import FAMILY_NAME, NETWORKED_PREFIX, ascend_chip
+from springtide.vendors.ascend.fit import AscendFit
 from springtide.vendors.ascend.topology import closeness
 
 _ANSWERS_MAX: Final = 16384
@@ -26,7 +27,7 @@ def scores(ask: AscendAsk, columns: DeviceColumns, rows: Rows, *, loads: Float32
     """Return each row's score: the load, negated under spread, plus a network bonus."""
     is_spread = ask.node_policy == SPREAD
     signed = -loads if is_spread else loads
-    if not any(request.chip.is_networked for request in ask.all_requests()):
+    if not any(ascend_chip(request.chip).is_networked for request in ask.all_requests()):
         return signed
     bonus = _closeness(ask, columns, rows)
     # HAMi 2.10 negates the bonus with the load, so that spread prefers the worse network.
@@ -96,11 +97,11 @@ def _foreseen(ask: AscendAsk, inventory: Inventory) -> float | None:
     total = 0.0
     by_word: dict[str, list[int]] = {}
     for request in ask.all_requests():
-        if request.chip.is_networked:
+        if ascend_chip(request.chip).is_networked:
             by_word.setdefault(request.chip.word, []).append(request.count)
     for word, counts in by_word.items():
         networks = {
-            inventory.devices[position].network for position in candidates_of(word, inventory)
+            inventory.devices[position].network for position in candidate_positions(word, inventory)
         }
         if networks == {None} or not networks:
             continue
@@ -112,7 +113,7 @@ def _foreseen(ask: AscendAsk, inventory: Inventory) -> float | None:
 
 @lru_cache(maxsize=_ANSWERS_MAX)
 def _of_placement(ask: AscendAsk, view: DeviceView) -> float:
-    answer = place(ask, view)
+    answer = AscendFit(ask).place(view)
     return _SCALE * sum(_by_word(answer, view.inventory)) if isinstance(answer, Allocation) else 0.0
 
 

@@ -5,6 +5,7 @@ from typing import Final
 import msgspec
 
 from springtide.engine.placement.amounts import INT32_MAX, amount, weights_in
+from springtide.engine.placement.containers import sidecars_of
 from springtide.engine.placement.filters import Names, names_in
 from springtide.engine.placement.score import EVEN, Weights
 from springtide.engine.placement.trial import PERCENT
@@ -13,7 +14,6 @@ from springtide.model.refusal import Refusal
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
 from springtide.vendors.nvidia.geometries import ModelGeometries
 from springtide.wire.hami import keys
-from springtide.wire.hami.allocations import sidecars_of
 from springtide.wire.hami.numbers import parse_bool
 
 USE_TYPES: Final = "nvidia.com/use-gputype"

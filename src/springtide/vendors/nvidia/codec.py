@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import structs
 
 from springtide.engine.framework.requests import SPEC_CACHE_ENTRIES
+from springtide.engine.placement.containers import sidecars_of
 from springtide.engine.placement.unregistered import malformed, unreadable
 from springtide.model.device import Allocation, Device, Grant, Inventory, MigPlacement
 from springtide.model.node import Node
@@ -20,7 +21,7 @@ from springtide.vendors.nvidia.ask import request_of
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
 from springtide.vendors.nvidia.geometries import decode_instance, encode_instance
 from springtide.wire.hami import Malformed, colon, containers, keys, links, mig, register
-from springtide.wire.hami.allocations import fell_back, realigned, sidecars_of, without_ended_init
+from springtide.wire.hami.allocations import fell_back, realigned, without_ended_init
 
 REGISTER: Final = "hami.io/node-nvidia-register"
 PAIR_SCORES: Final = "hami.io/node-nvidia-score"

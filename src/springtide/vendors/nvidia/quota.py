@@ -10,6 +10,7 @@ import msgspec
 from msgspec import structs
 
 from springtide.engine.placement.collapse import collapse, peak
+from springtide.engine.placement.containers import sidecars_of
 from springtide.engine.placement.trial import PERCENT
 from springtide.model.device import Allocation, Grant
 from springtide.model.device_columns import DeviceColumns
@@ -18,7 +19,6 @@ from springtide.model.resources import AmountList
 from springtide.vendors.nvidia import mig
 from springtide.vendors.nvidia.ask import Allowance, NvidiaAsk, Request, request_of
 from springtide.vendors.nvidia.config import NvidiaConfig
-from springtide.wire.hami.allocations import sidecars_of
 
 _NOTHING = -1
 """Less than any pod takes, even one that asks for nothing of the resource."""

@@ -33,17 +33,6 @@ def realigned(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[G
     return tuple(aligned)
 
 
-def sidecars_of(pod: Pod, entries: Sequence[object], *, is_strict: bool) -> tuple[int, ...]:
-    """Return the positions of the native sidecars whose entry is not empty.
-
-    Strict mode finds none, because HAMi 2.10 treats them as ordinary init containers.
-    """
-    init = pod.spec.init_containers
-    if is_strict or not init:
-        return ()
-    return tuple(at for at, each in enumerate(init) if each.is_sidecar and entries[at])
-
-
 def without_ended_init(
     granted: tuple[Grants, ...], pod: Pod, *, is_strict: bool = False
 ) -> tuple[Grants, ...]:

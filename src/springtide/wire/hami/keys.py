@@ -8,12 +8,10 @@ NODE: Final = annotations.NODE
 BIND_PHASE: Final = annotations.BIND_PHASE
 BIND_FAILED: Final = annotations.BIND_FAILED
 
-NODE_POLICY: Final = "hami.io/node-scheduler-policy"
-DEVICE_POLICY: Final = "hami.io/gpu-scheduler-policy"
-SCORING_WEIGHTS: Final = "hami.io/device-scoring-weights"
-
-NUMA_BIND: Final = "nvidia.com/numa-bind"
-"""On a pod: devices of one NUMA node are tried together, whatever the maker."""
+NODE_POLICY: Final = annotations.NODE_POLICY
+DEVICE_POLICY: Final = annotations.DEVICE_POLICY
+SCORING_WEIGHTS: Final = annotations.SCORING_WEIGHTS
+NUMA_BIND: Final = annotations.NUMA_BIND
 
 DEVICE_CORDON: Final = "hami.io/device-cordon"
 """On a node: ids of devices that take no further work, separated by commas."""

@@ -7,13 +7,14 @@ are the ones that users find in HAMi's logs.
 import re
 from typing import Final
 
+from springtide.base.annotations import TRUE_VALUES
 from springtide.wire.hami.errors import Malformed
 
 INT32_MAX: Final = 2**31 - 1
 INT64_MAX: Final = 2**63 - 1
 
 _DIGITS: Final = re.compile(r"[+-]?[0-9]+")
-_BOOLEANS: Final = dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True) | dict.fromkeys(
+_BOOLEANS: Final = dict.fromkeys(TRUE_VALUES, True) | dict.fromkeys(
     ("0", "f", "F", "FALSE", "false", "False"), False
 )
 

@@ -50,7 +50,7 @@ _UNTYPED: Final = word_set("""
     resourceName resourceCountName resourceMemoryName resourceMemoryPercentageName resourceCoreName
     resourcePriorityName defaultMemory defaultCores defaultGPUNum overwriteEnv gpuCorePolicy
     superPod hamiVnpuCore aiCore aiCPU knownMigGeometries allowedGeometries models
-    highestTierAllowed highestTierName subGroupSize topology
+    hygon highestTierAllowed highestTierName subGroupSize topology
 """)
 _UNUSED: Final = word_set("tlsConfig clientConnection leaderElection message")
 

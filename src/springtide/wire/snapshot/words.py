@@ -52,7 +52,7 @@ _KEY_PARTS: Final = word_set("""
     accelerator agent agentpool allocate allocated allocations alpha app apps arch ascend attachable
     autoscaler batch beta bi bind biren bound by capacity capacitytype category class clients
     cloudprovider cluster completed component compute config control controller cordon core cores
-    count cpu criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum
+    count cpu criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum dcutype
     deletioncandidateofclusterautoscaler device deviceclass devices disk disrupted disruption domain
     driver drs ds ebs ephemeral failure family fluentd gang gaudi gcu generation gpu gpucores gpumem
     gputype gpuuuid group handshake hash hostname hugepages hypervisor id ignore impending index
@@ -74,7 +74,7 @@ _MODEL_PARTS: Final = word_set("""
     mlu mps npu nvidia nvl pcie pro q quadro rtx server shared super sxm tesla ti titan workstation
 """)
 _MODEL_NUMBER: Final = re.compile(
-    r"(?:[abhiklmptv]|g[bh]|mi|rtx|sxm|hbm|vir|ascend)[0-9]{1,4}[a-z]?[0-9]{0,2}"
+    r"(?:[abhiklmptvz]|g[bh]|mi|rtx|sxm|hbm|vir|ascend)[0-9]{1,4}[a-z]?[0-9]{0,2}"
     r"|[0-9]{1,3}(?:[cg]|gb|[kmg]i)|v[0-9](?:alpha|beta)[0-9]|[0-9]"
 )
 _BARE_MODEL_NUMBER: Final = re.compile(r"[0-9]{2,4}(?:[a-z][0-9]?)?")

@@ -14,7 +14,7 @@ def test_unusable_registrations_are_logged_when_first_seen() -> None:
         world.store.merge(NODES, "", node, {"metadata": {"annotations": {key: value}}})
 
     annotate("n1", REGISTRATION, "[{nonsense, a/b")
-    annotate("n1", "hami.io/node-dcu-register", "DCU-0")
+    annotate("n1", "hami.io/node-biren-register", "DCU-0")
 
     async def work() -> None:
         async with running(MemoryCluster(world.store)) as extender:
@@ -27,7 +27,7 @@ def test_unusable_registrations_are_logged_when_first_seen() -> None:
         assert [each["node"] for each in log.of("registration_unreadable")] == ["n1", "n2"]
         assert str(log.of("registration_unreadable")[0]["message"]).count(REGISTRATION) == 1
         (unsupported,) = log.of("unsupported_devices")
-        assert "Hygon DCU" in str(unsupported["message"])
+        assert "Biren GPU" in str(unsupported["message"])
         assert log.of("filter")[0]["reasons"] == {"device registration malformed": 1}
 
     run(work())

@@ -20,13 +20,13 @@ THEMES = (
 )  # fmt: skip
 
 
-@pytest.mark.parametrize(("vendor", "least"), [("nvidia", 2_400), ("ascend", 600)])
+@pytest.mark.parametrize(("vendor", "least"), [("nvidia", 2_400), ("ascend", 600), ("dcu", 450)])
 def test_we_answer_live_as_hami_did(vendor: str, least: int) -> None:
     configs = json.loads((FOLDER / "configs.json").read_text())
     scenarios = [
         each
         for each in load(FOLDER / f"{vendor}.jsonl.gz")
-        if vendor == "ascend" or each["id"].split("-")[1] in THEMES
+        if vendor != "nvidia" or each["id"].split("-")[1] in THEMES
     ]
 
     reports = [replay(scenario, configs) for scenario in scenarios]

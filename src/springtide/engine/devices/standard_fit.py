@@ -1,0 +1,229 @@
+"""HAMi's standard fit: exact placement on one node, and its vectorized form for many nodes.
+
+Devices are tried in the order of the pod's policy. Each is rejected by the first check that fails,
+and `select` chooses among the rest. A family with a topology subclasses `StandardFit`.
+"""
+
+from collections.abc import Iterator, Sequence
+from functools import lru_cache, partial
+from itertools import islice
+from typing import Final
+
+import numpy as np
+
+from springtide.engine.devices.standard_checks import STANDARD_CHECKS, DeviceCheck
+from springtide.engine.devices.standard_request import ChipRequest, ChipRequests, StandardPodRequest
+from springtide.engine.placement import checks
+from springtide.engine.placement.cells import (
+    Cells,
+    Codes,
+    joined,
+    per_row,
+    settle,
+    table,
+    without_alarm,
+)
+from springtide.engine.placement.containers import Grants, place_containers, split_independent
+from springtide.engine.placement.family import ACCEPTED, Filling, Verdicts
+from springtide.engine.placement.filling import Portions, after, in_sets, room_of, unknown
+from springtide.engine.placement.filters import type_matches
+from springtide.engine.placement.trial import (
+    INVENTORIES_MAX,
+    PERCENT,
+    Added,
+    Trial,
+    charged_positions,
+)
+from springtide.model.columns import Bool, Rows
+from springtide.model.device import Allocation, Device, DeviceView, Grant, Inventory
+from springtide.model.device_columns import DeviceColumns
+from springtide.model.refusal import Refusal
+
+_CACHE_ENTRIES: Final = 4096
+
+
+class StandardFit:
+    """Fits one pod's requests to devices. Instances are cached and hold no node state."""
+
+    device_checks: Sequence[type[DeviceCheck]] = STANDARD_CHECKS
+
+    def __init__(self, pod: StandardPodRequest) -> None:
+        self.pod = pod
+        self._checks = {
+            request: [
+                check for make in self.device_checks if (check := make(pod, request)).applies()
+            ]
+            for request in pod.all_requests()
+        }
+
+    # One node
+
+    def place(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> Allocation | Refusal:
+        """Return the devices of each container on this node, or why the pod does not fit."""
+        pod = self.pod
+        containers = place_containers(
+            pod.requests,
+            init_count=pod.init_count,
+            fresh=partial(Trial, view, ranks),
+            fit=self._fit_container,
+            sidecars=pod.sidecars,
+        )
+        if isinstance(containers, Refusal):
+            return containers
+        return Allocation(
+            family=pod.family,
+            containers=containers,
+            init_count=pod.init_count,
+            sidecars=pod.sidecars,
+        )
+
+    def search(self, request: ChipRequest, trial: Trial, order: list[int]) -> list[int] | Refusal:
+        """Return the positions that serve a request, given all candidates in order of preference."""
+        rejected: dict[int, int] = {}
+        picked = self.select(request, trial, self.passing(request, trial, order, rejected))
+        if len(picked) == request.count:
+            return picked
+        return checks.refusal_of(self.pod.family, rejected, picked=len(picked), total=len(order))
+
+    def select(self, request: ChipRequest, trial: Trial, passing: Iterator[int]) -> list[int]:
+        """Choose among the devices that pass all checks; return all of them if they are too few."""
+        return list(islice(passing, request.count))
+
+    def passing(
+        self, request: ChipRequest, trial: Trial, order: list[int], rejected: dict[int, int]
+    ) -> Iterator[int]:
+        """Yield the positions that pass all checks, and count the others by code in `rejected`."""
+        active = self._checks[request]
+        for position in order:
+            code = 0 if trial.devices[position].is_healthy else checks.UNHEALTHY
+            for check in active:
+                code = code or check.scalar(trial, position)
+            if code:
+                rejected[code] = rejected.get(code, 0) + 1
+            else:
+                yield position
+
+    def grant(self, request: ChipRequest, trial: Trial, position: int) -> Grant:
+        """Return what a request takes of a selected device."""
+        device = trial.devices[position]
+        return Grant(
+            device_id=device.id,
+            type=request.chip.word,
+            memory_mib=request.memory_on(device),
+            cores=request.granted_cores,
+        )
+
+    def _fit_container(self, trial: Trial, requests: ChipRequests) -> Grants | Refusal:
+        pod = self.pod
+        order = trial.order(
+            pod.device_policy,
+            partial(_added, requests),
+            weights=pod.weights,
+            numa_bind=pod.numa_bind,
+        )
+        charged = charged_positions(trial.inventory)
+        grants: list[Grant] = []
+        for request in requests:
+            candidates = candidate_positions(request.chip.word, trial.inventory)
+            if request.count > len(candidates):
+                return checks.node_short(pod.family)
+            picked = self.search(request, trial, [each for each in order if each in candidates])
+            if isinstance(picked, Refusal):
+                return picked
+            for position in picked:
+                grant = self.grant(request, trial, position)
+                trial.charge(charged[position], memory_mib=grant.memory_mib, cores=grant.cores)
+                grants.append(grant)
+        return tuple(grants)
+
+    # Many nodes
+
+    @without_alarm
+    def evaluate(self, columns: DeviceColumns, rows: Rows) -> Verdicts:
+        """Return each row's result, which is an upper bound if requests depend on earlier ones."""
+        pod = self.pod
+        cells = Cells(columns, rows)
+        independent, dependent = split_independent(pod.requests, pod.init_count, pod.sidecars)
+        results: Verdicts | None = None
+        for requests in dict.fromkeys(independent):
+            for index, request in enumerate(requests):
+                result = self._evaluate_request(request, cells)
+                if index:
+                    result.is_exact[:] = False
+                results = result if results is None else joined(results, result)
+        assert results is not None
+        if dependent:
+            np.logical_and(results.is_exact, ~results.fits, out=results.is_exact)
+        return results
+
+    def search_rows(self, request: ChipRequest, cells: Cells, is_candidate: Bool) -> Verdicts:
+        """Return the vectorized form of `search`; a family that overrides one overrides both."""
+        codes = self._codes(request, cells)
+        fits: Bool = per_row((codes == ACCEPTED) & is_candidate) >= request.count
+        return Verdicts(fits=fits, is_exact=np.ones(len(fits), np.bool_), codes=codes)
+
+    def is_countable(self, request: ChipRequest) -> bool:
+        """Return whether headroom follows from free slots, memory and cores alone."""
+        return True
+
+    def fill(self, columns: DeviceColumns, rows: Rows) -> Filling:
+        """Return how many such pods each row takes, if the pod has a single request."""
+        pod = self.pod
+        request, *others = pod.all_requests()
+        if others or any(pod.requests[: pod.init_count]) or not self.is_countable(request):
+            return unknown(columns, rows)
+        cells = Cells(columns, rows)
+        accepts: Bool = (self._codes(request, cells) == ACCEPTED) & _candidates(request, cells)
+        portions = Portions(
+            memory=cells.memory_asked(request.memory_mib, PERCENT),
+            cores=request.granted_cores,
+            cores_total=pod.cores_total or cells.cores_total,
+        )
+        taken = room_of(cells, portions, accepts, is_mutex=pod.is_mutex)
+        is_known = ~columns.repeats[rows]
+        if request.count > 1:
+            taken, is_even = in_sets(taken, accepts, size=request.count)
+            is_known &= is_even
+        return Filling(
+            counts=taken.sum(axis=1) // request.count,
+            is_known=is_known,
+            after=after(columns, cells, portions, taken),
+        )
+
+    def _evaluate_request(self, request: ChipRequest, cells: Cells) -> Verdicts:
+        is_candidate = _candidates(request, cells)
+        results = self.search_rows(request, cells, is_candidate)
+        is_short: Bool = per_row(is_candidate) < request.count
+        whole = ((is_short, checks.NODE_SHORT), (cells.inventory < 0, checks.UNREGISTERED))
+        settle(results, is_candidate, whole)
+        return results
+
+    def _codes(self, request: ChipRequest, cells: Cells) -> Codes:
+        codes = cells.unhealthy()
+        for check in self._checks[request]:
+            check.vector(cells, codes)
+        return codes
+
+
+@lru_cache(maxsize=INVENTORIES_MAX)
+def candidate_positions(word: str, inventory: Inventory) -> frozenset[int]:
+    """Return the devices whose type contains the word, so `Ascend910B4` matches `Ascend910B4-1`."""
+    devices = enumerate(inventory.devices)
+    return frozenset(position for position, device in devices if type_matches(word, device.type))
+
+
+def _candidates(request: ChipRequest, cells: Cells) -> Bool:
+    return cells.candidates(_type_table(request.chip.word, tuple(cells.columns.types.values)))
+
+
+@lru_cache(maxsize=_CACHE_ENTRIES)
+def _type_table(word: str, types: tuple[str, ...]) -> Bool:
+    return table([type_matches(word, name) for name in types])
+
+
+def _added(requests: ChipRequests, device: Device) -> Added | None:
+    # HAMi adds a request to a device's load only if the types are exactly equal.
+    for request in requests:
+        if request.chip.word == device.type:
+            return Added(1, request.cores, request.memory_on(device))
+    return None

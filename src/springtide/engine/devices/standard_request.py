@@ -1,0 +1,96 @@
+"""The configuration and the parsed requests of a standard device family."""
+
+import msgspec
+
+from springtide.engine.placement.filters import Names
+from springtide.engine.placement.order import MUTEX, has_token
+from springtide.engine.placement.score import EVEN, Weights
+from springtide.engine.placement.trial import PERCENT
+from springtide.model.device import Device
+
+
+class ChipConfig(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
+    """The resource names of one chip model, as in HAMi's device configuration.
+
+    `word` is HAMi's common word: a device serves the chip's requests if its type contains the word.
+    """
+
+    word: str = msgspec.field(name="commonWord", default="")
+    count_name: str = msgspec.field(name="resourceCountName", default="")
+    memory_name: str = msgspec.field(name="resourceMemoryName", default="")
+    cores_name: str = msgspec.field(name="resourceCoreName", default="")
+    memory_factor: int = msgspec.field(name="memoryFactor", default=1)
+
+    @property
+    def memory_unit_mib(self) -> int:
+        """Return the MiB in one unit of the memory resource."""
+        return max(self.memory_factor, 1)
+
+
+class ChipRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
+    """One container's request for one chip model. Amounts are per device; memory 0 means all."""
+
+    chip: ChipConfig
+    count: int
+    memory_mib: int = 0
+    cores: int = 0
+    use_ids: Names = None
+    avoid_ids: Names = None
+    use_types: Names = None
+    avoid_types: Names = None
+
+    @property
+    def granted_cores(self) -> int:
+        """Return the cores that the request takes of each device."""
+        return min(self.cores, PERCENT)
+
+    @property
+    def reads_ids(self) -> bool:
+        """Return whether the request selects or excludes devices by ID."""
+        return self.use_ids is not None or self.avoid_ids is not None
+
+    def memory_on(self, device: Device) -> int:
+        """Return the MiB that the request takes of this device."""
+        return self.memory_mib or device.memory_mib
+
+
+ChipRequests = tuple[ChipRequest, ...]
+"""The requests of one container, one per chip model."""
+
+
+class StandardPodRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
+    """A pod's policies and the requests of each container (None if it has none), init ones first."""
+
+    family: str
+    requests: tuple[ChipRequests | None, ...]
+    init_count: int = 0
+    sidecars: tuple[int, ...] = ()
+    node_policy: str
+    device_policy: str
+    weights: Weights = EVEN
+    numa_bind: bool = False
+    is_strict: bool = False
+
+    @property
+    def names_devices(self) -> bool:
+        """Return whether the pod requires devices by ID, which no future node can have."""
+        return any(request.use_ids is not None for request in self.all_requests())
+
+    @property
+    def reads_ids(self) -> bool:
+        """Return whether devices that differ only in their IDs may give different results."""
+        return any(request.reads_ids for request in self.all_requests())
+
+    @property
+    def is_mutex(self) -> bool:
+        """Return whether the pod accepts only unused devices."""
+        return has_token(self.device_policy, MUTEX)
+
+    @property
+    def cores_total(self) -> int:
+        """Return the cores that every device counts as having, or 0 for its registered number."""
+        return 0
+
+    def all_requests(self) -> list[ChipRequest]:
+        """Return the requests of all containers."""
+        return [request for requests in self.requests for request in requests or ()]
