@@ -148,6 +148,7 @@ spec:
                       type: string
                       enum:
                       - Ascend
+                      - DCU
                       - NVIDIA
                     count:
                       description: How many such devices a node has.
@@ -421,6 +422,7 @@ spec:
                           type: string
                           enum:
                           - Ascend
+                          - DCU
                           - NVIDIA
                         count:
                           description: How many such devices a node has.

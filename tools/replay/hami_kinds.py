@@ -55,7 +55,7 @@ class MakeKind(Protocol):
 
 def kinds_of(vendor: str, config: str, flags: Json, *, is_strict: bool = False) -> tuple[Kind, ...]:
     """Return the families of a recording, by the word that its scenario ids begin with."""
-    makers = [_KINDS[vendor]] if vendor in _KINDS else _KINDS.values()
+    makers = [_KINDS[vendor]] if vendor in _KINDS else (_nvidia, _ascend)
     return tuple(make(config, flags, is_strict=is_strict) for make in makers)
 
 

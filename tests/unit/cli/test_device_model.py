@@ -119,6 +119,29 @@ def test_an_unsupported_vendor_makes_the_result_incomplete(cli, command, case, v
     assert cli(command, case, "--device-model", "plain")["problems"] == []
 
 
+@pytest.mark.parametrize("flags", [[], ["--anonymise"]])
+@pytest.mark.parametrize(
+    ("annotation", "fitting"),
+    [
+        ("use-dcutype: Z100", 1),
+        ("use-dcutype: K100", 0),
+        ("use-gpuuuid: DCU-0", 1),
+        ("nouse-gpuuuid: DCU-0", 0),
+    ],
+)
+def test_dcu_annotations_survive_a_snapshot(tmp_path, capsys, flags, annotation, fitting):
+    text = (CASES / "other-vendor-false-no" / "cluster.yaml").read_text()
+    source, saved = tmp_path / "cluster.yaml", str(tmp_path / "saved.json")
+    source.write_text(text.replace("uid: uid-dcu", f"annotations: {{hygon.com/{annotation}}}"))
+    config = CASES.parent / "recorded" / "cluster-dump" / "hami-device-config.yaml"
+    run(["snapshot", str(source), str(config), "-o", saved, *flags])
+    capsys.readouterr()
+
+    run(["plan", saved, "-o", "json"])
+
+    assert fit_now(json.loads(capsys.readouterr().out)) == fitting
+
+
 def test_a_dcu_does_not_fit_a_node_without_it(cli):
     assert fit_now(cli("plan", "other-vendor-false-yes")) == 0
 

@@ -329,7 +329,10 @@ class StandardFamily:
 
     def _container_requests(self, container: Container, pod: Pod) -> ChipRequests | Refusal:
         found = []
+        named = _named_resources(pod.spec)
         for chip in self.chips:
+            if named.isdisjoint((chip.count_name, chip.memory_name, chip.cores_name)):
+                continue
             request = self.parse_request(container, chip)
             if isinstance(request, Refusal):
                 return request
@@ -446,7 +449,9 @@ class StandardFamily:
                 by_chip.append(granted)
         if not by_chip:
             return None
-        merged = tuple([sum(each, ()) for each in zip_longest(*by_chip, fillvalue=())])
+        merged = by_chip[0]
+        for granted in by_chip[1:]:
+            merged = tuple(a + b for a, b in zip_longest(merged, granted, fillvalue=()))
         return Allocation(
             family=self.name,
             containers=merged,

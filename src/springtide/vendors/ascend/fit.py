@@ -45,7 +45,7 @@ class AscendFit(StandardFit):
         if request.count == 1 or not ascend_chip(request.chip).is_networked:
             return super().select(request, trial, passing)
         candidates = candidate_positions(request.chip.word, trial.inventory)
-        if any(trial.devices[position].network is None for position in candidates):
+        if None in [trial.devices[position].network for position in candidates]:
             return super().select(request, trial, passing)
         return topology.nearest(trial.devices, list(passing), request.count)
 

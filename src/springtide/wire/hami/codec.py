@@ -36,7 +36,7 @@ class HamiCodec(msgspec.Struct, frozen=True):
 
     def keys(self, word: str) -> tuple[str, ...]:
         """Return the key of the permanent record, then that of the device plugin's work list."""
-        prefix = self.prefix.format(word=word)
+        prefix = self.prefix.replace("{word}", word)
         return f"{prefix}-allocated", f"{prefix}-to-allocate"
 
     def encode(self, word: str, granted: Sequence[Grants]) -> dict[str, str]:
