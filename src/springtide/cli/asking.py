@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.planner import Onlooker
+from springtide.apps.planner.onlooker import Onlooker
 from springtide.apps.why import WhyReport
 from springtide.apps.why.asked import Names
 from springtide.base.telling import Level

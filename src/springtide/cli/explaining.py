@@ -5,8 +5,8 @@ from typing import assert_never
 import msgspec
 
 from springtide.apps.groups import resolve_groups
-from springtide.apps.planner import Onlooker
 from springtide.apps.planner.families import Policies
+from springtide.apps.planner.onlooker import Onlooker
 from springtide.apps.why import Request, WhyReport, run
 from springtide.apps.why.asked import Names
 from springtide.base.clock import Clock

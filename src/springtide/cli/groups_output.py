@@ -6,7 +6,7 @@ from typing import Final, Literal
 import click
 
 from springtide.apps.groups.discovery import discover
-from springtide.apps.planner.compose import problem_reports
+from springtide.apps.planner.shared_report import problem_reports
 from springtide.base.escaping import escape_controls
 from springtide.cli import formats
 from springtide.cli.endings import USAGE, Ended

@@ -5,7 +5,7 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from springtide.apps.planner import Onlooker
+from springtide.apps.planner.onlooker import Onlooker
 from springtide.base.clock import Clock
 from springtide.base.telling import Level
 from springtide.cli.options import Cluster

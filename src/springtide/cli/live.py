@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from springtide.apps.planner import Onlooker
+from springtide.apps.planner.onlooker import Onlooker
 from springtide.base.progress import Progress
 from springtide.cli.endings import DENIED, UNREACHABLE, USAGE, Ended
 from springtide.cli.options import Cluster

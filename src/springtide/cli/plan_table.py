@@ -11,13 +11,8 @@ import click
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.planner.report import (
-    NodeReport,
-    NotEvaluated,
-    PlanReport,
-    ProblemReport,
-    StuckReport,
-)
+from springtide.apps.planner.report import NodeReport, PlanReport, StuckReport
+from springtide.apps.planner.shared_report import NotEvaluated, ProblemReport
 from springtide.cli.layout import paragraph, table
 from springtide.cli.names import listed, workloads
 

@@ -5,9 +5,10 @@ from typing import Literal, assert_never
 import msgspec
 
 from springtide.apps.groups import resolve_groups
-from springtide.apps.planner import Onlooker, PlanReport, Request, run
+from springtide.apps.planner import PlanReport, Request, run
 from springtide.apps.planner.families import Policies
-from springtide.apps.planner.report import ExtenderReport
+from springtide.apps.planner.onlooker import Onlooker
+from springtide.apps.planner.shared_report import ExtenderReport
 from springtide.apps.planner.spending import Calls
 from springtide.base.clock import Clock
 from springtide.base.names import CPU, MEMORY

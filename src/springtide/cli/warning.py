@@ -5,7 +5,7 @@ from typing import Final
 
 import click
 
-from springtide.apps.planner.report import ProblemReport
+from springtide.apps.planner.shared_report import ProblemReport
 from springtide.base.escaping import escape_controls
 from springtide.cli.layout import paragraph
 from springtide.cli.plan_table import problem_text

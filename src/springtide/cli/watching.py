@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from springtide.apps.planner import Onlooker
+from springtide.apps.planner.onlooker import Onlooker
 from springtide.cli.progress import on_terminal
 from springtide.cli.verbosity import teller
 

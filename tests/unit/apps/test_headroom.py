@@ -9,7 +9,7 @@ from springtide.apps.headroom import HeadroomReport, Request, run
 from springtide.apps.headroom.pools import UnknownLabel
 from springtide.apps.headroom.report import AskReport
 from springtide.apps.headroom.written import InvalidAsk
-from springtide.apps.planner.report import GangPlaces
+from springtide.apps.planner.shared_report import GangPlaces
 from springtide.base.selectors import compile_selector, label_selector
 from springtide.base.taints import Taint
 from springtide.model.gang import GangApi

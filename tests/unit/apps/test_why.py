@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.planner.report import GangPlaces
+from springtide.apps.planner.shared_report import GangPlaces
 from springtide.apps.why import Request, WhyReport, run
 from springtide.apps.why.asked import Names, UnknownPod
 from springtide.apps.why.report import PodWhy, State

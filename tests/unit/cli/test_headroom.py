@@ -17,7 +17,7 @@ from springtide.apps.headroom.report import (
     PoolReport,
     PoolRoom,
 )
-from springtide.apps.planner.report import InputReport, ProblemReport
+from springtide.apps.planner.shared_report import InputReport, ProblemReport
 from springtide.cli import headroom_chart, headroom_svg
 from springtide.cli.headroom_table import ROWS_MAX, Style, Times, render
 from springtide.cli.main import run

@@ -4,17 +4,19 @@ import click
 import pytest
 
 from springtide.apps.planner.report import (
-    ApartPod,
     FittingPod,
     GangReport,
     GroupReport,
+    NodeReport,
+    PlanReport,
+    StuckReport,
+)
+from springtide.apps.planner.shared_report import (
+    ApartPod,
     GroupVerdict,
     InputReport,
-    NodeReport,
     NotEvaluated,
-    PlanReport,
     ProblemReport,
-    StuckReport,
 )
 from springtide.cli.plan_table import ROWS_MAX, Style, Times, problem_text, render
 

@@ -9,7 +9,7 @@ import click
 import pytest
 
 from springtide.apps.headroom.report import LimitReport
-from springtide.apps.planner.report import ApartPod, InputReport
+from springtide.apps.planner.shared_report import ApartPod, InputReport
 from springtide.apps.replay.report import (
     ChangesReport,
     DecisionReport,

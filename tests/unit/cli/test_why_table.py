@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import click
 
-from springtide.apps.planner.report import GroupVerdict, InputReport
+from springtide.apps.planner.shared_report import GroupVerdict, InputReport
 from springtide.apps.why.report import (
     ChangeReport,
     DeviceReport,

@@ -12,8 +12,7 @@ from springtide.apps.headroom.limits import limits_by_pool
 from springtide.apps.headroom.occupancy import occupancy
 from springtide.apps.headroom.pools import Pools
 from springtide.apps.headroom.report import AskReport, HeadroomReport, PoolReport, PoolRoom
-from springtide.apps.planner.compose import problem_reports
-from springtide.apps.planner.report import GangPlaces, InputReport
+from springtide.apps.planner.shared_report import GangPlaces, InputReport, problem_reports
 from springtide.engine.headroom import Room
 from springtide.model.ledger import Ledger
 from springtide.model.problem import Problem

@@ -12,20 +12,22 @@ from springtide.apps.planner.device_problems import NO_EXTENDER
 from springtide.apps.planner.gang_report import gang_report, held_back, limited_by
 from springtide.apps.planner.picture import Picture
 from springtide.apps.planner.report import (
-    ApartPod,
-    ExtenderReport,
     FittingPod,
     GangReport,
     GroupReport,
-    GroupVerdict,
-    InputReport,
     NodeReport,
-    NotEvaluated,
     PlanReport,
-    ProblemReport,
     QuotaReport,
     ReasonReport,
     StuckReport,
+)
+from springtide.apps.planner.shared_report import (
+    ApartPod,
+    ExtenderReport,
+    GroupVerdict,
+    InputReport,
+    not_evaluated,
+    problem_reports,
 )
 from springtide.apps.planner.words import are, counted, fit, joined, with_detail
 from springtide.engine.capacity.events import not_triggered
@@ -39,15 +41,6 @@ from springtide.model.refusal import Refusal
 OBJECTIONS_MAX: Final = 3
 # How the engine begins the reason of a group that lost only by its place in the input.
 EQUAL: Final = "as good as "
-
-# Pod fields that no rule here reads yet, to kube-scheduler's plugin that does.
-_RULES: Final = {
-    "topologySpreadConstraints.preferred": "PodTopologySpread",
-    "affinity.preferred": "NodeAffinity, InterPodAffinity",
-    "volumes.persistentVolumeClaim": "VolumeBinding",
-    "volumes.disk": "NodeVolumeLimits",
-    "resourceClaims": "DynamicResources",
-}
 
 
 def compose(
@@ -90,20 +83,6 @@ def compose(
         extenders=extenders,
         problems=problem_reports(problems),
         input=read,
-    )
-
-
-def problem_reports(problems: Iterable[Problem]) -> tuple[ProblemReport, ...]:
-    """Return the problems of the input as the answer has them."""
-    return tuple(
-        ProblemReport(
-            source=item.source,
-            object=item.object,
-            field=item.field,
-            message=item.message,
-            is_blocking=item.is_blocking,
-        )
-        for item in problems
     )
 
 
@@ -352,17 +331,3 @@ def _merged(items: Iterable[StuckReport]) -> tuple[StuckReport, ...]:
     for item in items:
         found.setdefault(replace(item, pods=()), []).extend(item.pods)
     return tuple(replace(item, pods=tuple(pods)) for item, pods in found.items())
-
-
-def not_evaluated(pods: Sequence[Pod]) -> tuple[NotEvaluated, ...]:
-    """Return the fields of these pods that take part in scheduling but were not looked at."""
-    counts = Counter(field for pod in pods for field in pod.spec.fields)
-    return tuple(
-        NotEvaluated(
-            field=field,
-            rule=_RULES.get(field, ""),
-            is_required=not field.endswith(".preferred"),
-            pods=count,
-        )
-        for field, count in sorted(counts.items())
-    )

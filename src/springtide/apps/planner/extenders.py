@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from springtide.apps.planner.report import ExtenderReport
+from springtide.apps.planner.shared_report import ExtenderReport
 from springtide.engine.framework.requests import resource_names
 from springtide.engine.placement.extenders import Failed
 from springtide.engine.placement.family import DeviceFamily

@@ -5,7 +5,7 @@ A pod that fits is not started while its gang is short.
 
 from collections.abc import Iterable, Iterator
 
-from springtide.apps.planner.report import GangPlaces
+from springtide.apps.planner.shared_report import GangPlaces
 from springtide.engine.gang.ground import StandingNodes
 from springtide.engine.gang.shortfall import shortfall
 from springtide.model.gang import Gang

@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from springtide.apps.planner.report import GangReport, GroupVerdict, TaskReport
+from springtide.apps.planner.report import GangReport, TaskReport
+from springtide.apps.planner.shared_report import GroupVerdict
 from springtide.apps.planner.words import counted, fit, joined
 from springtide.apps.planner.words import with_detail as told
 from springtide.engine.capacity.explain import LIMIT

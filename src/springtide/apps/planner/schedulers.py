@@ -20,7 +20,7 @@ from springtide.model.problem import Problem
 from springtide.model.resource_claims import DeviceObjects
 from springtide.model.selecting import Selecting
 from springtide.model.storage import Storage
-from springtide.wire.configurations import Given
+from springtide.wire.configurations import SCHEDULER_KIND, Given
 
 UNSELECTED: Final = (
     "The scheduler spreads pods by default that a service or their controller selects, but the input "
@@ -64,10 +64,55 @@ def schedulers(
     managed = [name for family in families.values() for name in family.resource_names()]
     if given is None:
         return Schedulers(framework=default_rules(managed, objects))
-    # Few inputs have a configuration, and every start would pay for loading what sets it up.
-    from springtide.apps.planner.configured import configured  # noqa: PLC0415
-
     return configured(given, objects, managed)
+
+
+def configured(
+    given: Given, objects: Claimable, device_resources: Iterable[str] = ()
+) -> Schedulers:
+    """Return whose rules judge, or raise InvalidDocument if the scheduler does not start."""
+    # Imported late to keep start-up fast: few inputs have a scheduler configuration.
+    from springtide.engine.framework.profiles import TOPOLOGY_SPREAD, CannotSetUp, set_up  # noqa: PLC0415
+    from springtide.wire.kubescheduler import CONSTRUCTION_FAULTS, refusal  # noqa: PLC0415
+
+    try:
+        scheduler = set_up(given.configuration, CONSTRUCTION_FAULTS)
+    except CannotSetUp as error:
+        raise refusal(given, error.path, error.text) from error
+    by_name = {profile.name: objects.framework(profile.framework) for profile in scheduler.profiles}
+    return Schedulers(
+        framework=default_rules(
+            (*device_resources, *given.configuration.ignored_by_scheduler), objects
+        ),
+        by_name=by_name,
+        managed=frozenset(
+            each.name
+            for extender in given.configuration.extenders
+            for each in extender.managed_resources
+        ),
+        spreading=frozenset(
+            each.name
+            for each in scheduler.profiles
+            if any(constraint.is_hard for constraint in each.framework.default_spread)
+            and TOPOLOGY_SPREAD in (each.framework.filters or (TOPOLOGY_SPREAD,))
+        ),
+        problems=tuple(
+            _overridden_resources(given, index, each.replaced)
+            for index, each in enumerate(scheduler.profiles)
+            if each.replaced
+        ),
+    )
+
+
+def _overridden_resources(given: Given, index: int, names: Iterable[str]) -> Problem:
+    return Problem(
+        source=given.origin.label,
+        object=SCHEDULER_KIND,
+        field=f"profiles[{index}].pluginConfig",
+        message=f"ignoredResources of NodeResourcesFit has no effect for {', '.join(names)}, because "
+        "kube-scheduler takes those of the extenders instead; add them to managedResources of an "
+        "extender, or to ignoredResourceGroups.",
+    )
 
 
 def default_rules(ignored: Iterable[str], objects: Claimable) -> Framework:

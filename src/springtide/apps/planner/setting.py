@@ -2,7 +2,7 @@
 
 from springtide.apps.planner import inspection
 from springtide.apps.planner.families import Policies, families
-from springtide.apps.planner.report import InputReport
+from springtide.apps.planner.shared_report import InputReport
 from springtide.base.errors import SpringtideError
 from springtide.engine.placement.configured import InvalidConfig
 from springtide.engine.placement.family import DeviceFamily

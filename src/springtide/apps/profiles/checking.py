@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
-from springtide.apps.planner.compose import problem_reports
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.setting import families_of, input_report
+from springtide.apps.planner.shared_report import problem_reports
 from springtide.apps.profiles.report import NodeVerdict, ProfileReport, ProfilesReport, Verdict
 from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.profiles.comparing import Registered, compared

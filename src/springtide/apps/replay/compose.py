@@ -6,8 +6,12 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.planner.compose import not_evaluated, problem_reports
-from springtide.apps.planner.report import ApartPod, InputReport
+from springtide.apps.planner.shared_report import (
+    ApartPod,
+    InputReport,
+    not_evaluated,
+    problem_reports,
+)
 from springtide.apps.replay.report import (
     ChangesReport,
     DecisionReport,

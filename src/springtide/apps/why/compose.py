@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from springtide.apps.planner.gang_places import sentence as sentence_of
-from springtide.apps.planner.report import GangPlaces, GroupVerdict
+from springtide.apps.planner.shared_report import GangPlaces, GroupVerdict
 from springtide.apps.planner.stage import Stage
 from springtide.apps.why.asked import Asked
 from springtide.apps.why.report import (

@@ -10,7 +10,7 @@ from typing import Literal
 
 import msgspec
 
-from springtide.apps.planner.report import (
+from springtide.apps.planner.shared_report import (
     ExtenderReport,
     GangPlaces,
     GroupVerdict,

@@ -6,7 +6,6 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.planner.completeness import is_complete, missing_objects, scope_problems
-from springtide.apps.planner.compose import not_evaluated, problem_reports
 from springtide.apps.planner.device_problems import device_problems, webhook_remedy
 from springtide.apps.planner.families import Policies
 from springtide.apps.planner.gang_places import Standing
@@ -14,6 +13,7 @@ from springtide.apps.planner.onlooker import NOBODY, Onlooker
 from springtide.apps.planner.remedies import remedy
 from springtide.apps.planner.schedulers import scheduler_notes
 from springtide.apps.planner.setting import input_report
+from springtide.apps.planner.shared_report import not_evaluated, problem_reports
 from springtide.apps.planner.stage import Stage, staged
 from springtide.apps.why.asked import Asked, Names, asked
 from springtide.apps.why.compose import Told, at_rest, told
