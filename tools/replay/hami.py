@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from springtide.base.annotations import NODE
 from springtide.base.names import is_extended_resource
 from springtide.engine.placement.admission import EXCEEDED, admitted, denial
 from springtide.engine.placement.classes import PodClass
@@ -42,7 +43,7 @@ from tools.replay.hami_kinds import Json, kinds_of
 from tools.replay.hami_nodes import Nodes
 from tools.replay.hami_report import DIFFERENCES, Report, Skip
 from tools.replay.hami_simulating import Simulating
-from tools.replay.hami_state import NODE, State, registered_ledger
+from tools.replay.hami_state import State
 
 __all__ = ["DIFFERENCES", "Report", "World", "load", "replay", "replay_scenario"]
 
@@ -136,6 +137,7 @@ class World:
             raise Skip("crash")
         for quota in scenario["quotas"]:
             self.state.limits.set(quota)
+        self.state.sync_quotas()
         names = {self.nodes.add(node) for node in scenario["nodes"]}
         self.nodes.register(registered["devices"], refreshed=names)
 
@@ -179,6 +181,9 @@ class World:
         for outcome in outcomes:
             if outcome["result"] == "panic":
                 raise Skip("crash")
+            if answers and step["do"] == "schedule":
+                # Outcomes are alternatives: admission must not see the previous one's quota charge.
+                self.state.untrack(self._decoded(step["pod"]).uid)
             self.compare.found = []
             performers[step["do"]](step, outcome)
             if "usage" in outcome:
@@ -211,12 +216,12 @@ class World:
 
     def _schedule_pod(self, pod: Pod, step: Json, outcome: Json) -> None:
         self.pods[pod.key] = pod
-        wanted = self.state.classifier.classify(pod)
+        wanted = self.state.live.class_of(pod)
         if wanted.asks and wanted.refusal is None and outcome["result"] == "passed":
             raise Skip("spelling")
         if not wanted.asks and wanted.refusal is None:
             self.compare.expect("result", outcome["result"], "passed")
-            self._track(pod)
+            self.state.track(pod)
             return
         self.state.untrack(pod.uid)
         if wanted.refusal is not None:
@@ -257,7 +262,7 @@ class World:
             phase="Running" if is_bound else pod.phase,
         )
         self.pods[pod.key] = placed
-        self._track(placed)
+        self.state.track(placed)
 
     def _simulate(self, step: Json, outcome: Json) -> None:
         pod = self._pod_of(step)
@@ -265,7 +270,7 @@ class World:
             self.compare.expect("webhook", outcome.get("webhook", {}).get("message"), pod.text)
             return
         assert pod is not None
-        wanted = self.state.classifier.classify(pod)
+        wanted = self.state.live.class_of(pod)
         if wanted.refusal is not None:
             self.compare.senseless(wanted.refusal, pod, outcome)
         elif not wanted.asks:
@@ -288,16 +293,16 @@ class World:
         self.compare.failed(failed, outcome.get("failedNodes"))
 
     def _compare_simulated(self, wanted: PodClass, step: Json, outcome: Json) -> None:
-        registered: dict[str, dict[str, Inventory]] = {}
+        templates = State(self.families, is_strict=self.state.is_strict)
         malformed: dict[str, Refusal] = {}
         for name, kind, answer in self.nodes.templates(step["nodes"]):
             if isinstance(answer, Inventory):
-                registered.setdefault(name, {})[kind.family.name] = answer
+                templates.registered.setdefault(name, {})[kind.family.name] = answer
             else:
                 malformed[name] = answer
-        ledger = registered_ledger(registered)
-        ledger.quotas = self.state.ledger.quotas
-        deciding = self._deciding(self.state.tables_over(ledger))
+        templates.sync_nodes()
+        templates.ledger.quotas = self.state.ledger.quotas
+        deciding = self._deciding(templates.tables)
         names = [node["metadata"]["name"] for node in step["nodes"]]
         answers = deciding.answers(wanted, names)
         for name in malformed:
@@ -320,8 +325,8 @@ class World:
             raise Skip("terminating")
         if pod.is_init_done:
             raise Skip("init ended")
-        self._track(pod)
-        is_tracked = pod.uid in self.state.tracked
+        self.state.track(pod)
+        is_tracked = self.state.is_tracked(pod)
         if not outcome["tracked"] and is_tracked and len(allocations_of(pod)) > 1:
             raise Skip("other family")
         self.compare.expect("tracked", outcome["tracked"], is_tracked)
@@ -333,9 +338,9 @@ class World:
             return
         pod = self._with_status(pod, step)
         self.pods[pod.key] = pod
-        if pod.uid in self.state.tracked or not pod.is_terminating:
-            self._track(pod)
-        self.compare.expect("tracked", outcome["tracked"], pod.uid in self.state.tracked)
+        if pod.uid in self.state.delivered or not pod.is_terminating:
+            self.state.track(pod)
+        self.compare.expect("tracked", outcome["tracked"], self.state.is_tracked(pod))
 
     def _with_status(self, pod: Pod, step: Json) -> Pod:
         status = step.get("status", {})
@@ -369,7 +374,7 @@ class World:
         del outcome
         limits = self.state.limits
         (limits.set if step["do"] == "setQuota" else limits.delete)(step["quota"])
-        self.state.recount()
+        self.state.sync_quotas()
 
     # Taking over
 
@@ -440,17 +445,6 @@ class World:
 
     def _decoded(self, pod: Json) -> Pod:
         return to_pod(schema_pod(pod), self.parts)
-
-    # Accounting
-
-    def _track(self, pod: Pod) -> None:
-        """Count what the pod holds from now on, by HAMi's rules of who is counted."""
-        self.state.tracked.pop(pod.uid, None)
-        if NODE in pod.annotations and not pod.is_finished:
-            if pod.annotations.get("hami.io/bind-phase") == "failed" and not pod.node_name:
-                raise Skip("failed bind")
-            self.state.track(pod)
-        self.state.recount()
 
 
 def _key(pod: Any) -> str:

@@ -156,8 +156,11 @@ class Comparison:
         """Compare the use of every card."""
         self.state.ledger.check()
         expected, ours = self._known_cards(recorded), usage_of(self.state.ledger)
-        if expected != ours and usage_of(self.state.as_hami_reads()) == expected:
-            raise Skip("padding")
+        if expected != ours and not self.state.reads_short:
+            self.state.reread(reads_short=True)
+            if usage_of(self.state.ledger) == expected:
+                raise Skip("padding")
+            self.state.reread(reads_short=False)
         self.expect("usage", expected, ours)
 
     def quotas(self, recorded: Json) -> None:
@@ -169,8 +172,7 @@ class Comparison:
         """Return whether our use of cards is the recorded one, if need be as HAMi reads lists."""
         expected = self._known_cards(recorded["usage"])
         if usage_of(self.state.ledger) != expected:
-            self.state.reads_short = True
-            self.state.recount()
+            self.state.reread(reads_short=True)
         used = self.state.limits.recorded_form(self.state.ledger.quotas)
         is_charged = used == self.state.limits.known(recorded["quota"])
         return is_charged and usage_of(self.state.ledger) == expected

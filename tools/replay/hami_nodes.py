@@ -110,7 +110,7 @@ class Nodes:
         for name in self.raw:
             for kind in self._kinds:
                 self._register(name, kind, devices.get(name, {}), is_refreshed=name in refreshed)
-        self._state.recount()
+        self._state.sync_nodes()
 
     def _register(self, name: str, kind: Kind, held: Json, *, is_refreshed: bool) -> None:
         node = self.raw[name]

@@ -33,7 +33,6 @@ DIFFERENCES: Final = (
     Difference("other family", "What another family wrote unreadably does not hide our cards."),
     Difference("terminating", "A pod that is being deleted holds its cards until it is gone."),
     Difference("init ended", "Ended init containers cost nothing, after a restart either."),
-    Difference("failed bind", "A pod that waits again after a failed bind holds nothing."),
     Difference("other families", "Pods and nodes of families that are not built yet."),
     Difference("several families on a node", "Each family scores its own devices."),
     Difference("registered by others", "A node registers family by family; HAMi says too few."),

@@ -1,161 +1,104 @@
-"""Who holds what in a replayed scenario: our ledger, and the class tables over it.
+"""The device state of a replayed scenario, tracked by the extender's own `Live`.
 
-The ledger follows what changes, so that tables are refreshed as they are in a live cluster. Where
-HAMi's state differs by a listed rule it is taken over, and both of us decide on from there.
+Pods go through its informer handlers. Nodes are registered when the recording shows that HAMi
+registered them; `hami_live` replays the registration itself.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 from msgspec import structs
 
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier
+from springtide.base.annotations import NODE
+from springtide.engine.live import Live, LiveSettings
 from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.placement.tables import Tables
-from springtide.model.device import Allocation, Inventory, Share
-from springtide.model.ledger import Holding, Ledger
+from springtide.model.device import Allocation, Inventory
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.model.quotas import Quotas
-from springtide.model.refusal import Refusal
-from springtide.model.resources import AmountList
 from tools.replay.hami_quotas import QuotaLimits
 
-NODE: Final = "hami.io/vgpu-node"
-NO_RULES: Final = FrameworkConfig(filters=(), pre_filters=frozenset())
-"""Devices alone decide: HAMi's scheduler is asked about nothing else."""
-
-Seen = Callable[[Pod, Allocation, DeviceFamily], Allocation]
-Inventories = Mapping[str, Mapping[str, Inventory]]
-"""The devices of nodes, by node and family."""
+NOW_S: Final = 0.0
+"""The clock stands still, so no reservation expires."""
 
 
 class State:
-    """Which nodes are registered, which pods are counted, and the ledger that follows from it.
+    """Feeds a scenario's pods, nodes and quotas to the product.
 
-    `foreign` are the nodes with devices of families that we do not know. `unpadded` are the pods whose allocation HAMi wrote without the entries of containers without
-    cards; with `reads_short` such lists count as HAMi reads them.
+    `foreign` are the nodes with devices of unsupported families. `unpadded` are the pods whose
+    allocation HAMi wrote without entries for containers that have no devices. With `reads_short`,
+    those pods hold what HAMi reads back from such a list.
     """
 
     def __init__(self, families: Mapping[str, DeviceFamily], *, is_strict: bool = False) -> None:
         self.families = families
-        self._is_strict = is_strict
+        self.is_strict = is_strict
+        self.live = Live(families, LiveSettings())
+        self.ledger = self.live.ledger
+        self.tables = self.live.choosing.tables
+        if is_strict:
+            self.tables = Tables(self.ledger, self.tables.framework, families, is_strict=True)
         self.registered: dict[str, dict[str, Inventory]] = {}
         self.foreign: set[str] = set()
-        self.tracked: dict[str, Pod] = {}
         self.unpadded: set[str] = set()
         self.reads_short = False
         self.limits = QuotaLimits(families.values())
-        self._known = self._ground()
-        self._set_up()
+        self.delivered: dict[str, Pod] = {}
 
-    def _ground(self) -> object:
-        """Return what a ledger is made for: all that cannot come and go in it."""
-        registered = {name: dict(found) for name, found in self.registered.items()}
-        return registered, self.limits.scaled(), list(self._standing(self._read))
+    def sync_nodes(self) -> None:
+        """Apply `registered` to the ledger."""
+        for name in dict.fromkeys((*self.ledger.rows, *self.registered)):
+            self.live.holders.seat(Node(name=name), dict(self.registered.get(name, {})), ())
 
-    def _set_up(self) -> None:
-        self.ledger = registered_ledger(self.registered)
-        self.ledger.quotas = Quotas(self.limits.scaled())
-        for namespace, charges in self._standing(self._read):
-            self.ledger.quotas.stand(namespace, charges)
-        self.tables = self.tables_over(self.ledger)
-        self.classifier = Classifier(self.families, quotas=self.ledger.quotas)
-
-    def tables_over(self, ledger: Ledger) -> Tables:
-        """Return class tables over a ledger, by which devices alone decide."""
-        return Tables(ledger, Framework(NO_RULES), self.families, is_strict=self._is_strict)
+    def sync_quotas(self) -> None:
+        """Apply `limits` to the ledger."""
+        self.live.restrict(self.limits.scaled())
 
     def track(self, pod: Pod) -> None:
-        """Count what the pod holds from now on, if anything that is written of it can be read."""
-        self.tracked.pop(pod.uid, None)
-        answers = [family.decode(pod) for family in self.families.values()]
-        written = [answer for answer in answers if answer is not None]
-        if not written or not all(isinstance(answer, Refusal) for answer in written):
-            self.tracked[pod.uid] = pod
+        """Deliver a pod's add or update event, then undo the documented differences from HAMi.
+
+        HAMi charges the annotated node wherever the pod runs, and keeps a node open despite an
+        unreadable allocation. Doing the same keeps the later steps comparable.
+        """
+        self.delivered[pod.uid] = pod
+        self.live.pod_seen(pod, now_s=NOW_S)
+        held = self.live.holders.get(pod.uid)
+        if held is None:
+            return
+        adopted = structs.replace(held, node=held.node or pod.annotations[NODE], closures=())
+        if self.reads_short and pod.uid in self.unpadded:
+            shifted = tuple(self._read_short(pod, each.family) for each in held.allocations)
+            adopted = structs.replace(adopted, allocations=shifted)
+        if adopted != held:
+            self.live.holders.release(pod.uid)
+            self.live.holders.hold(adopted)
 
     def untrack(self, uid: str) -> None:
-        """Forget a pod."""
-        self.tracked.pop(uid, None)
-        self.recount()
+        """Deliver a pod's delete event."""
+        self.delivered.pop(uid, None)
+        self.live.pod_gone(uid, now_s=NOW_S)
 
-    def recount(self) -> None:
-        """Bring the ledger up to date with what is registered and tracked."""
-        ground = self._ground()
-        if self._known != ground:
-            self._known = ground
-            self._set_up()
-        wanted = {each.uid: each for each in self._holdings(self._read)}
-        for uid, held in list(self.ledger.holdings.items()):
-            if wanted.get(uid) != held:
-                self.ledger.release(uid)
-        for uid, holding in wanted.items():
-            if uid not in self.ledger.holdings:
-                self.ledger.hold(holding)
+    def is_tracked(self, pod: Pod) -> bool:
+        """Return the recording's `tracked`, which includes assigned pods without an allocation."""
+        if held := self.live.holders.get(pod.uid):
+            return bool(held.allocations)
+        if pod.uid not in self.delivered or NODE not in pod.annotations or pod.is_finished:
+            return False
+        return all(family.decode(pod) is None for family in self.families.values())
 
-    def as_hami_reads(self) -> Ledger:
-        """Return the ledger as it would be if short lists were read as HAMi reads them."""
-        ledger = registered_ledger(self.registered)
-        for holding in self._holdings(self._read_short):
-            ledger.hold(holding)
-        return ledger
+    def reread(self, *, reads_short: bool) -> None:
+        """Set `reads_short` and deliver the affected pods again."""
+        self.reads_short = reads_short
+        for uid in sorted(self.unpadded & self.delivered.keys()):
+            pod = self.delivered[uid]
+            self.untrack(uid)
+            self.track(pod)
 
-    def _holdings(self, seen: Seen) -> Iterator[Holding]:
-        for pod in self.tracked.values():
-            node = pod.annotations[NODE]
-            if node in self.registered:
-                yield Holding(
-                    uid=pod.uid,
-                    row=self.ledger.rows[node],
-                    shares=tuple(self._shares(pod, node, seen)),
-                    namespace=pod.namespace,
-                    charges=self._charges(pod, seen),
-                )
-
-    def _standing(self, seen: Seen) -> Iterator[tuple[str, AmountList]]:
-        """Yield what pods on nodes without devices count for against quotas."""
-        for pod in self.tracked.values():
-            if pod.annotations[NODE] not in self.registered:
-                yield pod.namespace, self._charges(pod, seen)
-
-    def _shares(self, pod: Pod, node: str, seen: Seen) -> Iterator[tuple[str, tuple[Share, ...]]]:
-        for family, allocation in self._held(pod, seen):
-            inventory = self.registered[node].get(family.name)
-            if inventory is not None:
-                yield family.name, family.shares(allocation, inventory)
-
-    def _charges(self, pod: Pod, seen: Seen) -> AmountList:
-        return tuple(
-            pair
-            for family, allocation in self._held(pod, seen)
-            for pair in family.charges(allocation)
-        )
-
-    def _held(self, pod: Pod, seen: Seen) -> Iterator[tuple[DeviceFamily, Allocation]]:
-        for family in self.families.values():
-            allocation = family.decode(pod)
-            if isinstance(allocation, Allocation):
-                yield family, seen(pod, allocation, family)
-
-    def _read(self, pod: Pod, allocation: Allocation, family: DeviceFamily) -> Allocation:
-        return self._read_short(pod, allocation, family) if self.reads_short else allocation
-
-    def _read_short(self, pod: Pod, allocation: Allocation, family: DeviceFamily) -> Allocation:
-        """Return the allocation as HAMi's short list makes it: positions moved to the front."""
-        if pod.uid not in self.unpadded:
-            return allocation
-        read = family.decode(structs.replace(pod, is_init_done=False))
+    def _read_short(self, pod: Pod, family: str) -> Allocation:
+        """Return the allocation as HAMi reads its short list: entries move to the front."""
+        read = self.families[family].decode(structs.replace(pod, is_init_done=False))
         assert isinstance(read, Allocation)
         moved = tuple(grants for grants in read.containers if grants)
         if pod.is_init_done:
             moved = ((),) * read.init_count + moved[read.init_count :]
         return structs.replace(read, containers=moved)
-
-
-def registered_ledger(registered: Inventories) -> Ledger:
-    """Return a ledger of nodes with these devices, none of them in use."""
-    ledger = Ledger()
-    for name, inventories in registered.items():
-        ledger.add_node(Node(name=name), inventories)
-    return ledger

@@ -5,6 +5,7 @@ On the way the answers of class tables are held against those of the exact place
 
 import json
 from collections import Counter
+from copy import deepcopy
 from pathlib import Path
 
 import pytest
@@ -62,3 +63,17 @@ def test_strictly_we_answer_as_hami_did(recording: list[Json]) -> None:
     reports = [replay(scenario, configs(), is_strict=True) for scenario in topology]
 
     hold(reports, least=670)
+
+
+def test_a_step_with_several_outcomes_charges_the_quota_once(recording):
+    scenario = deepcopy(next(each for each in recording if each["id"] == "nvidia-exclusive-022"))
+    scenario["quotas"] = [
+        {"namespace": "default", "name": "tight", "hard": {"limits.nvidia.com/gpucores": "1"}}
+    ]
+    first, second = scenario["steps"][0]["outcomes"]
+    for each in (first, second):
+        each["outcome"]["quota"]["default"]["nvidia.com/gpucores"]["limit"] = 1
+
+    report = replay(scenario, configs())
+
+    assert (report.differences, report.equal) == ([], 1)
