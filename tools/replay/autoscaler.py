@@ -13,23 +13,20 @@ from typing import Any, Final
 import msgspec
 from msgspec import structs
 
+from springtide.apps.planner.families import Policies
+from springtide.apps.planner.stage import Stage, build_cluster_state
 from springtide.engine.capacity.batches import Batch
 from springtide.engine.capacity.estimate import Estimate, NewNode, estimate
 from springtide.engine.capacity.limits import Limiter, Threshold, cluster_room, headroom
 from springtide.engine.capacity.packing import NOT_SIMULATED
 from springtide.engine.capacity.schedulable import fill
 from springtide.engine.capacity.start import begin
-from springtide.engine.framework.ask import keys_read
-from springtide.engine.framework.framework import Framework
-from springtide.engine.placement.classes import Classifier, standing_holding
-from springtide.engine.placement.tables import Tables
 from springtide.engine.simulation.templates import Source, Template
 from springtide.model.group import NodeGroup
-from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.presence import standing
+from springtide.wire.documents import Input
 from springtide.wire.k8s import Parts, decode_node, decode_pod
 
 Case = Mapping[str, Any]
@@ -60,10 +57,10 @@ def replay_estimate(case: Case) -> list[str]:
 def replay_schedulable(case: Case) -> list[str]:
     """Return where our filling of existing nodes differs from the recorded one."""
     given, parts = case["input"], Parts()
-    overlay = Overlay(ledger_of(given, parts))
-    tables = Tables(overlay.ledger, Framework(), {})
+    state = state_of(given, parts)
+    overlay = Overlay(state.picture.ledger)
     with overlay.trial():
-        filled = fill(pending_of(given, parts), tables, overlay, classifier_of(given, parts))
+        filled = fill(pending_of(given, parts), state.tables, overlay, state.classifier)
     ours = {
         "schedulable": {pod.name: node for pod, node in filled.placed},
         "remaining": [pod.name for pod in filled.left],
@@ -91,22 +88,15 @@ def shown(answer: Estimate) -> dict[str, Any]:
 
 def _answer(given: Case, parts: Parts) -> Estimate:
     template = _template(given, parts)
-    classifier = classifier_of(given, parts)
+    state = state_of(given, parts)
     items = []
     for entry in given["pendingPods"]:
         pods = tuple(copies_of(entry["pod"], range(entry["count"]), parts))
-        items.append(Batch(classifier.classify(pods[0]), pods))
-    overlay = Overlay(ledger_of(given, parts))
-    tables = Tables(overlay.ledger, Framework(), {})
-    start = begin(template, tables, overlay, [item.pod_class for item in items])
+        items.append(Batch(state.classifier.classify(pods[0]), pods))
+    overlay = Overlay(state.picture.ledger)
+    start = begin(template, state.tables, overlay, [item.pod_class for item in items])
     with overlay.trial():
         return estimate(items, start, _limiter(given), fastpath=given["options"]["fastpath"])
-
-
-def classifier_of(given: Case, parts: Parts) -> Classifier:
-    """Return a classifier that knows which labels the pods' rules read."""
-    specs = (pod_of(raw, parts).spec for raw in _pods(given))
-    return Classifier({}, keys=keys_read(specs))
 
 
 def _pods(given: Case) -> list[Case]:
@@ -146,16 +136,22 @@ def _template(given: Case, parts: Parts) -> Template:
     )
 
 
-def ledger_of(given: Case, parts: Parts) -> Ledger:
-    """Return the ledger of a case: its nodes, and what stands on them."""
-    ledger = Ledger()
-    for entry in given["nodes"]:
-        ledger.add_node(node_of(entry["node"], parts))
+def state_of(given: Case, parts: Parts) -> Stage:
+    """Return the cluster state of a case. Use `pending_of` for the recorded order of pending pods."""
+    nodes = tuple(node_of(entry["node"], parts) for entry in given["nodes"])
+    # One pod of each kind tells the state which labels affinity terms and spread constraints read.
+    unbound = [
+        *(each["pod"] for each in given["pendingPods"]),
+        *given.get("template", {}).get("pods", ()),
+    ]
+    pods = [structs.replace(pod_of(raw, parts), node_name="", nominated_node="") for raw in unbound]
     for entry in given["pods"]:
         copies = copies_of(entry["pod"], range(len(entry["on"])), parts)
-        for pod, place in zip(copies, entry["on"], strict=True):
-            ledger.hold(standing_holding(pod, ledger.rows[place], presence=standing(pod)))
-    return ledger
+        for pod, node in zip(copies, entry["on"], strict=True):
+            pods.append(structs.replace(pod, node_name=node))
+    return build_cluster_state(
+        Input(nodes=nodes, pods=tuple(pods)), policies=Policies(device_model="plain")
+    )
 
 
 def copies_of(raw: Case, indices: Iterable[int], parts: Parts) -> Iterator[Pod]:

@@ -27,9 +27,7 @@ from springtide.engine.capacity.quotas import Allowance, Quota, Tracker
 from springtide.engine.capacity.scene import Bounds, Candidate, Manner, Scene, limiter
 from springtide.engine.capacity.similarity import Similarity
 from springtide.engine.capacity.start import Start, begin_all
-from springtide.engine.framework.framework import Framework
 from springtide.engine.placement.classes import standing_amounts
-from springtide.engine.placement.tables import Tables
 from springtide.engine.simulation.daemons import expected
 from springtide.engine.simulation.templates import Fleet, Source, Template, build, serves
 from springtide.model.device import Inventory
@@ -47,12 +45,10 @@ from springtide.wire.k8s.workloads import to_daemon_set
 from tools.replay.autoscaler import (
     Case,
     StandingClock,
-    classifier_of,
-    copies_of,
-    ledger_of,
     node_of,
     pending_of,
     pod_of,
+    state_of,
 )
 
 CORES_MAX: Final = 320_000
@@ -153,12 +149,13 @@ class _World:
             found = node_of(entry["node"], self.parts)
             self.nodes[entry.get("group", "")].append(found)
             self.tracker.count(first.get(entry.get("group", ""), found))
+        self.state = state_of(given, self.parts)
         self.fleet = self._fleet()
         self.priorities = _priorities(self.options.get("priorities"))
         self.groups = [self._group(entry) for entry in given["nodeGroups"]]
         self.sizes = {entry["id"]: entry["targetSize"] for entry in given["nodeGroups"]}
         self.templates = {group.name: self._template(group) for group in self.groups}
-        self.overlay = Overlay(ledger_of(given, self.parts))
+        self.overlay = Overlay(self.state.picture.ledger)
         self.starts: dict[str, Start] = {}
 
     # What is given to the engine
@@ -166,7 +163,7 @@ class _World:
     def scene(self) -> Scene:
         """Return what is decided on."""
         waiting = list(self._batches(pending_of(self.given, self.parts)))
-        tables = Tables(self.overlay.ledger, Framework(), {})
+        tables = self.state.tables
         known = [each for each in self.templates.values() if isinstance(each, Template)]
         found = begin_all(known, tables, self.overlay, [each.pod_class for each in waiting])
         self.starts = {start.template.group.name: start for start in found}
@@ -297,14 +294,11 @@ class _World:
         return missing <= UNREADY_MAX or missing <= UNREADY_SHARE_MAX * len(counted)
 
     def _fleet(self) -> Fleet:
-        pods_on: dict[str, list[Pod]] = defaultdict(list)
-        for entry in self.given["pods"]:
-            made = copies_of(entry["pod"], range(len(entry["on"])), self.parts)
-            for each, place in zip(made, entry["on"], strict=True):
-                pods_on[place].append(each)
+        snapshot = self.state.picture
+        residents = snapshot.evictable.residents
         return Fleet(
             registered={},
-            pods_on=pods_on,
+            pods_on={name: residents.on(row) for name, row in snapshot.ledger.rows.items()},
             daemons=[_daemon_set(each, self.parts) for each in self.given.get("daemonSets") or ()],
             profiles=(),
             families=(),
@@ -312,7 +306,6 @@ class _World:
 
     def _batches(self, pods: Iterable[Pod]) -> Iterator[Batch]:
         """Yield the pods as the original parts them: by controller, labels and spec."""
-        classifier = classifier_of(self.given, self.parts)
         found: list[list[Pod]] = []
         remembered: dict[str, list[list[Pod]]] = defaultdict(list)
         for each in pods:
@@ -325,7 +318,7 @@ class _World:
             if len(mine) < REMEMBERED_PER_OWNER:
                 mine.append(found[-1])
         for item in found:
-            yield Batch(classifier.classify(item[0]), tuple(item))
+            yield Batch(self.state.classifier.classify(item[0]), tuple(item))
 
     # What is compared
 

@@ -14,6 +14,8 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
+from springtide.apps.planner.picture import Picture
+from springtide.apps.planner.stage import build_cluster_state
 from springtide.engine.attempt import Attempt
 from springtide.engine.framework.ask import ask_of
 from springtide.engine.framework.claims_check import ClaimsCheck
@@ -37,11 +39,9 @@ from springtide.engine.framework.rule import (
     selection,
 )
 from springtide.engine.framework.scheduling_gates import pre_enqueue
-from springtide.engine.placement.classes import standing_holding
-from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-from springtide.model.presence import standing
 from springtide.model.refusal import Refusal
+from springtide.wire.documents import Input
 from springtide.wire.k8s import Objects, Parts, decode_node, decode_pod
 from springtide.wire.k8s.kinds import group_of, reads
 from springtide.wire.kubescheduler import CONSTRUCTION_FAULTS, from_json
@@ -93,7 +93,7 @@ def replay_filters(case: Case) -> list[str]:
     """Return where our verdicts differ from the recorded ones."""
     replay = _Replay(case)
     alone = replay.each_rule_alone() + replay.scores()
-    made = kube_attempt.made(case, replay)
+    made = kube_attempt.made(replay)
     return [
         *alone,
         *replay.all_rules_together(made),
@@ -115,11 +115,27 @@ class _Replay:
         self.framework = Framework(
             _config(case.get("config")), self.storage, devices, kube_devices.device_selectors()
         )
-        self.ledger = _ledger(case["objects"], parts)
+        self.pods = [_pod(each, parts) for each in case["objects"] if each["kind"] == "Pod"]
+        snapshot = self._snapshot(found)
+        self.ledger, self.evictable = snapshot.ledger, snapshot.evictable
         asked = ask_of(self.pod, with_identity=True, devices=devices)
         selected_by = selector_of(self.pod, found.selecting)
         self.ask = replace(asked, default_selector=selected_by)
         self._rows = np.arange(self.ledger.count)
+
+    def _snapshot(self, found: Objects) -> Picture:
+        nodes = (each for each in self._case["objects"] if each["kind"] == "Node")
+        records = Input(
+            nodes=tuple(decode_node(msgspec.json.encode(each), self.parts) for each in nodes),
+            # The scheduling attempt adds nominated pods itself, depending on their priority.
+            pods=tuple(pod for pod in self.pods if pod.node_name),
+            namespaces=found.namespaces,
+            storage=found.storage,
+            device_objects=found.device_objects,
+            budgets=tuple(found.budgets.values()),
+            has_all_kinds=True,
+        )
+        return build_cluster_state(records, with_preferences=True).picture
 
     def scores(self) -> list[str]:
         return score_differences(self._case, self)
@@ -255,27 +271,6 @@ def _recorded(expected: Case) -> dict[str, object]:
         "absent_status": _status(expected.get("absent_status", {"code": ""})),
         "fit_error": expected.get("fit_error"),
     }
-
-
-def _ledger(objects: Iterable[Case], parts: Parts) -> Ledger:
-    ledger = Ledger()
-    pods: list[Pod] = []
-    namespaces: dict[str, Mapping[str, str]] = {}
-    for each in objects:
-        if each["kind"] == "Node":
-            ledger.add_node(decode_node(msgspec.json.encode(each), parts))
-        elif each["kind"] == "Pod":
-            pods.append(_pod(each, parts))
-        elif each["kind"] == "Namespace":
-            metadata = each["metadata"]
-            namespaces[metadata["name"]] = metadata.get("labels", {})
-    ledger.namespaces = namespaces
-    for pod in pods:
-        row = ledger.rows.get(pod.node_name)
-        # A pod may be on a node that is gone.
-        if row is not None and not pod.is_finished:
-            ledger.hold(standing_holding(pod, row, presence=standing(pod, with_leanings=True)))
-    return ledger
 
 
 def _found(objects: Iterable[Case]) -> Objects:

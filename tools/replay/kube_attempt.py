@@ -3,20 +3,16 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol
 
-import msgspec
-
 from springtide.engine.attempt import Attempt, Outcome, Setting, attempt
 from springtide.engine.framework.ask import PodAsk
 from springtide.engine.framework.framework import Framework
 from springtide.engine.framework.nominated import Nominations, Nominee
 from springtide.engine.placement.classes import standing_holding
-from springtide.engine.preemption import Evictable, Residents
-from springtide.model.disruption import DisruptionBudget
+from springtide.engine.preemption import Evictable
 from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.presence import standing
-from springtide.wire.k8s import Objects, Parts, decode_pod
 
 Case = Mapping[str, Any]
 
@@ -28,19 +24,18 @@ class Scene(Protocol):
     ask: PodAsk
     framework: Framework
     ledger: Ledger
-    parts: Parts
+    pods: list[Pod]
+    evictable: Evictable
 
 
-def made(case: Case, scene: Scene) -> Attempt:
+def made(scene: Scene) -> Attempt:
     """Return our attempt at a recorded case."""
     ledger = scene.ledger
-    pods = list(_pods(case["objects"], scene.parts))
-    placed = [(ledger.rows[pod.node_name], pod) for pod in pods if pod.node_name in ledger.rows]
     setting = Setting(
         overlay=Overlay(ledger),
         framework=scene.framework,
-        nominations=Nominations(_nominees(pods, ledger)),
-        evictable=Evictable(residents=Residents(placed), budgets=_budgets(case["objects"])),
+        nominations=Nominations(_nominees(scene.pods, ledger)),
+        evictable=scene.evictable,
     )
     return attempt(scene.pod, scene.ask, setting)
 
@@ -109,24 +104,8 @@ def _ours(made: Attempt) -> Case | None:
     return {"nominated_node": node, "code": after.code, "message": after.message}
 
 
-def _pods(objects: Iterable[Case], parts: Parts) -> Iterator[Pod]:
-    raw = (each for each in objects if each["kind"] == "Pod")
-    pods = (decode_pod(msgspec.json.encode(each), parts) for each in raw)
-    return (pod for pod in pods if not pod.is_finished)
-
-
 def _nominees(pods: Iterable[Pod], ledger: Ledger) -> Iterator[Nominee]:
     for pod in pods:
         row = ledger.rows.get(pod.nominated_node)
-        if not pod.node_name and row is not None:
+        if not pod.node_name and not pod.is_finished and row is not None:
             yield Nominee(pod, standing_holding(pod, row, presence=standing(pod)))
-
-
-def _budgets(objects: Iterable[Case]) -> tuple[DisruptionBudget, ...]:
-    found = Objects()
-    for each in objects:
-        if each["kind"] == "PodDisruptionBudget":
-            raw = msgspec.json.encode(each)
-            found.add_raw(raw, group="policy", kind=each["kind"], source="", at="")
-    assert not found.problems, found.problems
-    return tuple(found.budgets.values())

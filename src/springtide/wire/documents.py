@@ -74,6 +74,8 @@ class Input(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
     counts: Mapping[str, int] = {}
     ignored: Mapping[str, int] = {}
+    has_all_kinds: bool = False
+    """Every kind was listed, so an object that a claim refers to and that is absent does not exist."""
 
 
 def decode(sources: Sequence[Source], *, keeps_raws: bool = False) -> Input:

@@ -4,38 +4,31 @@ Nothing here is made for traces but the records that go in: each pod is classifi
 placed exactly by its device family and held by the ledger, as a pod of a live cluster is.
 """
 
-from collections.abc import Mapping
+from msgspec.structs import replace
 
 from springtide.apps.bench.registered import kind_of, node_of, numbered, pods_of
-from springtide.apps.planner.families import SHIPPED, Policies, families, policy_table
+from springtide.apps.planner.families import SHIPPED, Policies
+from springtide.apps.planner.stage import build_cluster_state
 from springtide.base.clock import Rng
-from springtide.engine.framework.framework import Framework, FrameworkConfig
 from springtide.engine.placement.choice import best_fit
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.family import DeviceFamily
 from springtide.engine.placement.placing import Placement, holding
-from springtide.engine.placement.tables import Tables
 from springtide.engine.trace import NOWHERE, Placed, Run, Workload, measured
-from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
+from springtide.wire.documents import Input
 
 
 class LivePath:
     """The live scheduler's path over the empty cluster of a workload, under these policies."""
 
     def __init__(self, workload: Workload, policies: Policies) -> None:
-        kinds = families(None, policies)
-        self.ledger = filled(workload, kinds)
-        names = frozenset(name for kind in kinds.values() for name in kind.resource_names())
-        self._classifier = Classifier(kinds)
-        self._policies = policy_table(kinds, policies)
-        self._tables = Tables(
-            self.ledger,
-            Framework(FrameworkConfig(ignored_resources=names)),
-            kinds,
-            policies=self._policies,
+        state = build_cluster_state(
+            Input(nodes=tuple(map(node_of, workload.nodes))),
+            policies=replace(policies, device_model="hami"),
         )
+        self.ledger = state.picture.ledger
+        self._classifier = state.classifier
+        self._policies = state.policies
+        self._tables = state.tables
         self._kinds = [kind_of(pod) for pod in workload.pods]
 
     def schedule(self, pod: Pod) -> Placement | None:
@@ -85,24 +78,6 @@ def shipped(workload: Workload, rng: Rng) -> LiveReplay:
     """Start a replay under the policies that are recommended, which leave nothing to chance."""
     del rng
     return LiveReplay(workload, SHIPPED)
-
-
-def filled(workload: Workload, kinds: Mapping[str, DeviceFamily]) -> Ledger:
-    """Return a ledger of the workload's nodes, in the order of their ranks."""
-    ledger = Ledger()
-    for recorded in workload.nodes:
-        node = node_of(recorded)
-        registered = {name: kind.inventory(node) for name, kind in kinds.items()}
-        assert not any(isinstance(each, Refusal) for each in registered.values())
-        ledger.add_node(
-            node,
-            {
-                name: each
-                for name, each in registered.items()
-                if not isinstance(each, Refusal | None)
-            },
-        )
-    return ledger
 
 
 def _positions(placement: Placement) -> tuple[int, ...]:

@@ -31,7 +31,7 @@ from springtide.engine.simulation.daemons import daemon_sets
 from springtide.engine.simulation.templates import Fleet
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-from springtide.model.presence import standing
+from springtide.model.presence import Presence, standing
 from springtide.model.problem import Problem
 from springtide.wire.documents import Input
 
@@ -43,6 +43,7 @@ def assemble(
     spreading: frozenset[str] = frozenset(),
     probes: frozenset[str] = frozenset(),
     selector: DeviceModelSelector | None = None,
+    with_preferences: bool = False,
 ) -> Picture:
     """Return the picture of everything that was read.
 
@@ -74,7 +75,7 @@ def assemble(
                 pod,
                 row,
                 shares=shares_of(ledger, pod, row, families, problems),
-                presence=None if read_keys is None else standing(pod, read_keys),
+                presence=_presence(pod, read_keys, with_preferences=with_preferences),
                 charges=charges_of(pod, families, quotas=ledger.quotas),
             )
             for pod, place in placed
@@ -122,6 +123,12 @@ def assemble(
         defaults=defaults,
         evictable=Evictable(residents=_residents(placed, ledger.rows), budgets=found.budgets),
     )
+
+
+def _presence(pod: Pod, keys: frozenset[str] | None, *, with_preferences: bool) -> Presence | None:
+    if with_preferences:
+        return standing(pod, with_leanings=True)
+    return None if keys is None else standing(pod, keys)
 
 
 def _residents(placed: Iterable[tuple[Pod, str]], rows: Mapping[str, int]) -> Residents:

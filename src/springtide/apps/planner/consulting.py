@@ -43,6 +43,14 @@ class Consulted(msgspec.Struct, frozen=True, kw_only=True):
     problems: tuple[Problem, ...] = ()
 
 
+def assume_extenders_agree(
+    found: Input, picture: Picture, families: Mapping[str, DeviceFamily]
+) -> Consulted:
+    """Return no clients: every configured extender is assumed to accept every node."""
+    extenders = sorted_out(found.scheduler, families)
+    return Consulted(account=lambda: assumed(extenders, picture.waiting))
+
+
 @contextmanager
 def consulted(
     found: Input,
@@ -62,7 +70,7 @@ def consulted(
         (index, each) for index, each in who.others if interested(who, each, picture.waiting)
     ]
     if allowed is None:
-        yield Consulted(account=lambda: assumed(who, picture.waiting))
+        yield assume_extenders_agree(found, picture, families)
     elif not concerned:
         is_configured = found.scheduler is not None
         yield Consulted(

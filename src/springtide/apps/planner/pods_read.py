@@ -42,6 +42,8 @@ def everyone(
         else:
             pods.append(answer)
     pods = _told_apart(pods, problems)
+    if found.has_all_kinds:
+        return pods, denied
     if any(pod.spec.volumes for pod in pods) and _incomplete(found.storage, problems):
         pods = _without_claims(pods)
     if not can_judge(pods, found.device_objects, problems):
