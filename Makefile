@@ -133,9 +133,9 @@ $(CACHE)/kubernetes-%/bin/kube-apiserver:
 e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ## Run the extender's core scenarios on several Kubernetes versions (needs Go and micromamba)
 	for version in $(MATRIX); do \
 		KUBEBUILDER_ASSETS=$(CACHE)/kubernetes-$$version/bin SPRINGTIDE_KUBERNETES=$$version \
-			$(PYTEST) --fail-on-skip tests/e2e/test_matrix.py $(ARGS) || exit; \
+			$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS) || exit; \
 	done
-	$(PYTEST) --fail-on-skip tests/e2e/test_matrix.py $(ARGS)
+	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
 soak: controlplane kubectl ## Run the long tests: memory growth, mixed versions, long simulations

@@ -16,9 +16,19 @@ from typing import Final
 from msgspec.structs import replace
 
 from bench.figure import Figure
-from springtide.edge.memory import forget_peak, peak_mib
-from tests.adapting import HPA, ROOT, SERVED, Authority, E, S, Standing, adapting, value_path
-from tests.promapi import PromApi, Reply, prometheus
+from springtide.edge.peak_memory import peak_mib, reset_peak
+from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
+from tests.support.harness.adapter import (
+    HPA,
+    ROOT,
+    SERVED,
+    E,
+    FakeAuthApi,
+    RunningAdapter,
+    S,
+    running_adapter,
+    value_path,
+)
 
 WORKLOADS: Final = 1_000
 MEMBERS: Final = 10
@@ -28,14 +38,14 @@ REFRESH_S: Final = 0.5
 WARM: Final = 200
 
 
-class Canned(PromApi):
+class CachingPrometheus(FakePrometheus):
     """Answers from what it has answered before: what a query takes is not ours."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._kept: dict[str, Reply] = {}
+        self._kept: dict[str, PromReply] = {}
 
-    def reply(self, form: Mapping[str, list[str]]) -> Reply:
+    def reply(self, form: Mapping[str, list[str]]) -> PromReply:
         """Return the answer to a query."""
         query = form["query"][0]
         self.asked.append(query)
@@ -46,12 +56,12 @@ class Canned(PromApi):
 
 def measure() -> Iterator[Figure]:
     """Yield what answers take, and what they cost others."""
-    with tempfile.TemporaryDirectory() as folder, prometheus(Canned()) as api:
+    with tempfile.TemporaryDirectory() as folder, prometheus(CachingPrometheus()) as api:
         _export(api)
-        yield from asyncio.run(_measured(Path(folder), api))
+        yield from asyncio.run(_run(Path(folder), api))
 
 
-def _export(api: PromApi) -> None:
+def _export(api: FakePrometheus) -> None:
     for workload in range(WORKLOADS):
         for member in range(MEMBERS):
             place = {"member": f"w{workload}-{member}", "target": f"w{workload}"}
@@ -60,28 +70,28 @@ def _export(api: PromApi) -> None:
             api.put_member(S, member + 1, age_s=-3600, **place)
 
 
-async def _measured(folder: Path, api: PromApi) -> list[Figure]:
-    authority = Authority()
+async def _run(folder: Path, api: FakePrometheus) -> list[Figure]:
+    authority = FakeAuthApi()
     for workload in range(WORKLOADS):
         authority.scale(f"w{workload}", replicas=MEMBERS, running=MEMBERS)
     served = [replace(each, metric=replace(each.metric, refresh_s=REFRESH_S)) for each in SERVED]
-    async with adapting(folder, authority, api, served=served) as adapter:
+    async with running_adapter(folder, authority, api, served=served) as adapter:
         return await _figures(adapter, api)
 
 
-async def _figures(adapter: Standing, api: PromApi) -> list[Figure]:
+async def _figures(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]:
     paths = [
         value_path(metric, query=f"labelSelector=hpa_target_name%3Dw{workload}")
         for workload in range(WORKLOADS)
         for metric in (E, S)
     ]
-    await ask(adapter, paths[:WARM])
+    await time_requests(adapter, paths[:WARM])
     gc.collect()
-    forget_peak()
+    reset_peak()
     begun_s, cpu_s, queries = time.perf_counter(), time.process_time(), len(api.asked)
-    taken = sorted(await ask(adapter, [paths[i % len(paths)] for i in range(ANSWERS)]))
+    taken = sorted(await time_requests(adapter, [paths[i % len(paths)] for i in range(ANSWERS)]))
     wall_s, spent_s = time.perf_counter() - begun_s, time.process_time() - cpu_s
-    pages = sorted(await ask(adapter, [f"{ROOT}", "/apis"] * 100))
+    pages = sorted(await time_requests(adapter, [f"{ROOT}", "/apis"] * 100))
     how = f"{ANSWERS:,} answers about {WORKLOADS:,} workloads with {MEMBERS} members, over TLS"
     return [
         Figure("answers", ANSWERS / spent_s, "/s", f"by CPU, the caller's included; {how}"),
@@ -97,7 +107,7 @@ async def _figures(adapter: Standing, api: PromApi) -> list[Figure]:
     ]
 
 
-async def ask(adapter: Standing, paths: list[str]) -> list[float]:
+async def time_requests(adapter: RunningAdapter, paths: list[str]) -> list[float]:
     """Return how long each takes, one after the other on one connection."""
     listener = adapter.calls
     reader, writer = await asyncio.open_connection(

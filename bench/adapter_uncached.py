@@ -14,11 +14,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from bench.adapter import MEMBERS, WORKLOADS, ask
+from bench.adapter import MEMBERS, WORKLOADS, time_requests
 from bench.figure import Figure
-from tests.adapting import SERVED, Authority, E, S, adapting, value_path
-from tests.promapi import PromApi
-from tests.prometheus_program import real
+from tests.support.fakes.prometheus_api import FakePrometheus
+from tests.support.harness.adapter import SERVED, E, FakeAuthApi, S, running_adapter, value_path
+from tests.support.harness.prometheus import real_prometheus
 
 ANSWERS: Final = 100
 NO_TIME_S: Final = 1e-9
@@ -32,26 +32,26 @@ def measure() -> Iterator[Figure]:
         return
     with (
         tempfile.TemporaryDirectory() as folder,
-        real(program, Path(folder), _page(), every=SCRAPE) as url,
+        real_prometheus(program, Path(folder), _metrics_text(), every=SCRAPE) as url,
     ):
-        api = PromApi()
+        api = FakePrometheus()
         api.url = url
-        yield from asyncio.run(_measured(Path(folder), api))
+        yield from asyncio.run(_run(Path(folder), api))
 
 
-async def _measured(folder: Path, api: PromApi) -> list[Figure]:
-    authority = Authority()
+async def _run(folder: Path, api: FakePrometheus) -> list[Figure]:
+    authority = FakeAuthApi()
     for workload in range(WORKLOADS):
         authority.scale(f"w{workload}", replicas=MEMBERS, running=MEMBERS)
     served = [replace(each, metric=replace(each.metric, refresh_s=NO_TIME_S)) for each in SERVED]
-    async with adapting(folder, authority, api, served=served) as adapter:
+    async with running_adapter(folder, authority, api, served=served) as adapter:
         paths = [
             value_path((E, S)[number % 2], query=f"labelSelector=hpa_target_name%3Dw{number * 7}")
             for number in range(ANSWERS)
         ]
-        await ask(adapter, paths[:2])
+        await time_requests(adapter, paths[:2])
         begun_s = time.perf_counter()
-        taken = sorted(await ask(adapter, paths))
+        taken = sorted(await time_requests(adapter, paths))
         wall_s = time.perf_counter() - begun_s
     how = f"{WORKLOADS:,} workloads of {MEMBERS} members; {ANSWERS} answers in {wall_s:.1f} s"
     return [
@@ -60,7 +60,7 @@ async def _measured(folder: Path, api: PromApi) -> list[Figure]:
     ]
 
 
-def _page() -> str:
+def _metrics_text() -> str:
     lines = []
     for workload in range(WORKLOADS):
         for member in range(MEMBERS):

@@ -15,31 +15,31 @@ from typing import Final
 import msgspec
 
 from bench.figure import Figure
-from bench.live import PEER_MS, World
-from springtide.apps.extender import Process, Settings, Times
-from springtide.edge.cluster import Metadata, Target
-from springtide.edge.machine import MachineCalendar, MachineClock
-from springtide.edge.serving import Listener, listening
-from springtide.model.occurrence import Occurrence
+from bench.live import PEER_MS, SchedulerFixture
+from springtide.apps.extender import ExtenderClocks, ExtenderServer, ExtenderSettings
+from springtide.edge.cluster import MetadataPatch, ObjectRef
+from springtide.edge.machine import MachineClock, MachineWallClock
+from springtide.edge.serving import Listener, open_listener
+from springtide.model.event import KubeEvent
 from springtide.runtime.service import Listeners
-from tests.memorycluster import MemoryCluster
-from tests.objectstore import ObjectStore
-from tests.running import pod_object
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.fakes.object_store import ObjectStore
+from tests.support.harness.extender import pod_object
 
 CALLS: Final = 1_000
 WARM_CALLS: Final = 100
 WHOLE_NODE_BYTES: Final = 14_000
 
 
-class Willing(MemoryCluster):
+class NoOpCluster(MemoryCluster):
     """An API server that has nothing to tell and takes everything."""
 
-    async def patch(self, target: Target, change: Metadata) -> str:
+    async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
         """Take it."""
         del target, change
         return "1"
 
-    async def record(self, occurrence: Occurrence) -> None:
+    async def record(self, occurrence: KubeEvent) -> None:
         """Take it."""
         del occurrence
 
@@ -49,13 +49,13 @@ def measure() -> Iterator[Figure]:
     for nodes, named in PEER_MS:
         yield from asyncio.run(_by_names(nodes, named))
         gc.collect()
-    yield from asyncio.run(_whole())
+    yield from asyncio.run(_full_nodes())
 
 
 async def _by_names(nodes: int, named: int) -> list[Figure]:
-    world = World(nodes)
+    world = SchedulerFixture(nodes)
     bodies = [body(index, NodeNames=world.called(named)) for index in range(CALLS + WARM_CALLS)]
-    taken = sorted((await called(world, bodies))[WARM_CALLS:])
+    taken = sorted((await time_filter_calls(world, bodies))[WARM_CALLS:])
     name = f"{nodes:,} nodes, {named:,} named"
     how = f"{CALLS:,} calls; HAMi's filter takes {PEER_MS[nodes, named]} ms without HTTP"
     return [
@@ -64,17 +64,19 @@ async def _by_names(nodes: int, named: int) -> list[Figure]:
     ]
 
 
-async def _whole() -> list[Figure]:
-    world = World(5_000)
+async def _full_nodes() -> list[Figure]:
+    world = SchedulerFixture(5_000)
     filling = "x" * WHOLE_NODE_BYTES
     items = [{"metadata": {"name": name}, "status": filling} for name in world.names]
     bodies = [body(index, Nodes={"items": items}) for index in range(3)]
     size = len(bodies[0]) / 1e6
     how = f"best of {len(bodies)}, {size:.0f} MB"
-    pause = Pause()
+    pause = LoopStallMonitor()
     async with _serving(world) as listener:
         # By another thread, because to send so much keeps a loop from everybody else, too.
-        taken = [await pause.during(asyncio.to_thread(_posted, listener, each)) for each in bodies]
+        taken = [
+            await pause.during(asyncio.to_thread(_time_post, listener, each)) for each in bodies
+        ]
     return [
         Figure("5,000 whole nodes", min(taken), "s", how),
         Figure(
@@ -86,7 +88,7 @@ async def _whole() -> list[Figure]:
     ]
 
 
-class Pause:
+class LoopStallMonitor:
     """For how long the loop has kept others waiting in each of some calls, by its thread's own time."""
 
     def __init__(self) -> None:
@@ -104,7 +106,7 @@ class Pause:
         return task.result()
 
 
-def _posted(listener: Listener, sent: bytes) -> float:
+def _time_post(listener: Listener, sent: bytes) -> float:
     """Return how long one call takes on a connection of its own."""
     with socket.create_connection((listener.host, listener.port)) as connection:
         begun = time.perf_counter()
@@ -129,23 +131,23 @@ def body(index: int, **nodes: object) -> bytes:
     return msgspec.json.encode({"Pod": pod, **nodes})
 
 
-async def called(world: World, bodies: list[bytes]) -> list[float]:
+async def time_filter_calls(world: SchedulerFixture, bodies: list[bytes]) -> list[float]:
     """Return how long each call takes, one after the other on one connection."""
     async with _serving(world) as listener:
         return await _timed(listener, bodies)
 
 
 @asynccontextmanager
-async def _serving(world: World) -> AsyncIterator[Listener]:
+async def _serving(world: SchedulerFixture) -> AsyncIterator[Listener]:
     """Run an extender that knows the world while the block is entered."""
-    process = Process(
-        Willing(ObjectStore()),
+    process = ExtenderServer(
+        NoOpCluster(ObjectStore()),
         world.live,
-        settings=Settings(),
-        times=Times(MachineClock(), MachineCalendar()),
-        log=_unheard,
+        settings=ExtenderSettings(),
+        times=ExtenderClocks(MachineClock(), MachineWallClock()),
+        log=_discard_log,
     )
-    listener, stop = listening("127.0.0.1:0"), asyncio.Event()
+    listener, stop = open_listener("127.0.0.1:0"), asyncio.Event()
     running = asyncio.create_task(process.run(Listeners(calls=listener), stop))
     await process.scheduling.ready.wait()
     gc.collect()
@@ -173,5 +175,5 @@ async def _timed(listener: Listener, bodies: list[bytes]) -> list[float]:
     return taken
 
 
-def _unheard(event: str, *, is_fault: bool = False, **facts: object) -> None:
+def _discard_log(event: str, *, is_fault: bool = False, **facts: object) -> None:
     del event, is_fault, facts

@@ -21,26 +21,26 @@ if __name__ == "__main__":
 
 from bench.figure import Figure
 from springtide.apps.bench.live import LivePath
-from springtide.apps.planner.families import SHIPPED, Policies
 from springtide.engine.trace import (
-    Chance,
-    Fragmentation,
-    Setting,
-    State,
-    Stream,
-    Workload,
-    seeded,
+    FragmentationMeasure,
+    RandomStream,
+    SplitMix64,
+    TraceCluster,
+    TraceContext,
+    TraceWorkload,
+    seeded_workload,
     shape_of,
 )
-from springtide.engine.trace.tables import REFUSED, Tables
+from springtide.engine.trace.replay import REJECTED, ScoreTables
 from springtide.model.trace import GPU_MILLI
 from springtide.policies.published import PUBLISHED
-from tests.traces import openb_nodes, openb_pods
+from springtide.state.registry import RECOMMENDED_POLICIES, PlacementPolicies
+from tests.support.builders.traces import openb_nodes, openb_pods
 
 LOAD = 0.95
 WARMUP_LIVES = 2
 MEASURED_LIVES = 3
-RIVALS = ("fgd", "bestfit", "first-fit")
+BASELINES = ("fgd", "bestfit", "first-fit")
 
 
 class Placer(Protocol):
@@ -51,22 +51,24 @@ class Placer(Protocol):
     def leave(self, uid: int) -> None: ...
 
 
-class Outcome(NamedTuple):
+class ChurnResult(NamedTuple):
     """What is refused of all that is asked of GPUs, and what is allocated on average, in per cent."""
 
     refused_pct: float
     allocated_pct: float
 
 
-class Published:
+class PublishedPlacer:
     """A published policy on a cluster that pods leave."""
 
-    def __init__(self, found: Workload, name: str, seed: int) -> None:
+    def __init__(self, found: TraceWorkload, name: str, seed: int) -> None:
         self._shapes = [shape_of(pod) for pod in found.pods]
-        self._state = State(found.nodes)
-        measure, rng = Fragmentation(found.typical), Chance(seed, Stream.POLICY)
-        self._placing = PUBLISHED[name](Setting(state=self._state, fragmentation=measure, rng=rng))
-        self._tables = Tables(self._state, self._placing)
+        self._state = TraceCluster(found.nodes)
+        measure, rng = FragmentationMeasure(found.typical), SplitMix64(seed, RandomStream.POLICY)
+        self._placing = PUBLISHED[name](
+            TraceContext(state=self._state, fragmentation=measure, rng=rng)
+        )
+        self._tables = ScoreTables(self._state, self._placing)
         self._held: dict[int, tuple[int, int, tuple[int, ...]]] = {}
 
     def place(self, pod: int, uid: int) -> bool:
@@ -74,7 +76,7 @@ class Published:
         shape = self._shapes[pod]
         scores = self._tables.scores(shape)
         row = self._placing.chosen(scores)
-        if scores[row] == REFUSED:
+        if scores[row] == REJECTED:
             return False
         devices = self._placing.devices(shape, row)
         self._state.take(row, shape, devices)
@@ -101,26 +103,26 @@ class Published:
 
 def measure() -> Iterator[Figure]:
     """Yield what each policy refuses on the default list."""
-    for name in ("prod", *RIVALS):
-        found = churned("default", name, seed=42, load=LOAD)
+    for name in ("prod", *BASELINES):
+        found = run_churn("default", name, seed=42, load=LOAD)
         how = f"{found.allocated_pct:.2f} % of all GPUs allocated, at a load of {LOAD:.0%}"
         yield Figure(name, found.refused_pct, "% refused", how)
 
 
-def churned(trace: str, name: str, *, seed: int, load: float) -> Outcome:
+def run_churn(trace: str, name: str, *, seed: int, load: float) -> ChurnResult:
     """Return what becomes of a stream of pods under a policy."""
-    found = seeded(openb_nodes(), openb_pods(trace), seed=seed, tune=0)
+    found = seeded_workload(openb_nodes(), openb_pods(trace), seed=seed, tune=0)
     path: Placer
     if name == "prod":
-        path = LivePath(found, SHIPPED)
+        path = LivePath(found, RECOMMENDED_POLICIES)
     elif name == "default":
-        path = LivePath(found, Policies())
+        path = LivePath(found, PlacementPolicies())
     else:
-        path = Published(found, name, seed)
-    return _streamed(found, path, seed=seed, load=load)
+        path = PublishedPlacer(found, name, seed)
+    return _simulate(found, path, seed=seed, load=load)
 
 
-def _streamed(found: Workload, path: Placer, *, seed: int, load: float) -> Outcome:
+def _simulate(found: TraceWorkload, path: Placer, *, seed: int, load: float) -> ChurnResult:
     rng = np.random.default_rng(seed)
     milli = np.array([pod.gpus * pod.gpu_milli for pod in found.pods])
     rate = load * found.capacity.gpu_milli / milli.mean()
@@ -146,16 +148,16 @@ def _streamed(found: Workload, path: Placer, *, seed: int, load: float) -> Outco
             asked += int(milli[pod])
             refused += 0 if is_placed else int(milli[pod])
     lives = max(now - WARMUP_LIVES, 1e-9)
-    return Outcome(100 * refused / asked, 100 * held / lives / found.capacity.gpu_milli)
+    return ChurnResult(100 * refused / asked, 100 * held / lives / found.capacity.gpu_milli)
 
 
 def main(words: list[str]) -> None:
     """Print the means of several seeds for one trace and load."""
     trace, load, seeds = [*words, *("default", "0.95", "42-44")[len(words) :]]
     first, last = map(int, seeds.split("-"))
-    for name in ("prod", "default", *RIVALS):
+    for name in ("prod", "default", *BASELINES):
         found = [
-            churned(trace, name, seed=seed, load=float(load)) for seed in range(first, last + 1)
+            run_churn(trace, name, seed=seed, load=float(load)) for seed in range(first, last + 1)
         ]
         refused, allocated = np.mean(found, axis=0)
         print(f"{trace} {load} {name:10s} refused {refused:6.3f} % allocated {allocated:6.2f} %")

@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner import Request, run
+from springtide.apps.plan import PlanRequest, run
 from springtide.base.clock import Clock, Rng
 from springtide.wire.documents import decode
-from springtide.wire.source import Source
-from tests.world import FirstRng, FixedClock
+from springtide.wire.source import InputSource
+from tests.support.fakes.clock import FirstRng, FixedClock
 
 DEVICES = 8
 DRIVER = "gpu.example.com"
@@ -36,11 +36,11 @@ def measure() -> Iterator[Figure]:
         ("new nodes", 1, 1_000),
     ):
         sources = [
-            Source("cluster.json", json.dumps(cluster(nodes, pods)).encode()),
-            Source("groups.json", json.dumps(GROUPS).encode()),
+            InputSource("cluster.json", json.dumps(cluster(nodes, pods)).encode()),
+            InputSource("groups.json", json.dumps(GROUPS).encode()),
         ]
         found = decode(sources)
-        spent_s = cpu_s(lambda: run(found, Request(), clock=CLOCK, rng=RNG))  # noqa: B023 - called at once
+        spent_s = cpu_s(lambda: run(found, PlanRequest(), clock=CLOCK, rng=RNG))  # noqa: B023 - called at once
         yield Figure(name, pods / spent_s, "pods/s", f"{pods:,} pods in {len(COUNTS)} templates")
 
 

@@ -6,13 +6,13 @@ from functools import partial
 
 from bench import clusters
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.families import Policies, families
-from springtide.engine.placement.family import DeviceFamily
+from springtide.engine.devices.family import DeviceFamily
 from springtide.model.ledger import Ledger
+from springtide.state.assemble import assemble
+from springtide.state.registry import PlacementPolicies, build_families
 from springtide.wire.documents import decode
 from springtide.wire.k8s.kinds import LIST_DECODER
-from springtide.wire.source import Source
+from springtide.wire.source import InputSource
 
 
 def measure() -> Iterator[Figure]:
@@ -20,7 +20,7 @@ def measure() -> Iterator[Figure]:
     data = _listed(5_000)
     size = len(data) / 1e6
     typed = cpu_s(lambda: LIST_DECODER.decode(data), repeat=3)
-    whole = cpu_s(lambda: decode([Source(name="nodes.json", data=data)]), repeat=3)
+    whole = cpu_s(lambda: decode([InputSource(name="nodes.json", data=data)]), repeat=3)
     plain = cpu_s(lambda: json.loads(data), repeat=2)
     yield Figure("typed pass", size / typed, "MB/s", f"{size:.0f} MB in {typed:.3f} s of CPU")
     yield Figure("to records", size / whole, "MB/s", f"{whole:.3f} s of CPU for 5,000 nodes")
@@ -29,14 +29,14 @@ def measure() -> Iterator[Figure]:
 
 
 def _to_ledgers() -> Iterator[Figure]:
-    kinds = families(None, Policies())
+    kinds = build_families(None, PlacementPolicies())
     for count in (1_000, 5_000):
-        given = [Source(name="nodes.json", data=_listed(count))]
+        given = [InputSource(name="nodes.json", data=_listed(count))]
         took_s = cpu_s(partial(_to_ledger, given, kinds), repeat=5)
         yield Figure(f"{count:,} nodes to a ledger", took_s * 1e3, "ms", "with 8 cards each")
 
 
-def _to_ledger(given: list[Source], kinds: dict[str, DeviceFamily]) -> Ledger:
+def _to_ledger(given: list[InputSource], kinds: dict[str, DeviceFamily]) -> Ledger:
     return assemble(decode(given), kinds).ledger
 
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from bench.figure import Figure, cpu_s, wall_s
 from springtide.base.quantity import parse
-from springtide.model.device_facts import DeviceFacts, Version
-from springtide.wire.cel import Selectors
+from springtide.model.resource_slices import DeviceProperties, VersionAttribute
+from springtide.wire.cel import CelEvaluator
 
 DEVICES = 8_000
 DRIVER = "gpu.example.com"
@@ -25,15 +25,15 @@ def measure() -> Iterator[Figure]:
     """Yield devices a second for three expressions, and milliseconds to load the library."""
     devices = [_device(index) for index in range(DEVICES)]
     for name, expression in EXPRESSIONS.items():
-        rate = DEVICES / _judged_s(expression, devices)
+        rate = DEVICES / _evaluation_s(expression, devices)
         yield Figure(name, rate, "devices/s", f"{DEVICES:,} different devices with 6 attributes")
-    with_one = wall_s(lambda: _process("Selectors().fault_of('true')"), repeat=5)
-    without = wall_s(lambda: _process("Selectors()"), repeat=5)
+    with_one = wall_s(lambda: _process("CelEvaluator().fault_of('true')"), repeat=5)
+    without = wall_s(lambda: _process("CelEvaluator()"), repeat=5)
     yield Figure("first expression", (with_one - without) * 1e3, "ms", "loads the library")
 
 
-def _judged_s(expression: str, devices: list[DeviceFacts]) -> float:
-    selectors = Selectors()
+def _evaluation_s(expression: str, devices: list[DeviceProperties]) -> float:
+    selectors = CelEvaluator()
     assert selectors.fault_of(expression) is None
 
     def judge() -> None:
@@ -44,18 +44,18 @@ def _judged_s(expression: str, devices: list[DeviceFacts]) -> float:
 
 
 def _process(statement: str) -> None:
-    script = f"from springtide.wire.cel import Selectors; {statement}"
+    script = f"from springtide.wire.cel import CelEvaluator; {statement}"
     subprocess.run([sys.executable, "-c", script], check=True)
 
 
-def _device(index: int) -> DeviceFacts:
-    return DeviceFacts(
+def _device(index: int) -> DeviceProperties:
+    return DeviceProperties(
         driver=DRIVER,
         attributes={
             f"{DRIVER}/model": ("a100", "h100", "l4")[index % 3],
             f"{DRIVER}/index": index % 8,
             f"{DRIVER}/uuid": f"GPU-{index}",
-            f"{DRIVER}/driverVersion": Version("2.1.0"),
+            f"{DRIVER}/driverVersion": VersionAttribute("2.1.0"),
             f"{DRIVER}/healthy": True,
             "resource.kubernetes.io/pcieRoot": f"pci0000:{index % 64:02x}",
         },

@@ -18,15 +18,22 @@ from typing import Final
 import msgspec
 
 from bench.figure import Figure
-from tests.e2e import ours
-from tests.e2e.commands import Object, Setup
-from tests.e2e.controlplane import MISSING, ControlPlane, all_programs, control_plane
-from tests.e2e.crowds import PATIENT_S, a_cluster, create_all, create_nodes, metrics, samples
-from tests.e2e.objects import PODS, a_pod
-from tests.e2e.waiting import eventually
-from tests.ports import free_port
-from tests.standin.answering import Answering
-from tests.standin.live import CARDS
+from tests.e2e.support import extender_process
+from tests.e2e.support.bulk import (
+    NODE_GRACE_S,
+    admin_cluster,
+    create_all,
+    create_nodes,
+    metrics,
+    samples,
+)
+from tests.e2e.support.commands import Object, PlaneOptions
+from tests.e2e.support.controlplane import MISSING, ControlPlane, all_programs, control_plane
+from tests.e2e.support.objects import PODS, a_pod
+from tests.support.fakes.kubernetes.instant_plugins import InstantPlugins
+from tests.support.fakes.kubernetes.live_fleet import CARDS
+from tests.support.harness.polling import eventually
+from tests.support.harness.ports import free_port
 
 SIZES: Final = ((50, 500), (500, 1_000))
 PEER: Final = {(50, 500): 36, (500, 1_000): 17}
@@ -36,7 +43,7 @@ LIMIT_S: Final = 300.0
 WARM_PODS: Final = 50
 """Pods that go first, so that nobody is measured who has just started."""
 PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-OURS: Final = "extender"
+EXTENDER: Final = "extender"
 BENCH: Final = "pods and plugins"
 VERBS: Final = ("GET", "POST", "PATCH", "PUT", "DELETE")
 RESOURCES: Final = ("pods", "nodes", "events")
@@ -44,7 +51,7 @@ PREFIX: Final = "springtide_extender"
 _BUCKET: Final = re.compile(r'le="([^"]+)"')
 
 
-class Situation(msgspec.Struct, frozen=True, kw_only=True):
+class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     """What is to be measured; the policy of `PLAIN` is that pods ask for no devices."""
 
     programs: Path
@@ -58,7 +65,7 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.nodes} nodes, {self.policy}"
 
 
-class Seen(msgspec.Struct, frozen=True, kw_only=True):
+class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
     """What one run came to: times, what the extender says, and requests and CPU by what or whom."""
 
     took_s: float
@@ -69,11 +76,11 @@ class Seen(msgspec.Struct, frozen=True, kw_only=True):
     memory_mib: float
 
 
-class Watched(msgspec.Struct, frozen=True, kw_only=True):
+class RunningCluster(msgspec.Struct, frozen=True, kw_only=True):
     """What runs, and where to look at it."""
 
     plane: ControlPlane
-    plugins: Answering
+    plugins: InstantPlugins
     port: int
     pids: Mapping[str, int]
 
@@ -85,74 +92,82 @@ def measure() -> Iterator[Figure]:
         print(f"end_to_end: nothing is measured. {MISSING}.")
         return
     for nodes, pods in SIZES:
-        yield from figures(Situation(programs=programs, nodes=nodes, pods=pods))
+        yield from figures(Scenario(programs=programs, nodes=nodes, pods=pods))
     nodes, pods = SIZES[0]
-    yield from figures(Situation(programs=programs, nodes=nodes, pods=pods, policy="binpack"))
+    yield from figures(Scenario(programs=programs, nodes=nodes, pods=pods, policy="binpack"))
     yield _rate(
-        plain := Situation(programs=programs, nodes=nodes, pods=pods, policy=PLAIN), run(plain)
+        plain := Scenario(programs=programs, nodes=nodes, pods=pods, policy=PLAIN), run(plain)
     )
 
 
-def figures(situation: Situation) -> Iterator[Figure]:
+def figures(situation: Scenario) -> Iterator[Figure]:
     """Measure one situation."""
     seen = run(situation)
     name, pods = situation.name, situation.pods
     yield _rate(situation, seen)
     for call in ("filter", "bind"):
         how = "at most, whole calls by our metrics"
-        yield Figure(f"{name}, {call}, half", _late(seen.told, call, 0.5) * 1e3, "ms", how)
-        yield Figure(f"{name}, {call}, 99 of 100", _late(seen.told, call, 0.99) * 1e3, "ms", how)
+        yield Figure(f"{name}, {call}, half", _quantile(seen.told, call, 0.5) * 1e3, "ms", how)
+        yield Figure(
+            f"{name}, {call}, 99 of 100", _quantile(seen.told, call, 0.99) * 1e3, "ms", how
+        )
     failed = seen.told.get(f'{PREFIX}_binds_total{{outcome="failed"}}', 0.0)
     yield Figure(f"{name}, failed binds", failed, "binds", "that go to the scheduler's backoff")
     asked = ", ".join(f"{count / pods:.2f} {what}" for what, count in seen.requests.items())
     yield Figure(f"{name}, requests", sum(seen.requests.values()) / pods, "a pod", asked)
     spent = ", ".join(f"{whose} {used / pods * 1e3:.1f}" for whose, used in seen.cpu_s.items())
-    yield Figure(f"{name}, our CPU", seen.cpu_s[OURS] / pods * 1e3, "ms a pod", f"of {spent}")
+    yield Figure(f"{name}, our CPU", seen.cpu_s[EXTENDER] / pods * 1e3, "ms a pod", f"of {spent}")
     yield Figure(f"{name}, our memory", seen.memory_mib, "MiB", "of the whole process")
 
 
-def run(situation: Situation) -> Seen:
+def run(situation: Scenario) -> ScenarioResult:
     """Start everything, let pods come, and return what was seen."""
     port = free_port()
-    setup = Setup(has_controllers=True, extenders=(ours.configured(port),), grace_s=PATIENT_S)
+    setup = PlaneOptions(
+        has_controllers=True,
+        extenders=(extender_process.extender_config(port),),
+        grace_s=NODE_GRACE_S,
+    )
     policy = "spread" if situation.policy == PLAIN else situation.policy
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder)
         options, log = [f"--node-scheduler-policy={policy}"], path / "extender.log"
         with (
             control_plane(situation.programs, path, setup) as plane,
-            ours.extender(plane, port, log, options=options) as process,
-            a_cluster(plane) as (cluster, aside),
+            extender_process.extender(plane, port, log, options=options) as process,
+            admin_cluster(plane) as (cluster, aside),
         ):
             create_nodes(plane, situation.nodes)
-            ours.wait_for_devices(port, situation.nodes * CARDS)
-            plugins = Answering(cluster)
+            extender_process.wait_for_devices(port, situation.nodes * CARDS)
+            plugins = InstantPlugins(cluster)
             aside.start(plugins.run())
             pids = {name: plane.processes.process_id(name) for name in PROGRAMS}
-            pids |= {OURS: process.pid, BENCH: os.getpid()}
-            watched = Watched(plane=plane, plugins=plugins, port=port, pids=pids)
-            _bound(watched, [_pod(f"warm-{n}", situation.policy) for n in range(WARM_PODS)])
-            return _seen(situation, watched)
+            pids |= {EXTENDER: process.pid, BENCH: os.getpid()}
+            watched = RunningCluster(plane=plane, plugins=plugins, port=port, pids=pids)
+            _create_and_wait(
+                watched, [_pod(f"warm-{n}", situation.policy) for n in range(WARM_PODS)]
+            )
+            return _measure_scenario(situation, watched)
 
 
-def _seen(situation: Situation, watched: Watched) -> Seen:
+def _measure_scenario(situation: Scenario, watched: RunningCluster) -> ScenarioResult:
     bodies = [_pod(f"pod-{number}", situation.policy) for number in range(situation.pods)]
     told, requests = metrics(watched.port), _requests(watched.plane)
     cpu_s = {whose: _cpu_s(pid) for whose, pid in watched.pids.items()}
     begun_s = time.perf_counter()
-    created_s = _bound(watched, bodies)
+    created_s = _create_and_wait(watched, bodies)
     spent_s = {whose: _cpu_s(pid) - cpu_s[whose] for whose, pid in watched.pids.items()}
-    return Seen(
+    return ScenarioResult(
         took_s=max(watched.plugins.bound_s.values()) - begun_s,
         created_s=created_s,
-        told=_gone_up(told, metrics(watched.port)),
-        requests=_gone_up(requests, _requests(watched.plane)),
+        told=_deltas(told, metrics(watched.port)),
+        requests=_deltas(requests, _requests(watched.plane)),
         cpu_s=spent_s,
-        memory_mib=_memory_mib(watched.pids[OURS]),
+        memory_mib=_memory_mib(watched.pids[EXTENDER]),
     )
 
 
-def _bound(watched: Watched, bodies: list[Object]) -> float:
+def _create_and_wait(watched: RunningCluster, bodies: list[Object]) -> float:
     """Let pods come and return when all are bound and served; the value is how long they took to come."""
     plugins = watched.plugins
     count = len(plugins.bound_s) + len(bodies)
@@ -165,10 +180,14 @@ def _bound(watched: Watched, bodies: list[Object]) -> float:
 
 
 def _pod(name: str, policy: str) -> Object:
-    return a_pod(name) if policy == PLAIN else ours.share_of_a_card(name, memory_mib=2000, cores=5)
+    return (
+        a_pod(name)
+        if policy == PLAIN
+        else extender_process.shared_gpu_pod(name, memory_mib=2000, cores=5)
+    )
 
 
-def _rate(situation: Situation, seen: Seen) -> Figure:
+def _rate(situation: Scenario, seen: ScenarioResult) -> Figure:
     peer = PEER.get((situation.nodes, situation.pods)) if situation.policy == "spread" else None
     how = f"{situation.pods:,} pods, created within {seen.created_s:.1f} s"
     if peer:
@@ -176,7 +195,7 @@ def _rate(situation: Situation, seen: Seen) -> Figure:
     return Figure(situation.name, situation.pods / seen.took_s, "pods/s", how)
 
 
-def _gone_up(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str, float]:
+def _deltas(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str, float]:
     counts = {key: count - before.get(key, 0.0) for key, count in after.items()}
     return {key: count for key, count in counts.items() if count}
 
@@ -196,7 +215,7 @@ def _requests(plane: ControlPlane) -> dict[str, float]:
     return counts
 
 
-def _late(told: Mapping[str, float], call: str, part: float) -> float:
+def _quantile(told: Mapping[str, float], call: str, part: float) -> float:
     """Return the bound of the bucket in which so large a part of the calls ends."""
     buckets = sorted(
         (float(found.group(1)), count)

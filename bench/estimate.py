@@ -10,22 +10,22 @@ from msgspec.structs import replace
 
 from bench import clusters, world
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.families import Policies, families
 from springtide.base.quantity import parse
-from springtide.engine.capacity.batches import Batch, batches
-from springtide.engine.capacity.estimate import Estimate, estimate
-from springtide.engine.capacity.limits import Limiter, Threshold
-from springtide.engine.capacity.start import begin
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.tables import Tables
-from springtide.engine.simulation.templates import Source, Template
-from springtide.model.group import NodeGroup
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.batches import PodBatch, batch_pods
+from springtide.engine.scaleup.estimation_context import prepare_estimate
+from springtide.engine.scaleup.estimator import NodeEstimate, estimate
+from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThreshold
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.engine.templates.builder import NodeTemplate, TemplateSource
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod, PodSpec
+from springtide.state.assemble import assemble
+from springtide.state.registry import PlacementPolicies, build_families
 
 
 def measure() -> Iterator[Figure]:
@@ -40,19 +40,19 @@ def measure() -> Iterator[Figure]:
     yield Figure("no devices, 51,000 pods", 51_000 / took_s, "pods/s", how)
 
 
-Timed = tuple[float, Estimate]
+Timed = tuple[float, NodeEstimate]
 
 
-def _devices(*, pods: int, shape_count: int) -> tuple[Timed, Template]:
-    kinds = families(None, Policies())
+def _devices(*, pods: int, shape_count: int) -> tuple[Timed, NodeTemplate]:
+    kinds = build_families(None, PlacementPolicies())
     dump = clusters.dump(nodes=1, placed=0, pending=pods, shape_count=shape_count, groups=1)
     picture = assemble(world.read(dump, groups=1, max_size=100_000), kinds)
     template = picture.groups[0].template
-    assert isinstance(template, Template)
+    assert isinstance(template, NodeTemplate)
     names = frozenset(name for family in kinds.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    items = batches(picture.waiting, Classifier(kinds))
-    tables = Tables(picture.ledger, framework, kinds)
+    items = batch_pods(picture.waiting, PodClassifier(kinds))
+    tables = ClassTables(picture.ledger, framework, kinds)
     return _timed(template, tables, items), template
 
 
@@ -60,10 +60,10 @@ def _plain() -> Timed:
     capacity = (("cpu", parse("1000m")), ("memory", parse("5000")), ("pods", parse("100")))
     node = Node(name="template", capacity=capacity, allocatable=capacity)
     group = NodeGroup(name="group", max_size=3_000)
-    template = Template(group=group, node=node, source=Source.INPUT)
+    template = NodeTemplate(group=group, node=node, source=TemplateSource.INPUT)
     pods = [*_pods("small", 50_000, "50m", "100"), *_pods("large", 1_000, "95m", "190")]
-    tables = Tables(Ledger(), Framework(), {})
-    return _timed(template, tables, batches(pods, Classifier({})), nodes_max=3_000)
+    tables = ClassTables(Ledger(), Framework(), {})
+    return _timed(template, tables, batch_pods(pods, PodClassifier({})), nodes_max=3_000)
 
 
 def _pods(name: str, count: int, cpu: str, memory: str) -> list[Pod]:
@@ -73,13 +73,15 @@ def _pods(name: str, count: int, cpu: str, memory: str) -> list[Pod]:
     return [replace(first, name=f"{name}-{n}", uid=f"{name}-{n}") for n in range(count)]
 
 
-def _timed(template: Template, tables: Tables, items: list[Batch], *, nodes_max: int = 0) -> Timed:
-    answers: list[Estimate] = []
+def _timed(
+    template: NodeTemplate, tables: ClassTables, items: list[PodBatch], *, nodes_max: int = 0
+) -> Timed:
+    answers: list[NodeEstimate] = []
 
     def once() -> None:
         overlay = Overlay(tables.ledger)
-        start = begin(template, tables, overlay, [item.pod_class for item in items])
-        limiter = Limiter([Threshold(nodes_max)], world.MonotonicClock())
+        start = prepare_estimate(template, tables, overlay, [item.pod_class for item in items])
+        limiter = EstimationLimiter([EstimationThreshold(nodes_max)], world.MonotonicClock())
         with overlay.trial():
             answers.append(estimate(items, start, limiter))
 

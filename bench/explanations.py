@@ -12,13 +12,13 @@ from msgspec.structs import replace
 
 from bench import clusters, world
 from bench.figure import Figure, wall_s
-from springtide.apps.planner.families import Policies
-from springtide.apps.planner.stage import staged
-from springtide.base.quantity import of
-from springtide.engine.explain import Explained, Scene, explain
-from springtide.engine.placement.wishes import edited, put
+from springtide.base.quantity import from_int
+from springtide.engine.devices.reducible_requests import edit_containers, with_quantity
+from springtide.engine.explain import ExplainInput, PodExplanation, explain
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod
+from springtide.state.cluster_state import open_cluster_state
+from springtide.state.registry import PlacementPolicies
 
 NODES, GROUPS, PLACED = 5_000, 20, 40_000
 
@@ -31,8 +31,8 @@ def measure() -> Iterator[Figure]:
     found = world.read(dump, groups=GROUPS)
     clock = world.MonotonicClock()
     slowest: dict[str, float] = {}
-    with staged(found, policies=Policies(), calls=None, clock=clock) as stage:
-        scene = Scene(
+    with open_cluster_state(found, policies=PlacementPolicies(), calls=None, clock=clock) as stage:
+        scene = ExplainInput(
             tables=stage.tables,
             classifier=stage.classifier,
             overlay=Overlay(stage.picture.ledger),
@@ -41,7 +41,7 @@ def measure() -> Iterator[Figure]:
             clock=clock,
         )
         for name, pod in _pods(stage.picture.waiting[0]):
-            explained: list[Explained] = []
+            explained: list[PodExplanation] = []
             slowest[name] = wall_s(partial(_explain, pod, scene, explained))
             assert not explained[0].fits, name
     name = max(slowest, key=lambda each: slowest[each])
@@ -49,29 +49,29 @@ def measure() -> Iterator[Figure]:
     yield Figure(f"{NODES:,} nodes", slowest[name], "s", how)
 
 
-def _explain(pod: Pod, scene: Scene, explained: list[Explained]) -> None:
+def _explain(pod: Pod, scene: ExplainInput, explained: list[PodExplanation]) -> None:
     explained.append(explain(pod, scene))
 
 
 def _pods(first: Pod) -> Iterator[tuple[str, Pod]]:
     """Yield pods that fit nowhere, each for another reason."""
-    yield "memory", _asking(first, gpumem=78_123)
-    yield "more than any card", _asking(first, gpumem=90_000)
-    yield "cores and memory", _asking(first, gpumem=70_000, gpucores=100)
-    yield "cards", _asking(first, gpu=9, gpumem=1_000)
+    yield "memory", _with_requests(first, gpumem=78_123)
+    yield "more than any card", _with_requests(first, gpumem=90_000)
+    yield "cores and memory", _with_requests(first, gpumem=70_000, gpucores=100)
+    yield "cards", _with_requests(first, gpu=9, gpumem=1_000)
     labels = (*first.spec.node_selector, ("disk", "fast"), ("kubernetes.io/arch", "arm64"))
     kept = replace(first.spec, node_selector=labels)
     yield "labels", replace(first, spec=kept)
-    wanted = _asking(first, gpumem=70_000)
+    wanted = _with_requests(first, gpumem=70_000)
     yield "priority", replace(wanted, spec=replace(wanted.spec, priority=1000))
 
 
-def _asking(pod: Pod, **amounts: int) -> Pod:
+def _with_requests(pod: Pod, **amounts: int) -> Pod:
     def edit(container: Container) -> Container:
         limits, requests = container.limits, container.requests
         for name, amount in amounts.items():
-            limits = put(limits, f"nvidia.com/{name}", of(amount))
-            requests = put(requests, f"nvidia.com/{name}", of(amount))
+            limits = with_quantity(limits, f"nvidia.com/{name}", from_int(amount))
+            requests = with_quantity(requests, f"nvidia.com/{name}", from_int(amount))
         return replace(container, limits=limits, requests=requests)
 
-    return edited(pod, edit)
+    return edit_containers(pod, edit)

@@ -13,42 +13,42 @@ import numpy as np
 from bench import records
 from bench.figure import Figure, cpu_s
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm, label_selector
-from springtide.engine.framework.ask import ask_of
-from springtide.engine.framework.fit_error import fit_error
-from springtide.engine.framework.framework import Framework
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.placing import Placement, holding
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.fit_error import fit_error
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.engine.scheduler.framework.pod_info import build_pod_info
 from springtide.model.ledger import Ledger
-from springtide.model.neighbours import AffinityTerm, Neighbours, SpreadConstraint
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints, SpreadConstraint
 
 KINDS = 100
 PODS_A_NODE = 30
 ROUNDS = 200
 ZONES = ("zone-0", "zone-1", "zone-2")
 KEYS = frozenset({"app"})
-CLASSIFY = Classifier({}, keys=KEYS).classify
+CLASSIFY = PodClassifier({}, keys=KEYS).classify
 
 
 def measure() -> Iterator[Figure]:
     """Yield milliseconds a pod on 1,000 and on 5,000 nodes, and what comes after."""
     ledger = _ledger(5_000)
-    yield from _judged(_ledger(1_000))
-    yield from _judged(ledger)
-    took_s, told = _told_s(ledger)
+    yield from _filter_figures(_ledger(1_000))
+    yield from _filter_figures(ledger)
+    took_s, told = _fit_error_s(ledger)
     yield Figure("the sentence, 5,000 nodes", took_s * 1e3, "ms", told)
-    took_s = _taken_back_s(ledger)
+    took_s = _revert_s(ledger)
     yield Figure("fork, hold, revert", took_s * 1e6, "us", "a pod that others ask about")
 
 
-def _judged(ledger: Ledger) -> Iterator[Figure]:
+def _filter_figures(ledger: Ledger) -> Iterator[Figure]:
     nodes, pods = ledger.count, len(ledger.holdings)
-    took_s = _alone_s(ledger)
+    took_s = _unconstrained_s(ledger)
     yield Figure(f"a pod alone, {nodes:,} nodes", took_s * 1e3, "ms", "a class never seen")
-    took_s = _together_s(ledger)
+    took_s = _constrained_s(ledger)
     how = f"after each placement, among {pods:,} pods"
     yield Figure(f"a pod among others, {nodes:,} nodes", took_s * 1e3, "ms", how)
 
@@ -59,7 +59,7 @@ def _ledger(nodes: int) -> Ledger:
     for kind in range(KINDS):
         # Every tenth kind keeps others away, the first one the pod that is asked about later.
         others = (_term(HOSTNAME_LABEL, f"app-{kind + 1}"),) if kind % 10 == 0 else ()
-        neighbours = Neighbours(anti_affinity=others)
+        neighbours = InterPodConstraints(anti_affinity=others)
         asking = records.spec(requests={"cpu": "50m"}, neighbours=neighbours)
         running += records.pods(
             nodes * PODS_A_NODE // KINDS,
@@ -68,13 +68,13 @@ def _ledger(nodes: int) -> Ledger:
             labels={"app": f"app-{kind}"},
         )
     there = records.nodes(nodes, zones=ZONES)
-    return records.ledger(there, records.one_a_node(running, nodes), KEYS, {})
+    return records.ledger(there, records.assign_round_robin(running, nodes), KEYS, {})
 
 
-def _alone_s(ledger: Ledger) -> float:
+def _unconstrained_s(ledger: Ledger) -> float:
     """Return what each of many different pods takes that ask nothing of others."""
     framework, rows = Framework(), np.arange(ledger.count)
-    asks = [ask_of(_unlike_any(number)) for number in range(ROUNDS)]
+    asks = [build_pod_info(_unique_pod(number)) for number in range(ROUNDS)]
 
     def judge() -> None:
         for ask in asks:
@@ -83,15 +83,15 @@ def _alone_s(ledger: Ledger) -> float:
     return cpu_s(judge, repeat=5) / len(asks)
 
 
-def _together_s(ledger: Ledger) -> float:
+def _constrained_s(ledger: Ledger) -> float:
     """Return what a pod takes that looks at others, each time after one was placed."""
-    tables, pod_class = Tables(ledger, Framework(), {}), CLASSIFY(_sociable())
+    tables, pod_class = ClassTables(ledger, Framework(), {}), CLASSIFY(_constrained_pod())
     row = int(tables.candidates(pod_class)[0])
     numbers = count()
 
     def place_and_look() -> None:
         for _ in range(ROUNDS):
-            ledger.hold(holding(f"new-{next(numbers)}", pod_class, Placement(row=row)))
+            ledger.hold(holding_of(f"new-{next(numbers)}", pod_class, Placement(row=row)))
             tables.table(pod_class)
 
     took_s = cpu_s(place_and_look, repeat=5) / ROUNDS
@@ -100,10 +100,10 @@ def _together_s(ledger: Ledger) -> float:
     return took_s
 
 
-def _told_s(ledger: Ledger) -> tuple[float, str]:
+def _fit_error_s(ledger: Ledger) -> tuple[float, str]:
     """Return how long it takes to say why no node takes a pod, once that is known."""
-    tables = Tables(ledger, Framework(), {})
-    pod_class = CLASSIFY(records.pods(1, _wants_too_much())[0])
+    tables = ClassTables(ledger, Framework(), {})
+    pod_class = CLASSIFY(records.pods(1, _oversized_spec())[0])
     assert not len(tables.candidates(pod_class))
 
     def tell() -> str:
@@ -112,10 +112,10 @@ def _told_s(ledger: Ledger) -> tuple[float, str]:
     return cpu_s(lambda: [tell() for _ in range(ROUNDS)], repeat=5) / ROUNDS, tell()
 
 
-def _taken_back_s(ledger: Ledger) -> float:
+def _revert_s(ledger: Ledger) -> float:
     """Return what it takes to place one pod and take it back, with the answers that follow."""
-    pod_class: PodClass = CLASSIFY(_sociable())
-    held, overlay = holding("new", pod_class, Placement(row=0)), Overlay(ledger)
+    pod_class: PodClass = CLASSIFY(_constrained_pod())
+    held, overlay = holding_of("new", pod_class, Placement(row=0)), Overlay(ledger)
 
     def rounds() -> None:
         for _ in range(ROUNDS):
@@ -126,7 +126,7 @@ def _taken_back_s(ledger: Ledger) -> float:
     return cpu_s(rounds, repeat=20) / ROUNDS
 
 
-def _unlike_any(number: int) -> Pod:
+def _unique_pod(number: int) -> Pod:
     """Return a pod whose requests and node affinity no other has."""
     expression = NodeSelectorRequirement(
         key=records.ZONE, operator="In", values=(ZONES[number % 3], f"other-{number}")
@@ -135,12 +135,12 @@ def _unlike_any(number: int) -> Pod:
     return records.pods(1, records.spec(requests={"cpu": f"{number + 1}m"}, terms=terms))[0]
 
 
-def _sociable() -> Pod:
+def _constrained_pod() -> Pod:
     """Return a pod with a rule of every kind between pods, for which there is a place."""
     spread = SpreadConstraint(
         max_skew=10**6, topology_key=records.ZONE, selector=label_selector({"app": "app-1"})
     )
-    neighbours = Neighbours(
+    neighbours = InterPodConstraints(
         spread=(spread,),
         affinity=(_term(records.ZONE, "app-1"),),
         anti_affinity=(_term(HOSTNAME_LABEL, "app-none"),),
@@ -149,7 +149,7 @@ def _sociable() -> Pod:
     return records.pods(1, asking, labels={"app": "app-1"})[0]
 
 
-def _wants_too_much() -> PodSpec:
+def _oversized_spec() -> PodSpec:
     field = NodeSelectorRequirement(key=records.ZONE, operator="In", values=ZONES[:2])
     terms = (NodeSelectorTerm(expressions=(field,)),)
     return records.spec(requests={"cpu": "5", "memory": "1Gi"}, terms=terms)

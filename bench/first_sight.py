@@ -10,10 +10,10 @@ import numpy as np
 
 from bench import clusters, world
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.families import Policies, families
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.state.assemble import assemble
+from springtide.state.registry import PlacementPolicies, build_families
 
 NODES = 5_000
 
@@ -21,12 +21,12 @@ NODES = 5_000
 def measure() -> Iterator[Figure]:
     """Yield milliseconds a look, and how many times the plain way takes."""
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=40, shape_count=40, groups=20)
-    kinds = families(None, Policies())
+    kinds = build_families(None, PlacementPolicies())
     picture = assemble(world.read(dump, groups=20), kinds)
     ledger = picture.ledger
     names = frozenset(name for family in kinds.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    classify = Classifier(kinds).classify
+    classify = PodClassifier(kinds).classify
     classes = [classify(pod) for pod in picture.waiting]
     rows = np.arange(ledger.count)
 

@@ -9,16 +9,16 @@ from collections.abc import Iterator, Sequence
 
 from bench import clusters, world
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.families import Policies, families
-from springtide.apps.planner.picture import Picture
-from springtide.engine.capacity.plan import plan
-from springtide.engine.capacity.situation import Plan, Situation
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.tables import Tables
-from springtide.model.gang import Gang, Member
-from springtide.policies.expanders import LeastWaste
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan
+from springtide.engine.scaleup.planner import plan
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.model.gang import Gang, GangMember
+from springtide.policies.expanders import LeastWasteExpander
+from springtide.state.assemble import assemble
+from springtide.state.registry import PlacementPolicies, build_families
+from springtide.state.snapshot import ClusterSnapshot
 
 NODES, GANGS, SIZE, SHAPES, GROUPS = 1_000, 1_000, 8, 40, 20
 
@@ -30,12 +30,12 @@ def measure() -> Iterator[Figure]:
         ("room for a few", 0.49, 50),
         ("room for some", 0.49, 52),
     ):
-        yield _figure(name, _picture(share, max_size))
+        yield _figure(name, _snapshot(share, max_size))
 
 
-def _figure(name: str, picture: Picture) -> Figure:
+def _figure(name: str, picture: ClusterSnapshot) -> Figure:
     gangs = _gangs(picture)
-    plans: list[Plan] = []
+    plans: list[ScaleUpPlan] = []
     without_s = cpu_s(lambda: plans.append(_planned(picture, ())))
     took_s = cpu_s(lambda: plans.append(_planned(picture, gangs)))
     met = sum(answer.is_met for answer in plans[-1].gangs)
@@ -43,7 +43,7 @@ def _figure(name: str, picture: Picture) -> Figure:
     return Figure(f"{GANGS:,} gangs, {name}", took_s, "s", how)
 
 
-def _picture(share: float, max_size: int) -> Picture:
+def _snapshot(share: float, max_size: int) -> ClusterSnapshot:
     dump = clusters.dump(
         nodes=NODES,
         placed=16_000 if share else 0,
@@ -52,10 +52,13 @@ def _picture(share: float, max_size: int) -> Picture:
         groups=GROUPS,
         placed_share=share or 0.05,
     )
-    return assemble(world.read(dump, groups=GROUPS, max_size=max_size), families(None, Policies()))
+    return assemble(
+        world.read(dump, groups=GROUPS, max_size=max_size),
+        build_families(None, PlacementPolicies()),
+    )
 
 
-def _gangs(picture: Picture) -> list[Gang]:
+def _gangs(picture: ClusterSnapshot) -> list[Gang]:
     alike = sorted(picture.waiting, key=lambda pod: repr(pod.spec))
     return [
         Gang(
@@ -63,22 +66,22 @@ def _gangs(picture: Picture) -> list[Gang]:
             namespace="default",
             name=f"gang-{index}",
             minimum=SIZE - index % 4,
-            waiting=tuple(Member(pod) for pod in alike[index * SIZE : (index + 1) * SIZE]),
+            waiting=tuple(GangMember(pod) for pod in alike[index * SIZE : (index + 1) * SIZE]),
         )
         for index in range(GANGS)
     ]
 
 
-def _planned(picture: Picture, gangs: Sequence[Gang]) -> Plan:
-    kinds = families(None, Policies())
+def _planned(picture: ClusterSnapshot, gangs: Sequence[Gang]) -> ScaleUpPlan:
+    kinds = build_families(None, PlacementPolicies())
     names = frozenset(name for family in kinds.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    situation = Situation(
-        tables=Tables(picture.ledger, framework, kinds),
-        classifier=Classifier(kinds),
+    situation = PlanInput(
+        tables=ClassTables(picture.ledger, framework, kinds),
+        classifier=PodClassifier(kinds),
         pending=picture.waiting,
         gangs=gangs,
         groups=picture.groups,
         clock=world.MonotonicClock(),
     )
-    return plan(situation, (LeastWaste(),))
+    return plan(situation, (LeastWasteExpander(),))

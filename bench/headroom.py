@@ -12,19 +12,19 @@ import numpy as np
 
 from bench import clusters, world
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.families import Policies, families
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.headroom import room
-from springtide.engine.headroom.walking import Walks
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.placing import holding
-from springtide.engine.placement.tables import Tables
-from springtide.model.device import Share
+from springtide.engine.headroom import compute_headroom
+from springtide.engine.headroom.exact import ExactHeadroom
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.result import holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.model.device import DeviceShare
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from tests.builders import pod
+from springtide.state.assemble import assemble
+from springtide.state.registry import PlacementPolicies, build_families
+from tests.support.builders.records import pod
 
 NODES = 5_000
 STEPPED = 300
@@ -33,26 +33,26 @@ STEPPED = 300
 def measure() -> Iterator[Figure]:
     """Yield the seconds for all asks, and how many times one by one takes."""
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=0, shape_count=40, groups=20)
-    kinds = families(None, Policies())
+    kinds = build_families(None, PlacementPolicies())
     found = world.read(dump, groups=20)
     picture = assemble(found, kinds)
     picture.ledger.hold_all([_use(row) for row in range(NODES)])
     names = frozenset(name for family in kinds.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    classify = Classifier(kinds).classify
+    classify = PodClassifier(kinds).classify
     asks = [classify(each) for each in _asks()]
     total = 0
 
     def all_at_once() -> None:
         nonlocal total
-        tables = Tables(picture.ledger, framework, kinds)
-        overlay, walks = Overlay(picture.ledger), Walks(tables)
-        answers = [room(each, tables, overlay, walks) for each in asks]
+        tables = ClassTables(picture.ledger, framework, kinds)
+        overlay, walks = Overlay(picture.ledger), ExactHeadroom(tables)
+        answers = [compute_headroom(each, tables, overlay, walks) for each in asks]
         total = sum(int(each.counts.sum()) for each in answers)
 
     took_s = cpu_s(all_at_once, repeat=3)
     yield Figure("30 asks", took_s, "s", f"{NODES} nodes x 8 cards, room for {total} pods")
-    tables = Tables(picture.ledger, framework, kinds)
+    tables = ClassTables(picture.ledger, framework, kinds)
     each_s = cpu_s(lambda: _one_by_one(asks, tables)) / STEPPED
     how = f"{each_s * 1e6:.0f} us a pod, over {STEPPED} pods"
     yield Figure("one by one", each_s * total / took_s, "times", how)
@@ -61,7 +61,7 @@ def measure() -> Iterator[Figure]:
 def _use(row: int) -> Holding:
     rng = random.Random(row)
     shares = tuple(
-        Share(position=card, memory_mib=rng.randrange(12_000), cores=rng.randrange(0, 60, 10))
+        DeviceShare(position=card, memory_mib=rng.randrange(12_000), cores=rng.randrange(0, 60, 10))
         for card in range(8)
         if rng.random() < 0.5
     )
@@ -83,7 +83,7 @@ def _asks() -> Sequence[Pod]:
     return [*parts, *whole, *shared, *several]
 
 
-def _one_by_one(asks: Sequence[PodClass], tables: Tables) -> None:
+def _one_by_one(asks: Sequence[PodClass], tables: ClassTables) -> None:
     overlay = Overlay(tables.ledger)
     for ask in asks:
         with overlay.trial():
@@ -93,4 +93,4 @@ def _one_by_one(asks: Sequence[PodClass], tables: Tables) -> None:
                 placement = tables.first_fit(ask, rows[order].tolist())
                 if placement is None:
                     break
-                overlay.hold(holding(f"more-{number}", ask, placement))
+                overlay.hold(holding_of(f"more-{number}", ask, placement))

@@ -26,11 +26,11 @@ sys.path.insert(0, str(ROOT))
 from bench import kubectl_dump  # noqa: E402
 from bench.figure import Figure  # noqa: E402
 from springtide.edge import cluster as port  # noqa: E402
-from springtide.edge.cluster import Added, Kind, Synced, Updated  # noqa: E402
-from springtide.edge.kube import Access, KubeCluster, Waiting, connect  # noqa: E402
+from springtide.edge.cluster import Added, Synced, TypedResource, Updated  # noqa: E402
+from springtide.edge.kube import ConnectionOptions, InformerTiming, KubeCluster, connect  # noqa: E402
 from springtide.edge.machine import MachineClock, SeededRng  # noqa: E402
-from springtide.wire.k8s.parts import Parts  # noqa: E402
-from springtide.wire.k8s.single import decode_node, decode_pod  # noqa: E402
+from springtide.wire.k8s.decode_cache import DecodeCache  # noqa: E402
+from springtide.wire.k8s.decoders import decode_node, decode_pod  # noqa: E402
 
 NODES = 5_000
 PODS = 150_000
@@ -120,7 +120,7 @@ def _pages(objects: Iterator[str]) -> Iterator[bytes]:
 
 
 def _text(each: dict[str, Any]) -> str:
-    managed = kubectl_dump.managed(each)
+    managed = kubectl_dump.with_server_metadata(each)
     listed = {key: value for key, value in managed.items() if key not in {"kind", "apiVersion"}}
     return json.dumps(listed, separators=(",", ":"))
 
@@ -140,12 +140,12 @@ def _change(index: int, pod: str) -> bytes:
 
 async def follow(url: str) -> dict[str, float]:
     """Follow nodes and pods, and return what it cost."""
-    parts = Parts()
+    parts = DecodeCache()
     inbox: asyncio.Queue[Any] = asyncio.Queue(1024)
     kept: dict[str, Any] = {}
-    kinds: list[Kind[Any]] = [
-        Kind(port.NODES, lambda data: decode_node(data, parts)),
-        Kind(port.PODS, lambda data: decode_pod(data, parts)),
+    kinds: list[TypedResource[Any]] = [
+        TypedResource(port.NODES, lambda data: decode_node(data, parts)),
+        TypedResource(port.PODS, lambda data: decode_pod(data, parts)),
     ]
 
     async def until(synced: int, changes: int) -> None:
@@ -161,9 +161,9 @@ async def follow(url: str) -> dict[str, float]:
                 case _:
                     pass
 
-    waiting = Waiting(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
+    waiting = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
     with tempfile.TemporaryDirectory() as folder:
-        access = Access(kubeconfig=_kubeconfig(Path(folder), url))
+        access = ConnectionOptions(kubeconfig=_kubeconfig(Path(folder), url))
         async with await connect(access) as connection:
             cluster = KubeCluster(connection, waiting=waiting)
             begun_s, cpu_s = time.perf_counter(), time.process_time()

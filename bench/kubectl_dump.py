@@ -48,17 +48,17 @@ def dump(*, nodes: int, pods: int, seed: int = 7) -> Json:
         *workloads(),
         *system_pods(names),
         *team_pods(pods - nodes, names, rng),
-        *bystanders(names),
+        *unrelated_objects(names),
     ]
     return {
         "apiVersion": "v1",
-        "items": [managed(item) for item in items],
+        "items": [with_server_metadata(item) for item in items],
         "kind": "List",
         "metadata": {"resourceVersion": ""},
     }
 
 
-def managed(item: Json) -> Json:
+def with_server_metadata(item: Json) -> Json:
     """Return the object with what a server writes into its metadata."""
     metadata = item["metadata"]
     paths: Json = {f"f:{key}": {} for key in item if key not in {"apiVersion", "kind"}}
@@ -80,7 +80,7 @@ def managed(item: Json) -> Json:
     return item
 
 
-def thing(version: str, kind: str, name: str, namespace: str = "", **fields: object) -> Json:
+def api_object(version: str, kind: str, name: str, namespace: str = "", **fields: object) -> Json:
     """Return an object."""
     metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
@@ -88,7 +88,7 @@ def thing(version: str, kind: str, name: str, namespace: str = "", **fields: obj
 
 def namespace(name: str) -> Json:
     """Return a namespace with the label that every server gives it."""
-    made = thing("v1", "Namespace", name, spec={"finalizers": ["kubernetes"]})
+    made = api_object("v1", "Namespace", name, spec={"finalizers": ["kubernetes"]})
     made["metadata"]["labels"] = {"kubernetes.io/metadata.name": name}
     return made | {"status": {"phase": "Active"}}
 
@@ -123,12 +123,12 @@ def csi_node(name: str) -> Json:
         "nodeID": name,
         "topologyKeys": ["topology.kubernetes.io/zone"],
     }
-    return thing("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]})
+    return api_object("storage.k8s.io/v1", "CSINode", name, spec={"drivers": [driver]})
 
 
 def storage() -> Iterator[Json]:
     """Yield a class, and a claim with its volume for every tenth workload."""
-    yield thing(
+    yield api_object(
         "storage.k8s.io/v1",
         "StorageClass",
         "fast",
@@ -140,7 +140,7 @@ def storage() -> Iterator[Json]:
         spec = {"accessModes": ["ReadWriteMany"], "storageClassName": "fast"}
         asked = {"resources": {"requests": {"storage": "10Gi"}}, "volumeName": f"pv-{index}"}
         team = f"team-{index % 7}"
-        claim = thing("v1", "PersistentVolumeClaim", f"data-{index}", team, spec=spec | asked)
+        claim = api_object("v1", "PersistentVolumeClaim", f"data-{index}", team, spec=spec | asked)
         claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
         yield claim | {"status": {"phase": "Bound"}}
         volume = spec | {
@@ -152,7 +152,9 @@ def storage() -> Iterator[Json]:
             },
             "csi": {"driver": "csi.example.com", "volumeHandle": f"pv-{index}"},
         }
-        yield thing("v1", "PersistentVolume", f"pv-{index}", spec=volume, status={"phase": "Bound"})
+        yield api_object(
+            "v1", "PersistentVolume", f"pv-{index}", spec=volume, status={"phase": "Bound"}
+        )
 
 
 def workloads() -> Iterator[Json]:
@@ -160,7 +162,7 @@ def workloads() -> Iterator[Json]:
     template = {"metadata": {"labels": {"app": "agent"}}, "spec": agent_spec()}
     selector = {"matchLabels": {"app": "agent"}}
     spec: Json = {"selector": selector, "template": template}
-    yield thing("apps/v1", "DaemonSet", "agent", SYSTEM, spec=spec)
+    yield api_object("apps/v1", "DaemonSet", "agent", SYSTEM, spec=spec)
     for index in range(WORKLOADS):
         labels = {"app": f"work-{index}"}
         spec = {
@@ -169,8 +171,8 @@ def workloads() -> Iterator[Json]:
             "template": {"metadata": {"labels": labels}, "spec": spec_of(index)},
         }
         team = f"team-{index % 7}"
-        yield thing("apps/v1", "Deployment", f"work-{index}", team, spec=spec)
-        owned = thing("apps/v1", "ReplicaSet", f"work-{index}-5d4f8c9b7", team, spec=spec)
+        yield api_object("apps/v1", "Deployment", f"work-{index}", team, spec=spec)
+        owned = api_object("apps/v1", "ReplicaSet", f"work-{index}-5d4f8c9b7", team, spec=spec)
         yield owned | {"status": {"replicas": 0}}
 
 
@@ -210,7 +212,9 @@ def system_pods(names: list[str]) -> Iterator[Json]:
     """Yield the DaemonSet's pod of every node."""
     owner = {"apiVersion": "apps/v1", "controller": True, "kind": "DaemonSet"}
     for name in names:
-        pod = thing("v1", "Pod", f"agent-{name}", SYSTEM, spec=agent_spec() | {"nodeName": name})
+        pod = api_object(
+            "v1", "Pod", f"agent-{name}", SYSTEM, spec=agent_spec() | {"nodeName": name}
+        )
         pod["metadata"] |= {
             "labels": {"app": "agent"},
             "ownerReferences": [{**owner, "name": "agent", "uid": f"daemonset-{SYSTEM}-agent"}],
@@ -240,16 +244,16 @@ def team_pods(count: int, names: list[str], rng: random.Random) -> Iterator[Json
         yield made
 
 
-def bystanders(names: list[str]) -> Iterator[Json]:
+def unrelated_objects(names: list[str]) -> Iterator[Json]:
     """Yield objects of no use to a plan."""
     for index in range(WORKLOADS):
         team = f"team-{index % 7}"
         spec = {"selector": {"app": f"work-{index}"}, "ports": [{"port": 80}]}
-        yield thing("v1", "Service", f"work-{index}", team, spec=spec)
-        yield thing("v1", "ConfigMap", f"work-{index}", team, data={"a.properties": "x=1\n"})
-        yield thing("v1", "Event", f"work-{index}.1", team, reason="Scheduled", type="Normal")
+        yield api_object("v1", "Service", f"work-{index}", team, spec=spec)
+        yield api_object("v1", "ConfigMap", f"work-{index}", team, data={"a.properties": "x=1\n"})
+        yield api_object("v1", "Event", f"work-{index}.1", team, reason="Scheduled", type="Normal")
     for name in names:
-        yield thing("coordination.k8s.io/v1", "Lease", name, "kube-node-lease", spec={})
+        yield api_object("coordination.k8s.io/v1", "Lease", name, "kube-node-lease", spec={})
 
 
 if __name__ == "__main__":

@@ -17,14 +17,20 @@ from msgspec.structs import replace
 from bench.clusters import CARDS, registration
 from bench.figure import Figure
 from bench.placing import spec_of
-from springtide.apps.planner.families import Policies, families
 from springtide.base.annotations import NODE_LOCK
 from springtide.base.quantity import parse
-from springtide.engine.live import CreateBinding, Done, Live, LiveSettings, PatchNode
+from springtide.engine.extender import (
+    CommandSucceeded,
+    CreateBinding,
+    DeviceScheduler,
+    DeviceSchedulerSettings,
+    PatchNode,
+)
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
+from springtide.state.registry import PlacementPolicies, build_families
 
-KINDS = families(None, Policies())
+KINDS = build_families(None, PlacementPolicies())
 NOW_S = 1_767_225_900.0
 MEASURED = 2_000
 CLASSES = 20
@@ -37,17 +43,17 @@ def measure() -> Iterator[Figure]:
     for nodes, named in PEER_MS:
         yield from _decisions(nodes, named)
         gc.collect()
-    world = World(5_000)
-    yield _refusal(world)
-    yield _way(world)
+    world = SchedulerFixture(5_000)
+    yield _rejection(world)
+    yield _lifecycle(world)
     yield _rebuild(world)
 
 
-class World:
+class SchedulerFixture:
     """A cluster whose nodes run four pods each, and pods that keep coming."""
 
     def __init__(self, nodes: int) -> None:
-        self.live = Live(KINDS, LiveSettings(scheduler_name="ours"))
+        self.live = DeviceScheduler(KINDS, DeviceSchedulerSettings(scheduler_name="ours"))
         self.nodes = [_node(index) for index in range(nodes)]
         self.names = [node.name for node in self.nodes]
         for node in self.nodes:
@@ -80,8 +86,8 @@ class World:
 
 
 def _decisions(nodes: int, named: int) -> Iterator[Figure]:
-    world = World(nodes)
-    took = [_one(world, named) for _ in range(MEASURED)][CLASSES * 10 :]
+    world = SchedulerFixture(nodes)
+    took = [_time_filter(world, named) for _ in range(MEASURED)][CLASSES * 10 :]
     took.sort()
     median_ms, late_ms = took[len(took) // 2] / 1e6, took[len(took) * 99 // 100] / 1e6
     peer = PEER_MS[nodes, named]
@@ -91,7 +97,7 @@ def _decisions(nodes: int, named: int) -> Iterator[Figure]:
     yield Figure(f"{label}, p99", late_ms, "ms", "one decision in a hundred takes longer")
 
 
-def _one(world: World, named: int) -> int:
+def _time_filter(world: SchedulerFixture, named: int) -> int:
     pod, names = world.next(), world.called(named)
     begun = process_time_ns()
     answer = world.live.filter(pod, names, now_s=NOW_S)
@@ -101,7 +107,7 @@ def _one(world: World, named: int) -> int:
     return took
 
 
-def _refusal(world: World) -> Figure:
+def _rejection(world: SchedulerFixture) -> Figure:
     """Return what it takes to tell of every node why it refuses."""
     spec = replace(world.specs[0], containers=(_large(world.specs[0]),))
     took = []
@@ -115,17 +121,17 @@ def _refusal(world: World) -> Figure:
     return Figure("all of 5,000 nodes refuse", min(took) / 1e6, "ms", "with each one's reasons")
 
 
-def _way(world: World) -> Figure:
+def _lifecycle(world: SchedulerFixture) -> Figure:
     """Return how many pods a second go all the way: filter, bind, lock, allocate, release, seen."""
     pods = [(world.next(), world.called(500)) for _ in range(MEASURED)]
     begun = process_time_ns()
     for pod, names in pods:
-        _through(world.live, pod, names)
+        _run_lifecycle(world.live, pod, names)
     rate = MEASURED / (process_time_ns() - begun) * 1e9
     return Figure("pods all the way, nobody else", rate, "pods/s", "5,000 nodes, 500 named")
 
 
-def _through(live: Live, pod: Pod, names: Sequence[str]) -> None:
+def _run_lifecycle(live: DeviceScheduler, pod: Pod, names: Sequence[str]) -> None:
     answer = live.filter(pod, names, now_s=NOW_S)
     assert answer.patch is not None
     node = answer.node or ""
@@ -138,7 +144,7 @@ def _through(live: Live, pod: Pod, names: Sequence[str]) -> None:
         (command, *_) = commands
         if not isinstance(command, PatchNode | CreateBinding) and not getattr(command, "bind", ""):
             break
-        commands = live.outcome(pod.uid, Done(), now_s=NOW_S)
+        commands = live.outcome(pod.uid, CommandSucceeded(), now_s=NOW_S)
     live.pod_seen(replace(pod, annotations=notes, node_name=node, phase="Running"), now_s=NOW_S)
     known = live.stock.get(node)
     assert known is not None
@@ -146,9 +152,9 @@ def _through(live: Live, pod: Pod, names: Sequence[str]) -> None:
     live.node_seen(replace(known.node, annotations=notes), now_s=NOW_S, version="1")
 
 
-def _rebuild(world: World) -> Figure:
+def _rebuild(world: SchedulerFixture) -> Figure:
     """Return how long a process that starts needs to know all that is held."""
-    live = Live(KINDS, LiveSettings(scheduler_name="ours"))
+    live = DeviceScheduler(KINDS, DeviceSchedulerSettings(scheduler_name="ours"))
     begun = process_time_ns()
     for node in world.nodes:
         live.node_seen(node, now_s=NOW_S, version="1")

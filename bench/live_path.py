@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from bench.figure import Figure, cpu_s
 from springtide.apps.bench.live import LiveReplay
-from springtide.apps.planner.families import SHIPPED, Policies
-from springtide.engine.trace import Workload, seeded
-from tests.traces import openb_nodes, openb_pods
+from springtide.engine.trace import TraceWorkload, seeded_workload
+from springtide.state.registry import RECOMMENDED_POLICIES, PlacementPolicies
+from tests.support.builders.traces import openb_nodes, openb_pods
 
 TIMES = 4
 PLACED_MAX = 20_000
@@ -22,13 +22,13 @@ PLACED_MAX = 20_000
 
 def measure() -> Iterator[Figure]:
     """Yield the rates on the trace as it is and on a larger cluster."""
-    found = seeded(openb_nodes(), openb_pods("default"), seed=42, tune=1.3)
-    yield _figure("prod", found, SHIPPED)
-    yield _figure("binpack and spread", found, Policies())
-    yield _figure("prod, four times the nodes", _larger(found), SHIPPED)
+    found = seeded_workload(openb_nodes(), openb_pods("default"), seed=42, tune=1.3)
+    yield _figure("prod", found, RECOMMENDED_POLICIES)
+    yield _figure("binpack and spread", found, PlacementPolicies())
+    yield _figure("prod, four times the nodes", _larger(found), RECOMMENDED_POLICIES)
 
 
-def _figure(name: str, found: Workload, policies: Policies) -> Figure:
+def _figure(name: str, found: TraceWorkload, policies: PlacementPolicies) -> Figure:
     replay = LiveReplay(found, policies)
     pods = min(len(found.arrivals), PLACED_MAX)
 
@@ -44,9 +44,9 @@ def _figure(name: str, found: Workload, policies: Policies) -> Figure:
     return Figure(name, pods / took_s, "pods/s", how)
 
 
-def _larger(found: Workload) -> Workload:
+def _larger(found: TraceWorkload) -> TraceWorkload:
     """Return the workload of so many times the nodes and pods."""
     number = count()
     nodes = [replace(node, name=f"{node.name}-{next(number)}") for node in found.nodes * TIMES]
     pods = [replace(pod, name=f"{pod.name}-{next(number)}") for pod in found.pods * TIMES]
-    return seeded(nodes, pods, seed=42, tune=0)
+    return seeded_workload(nodes, pods, seed=42, tune=0)

@@ -11,10 +11,18 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from bench.figure import Figure, cpu_s
-from springtide.engine.trace import Chance, Replay, Run, Stream, Workload, replayed, seeded
+from springtide.engine.trace import (
+    RandomStream,
+    SplitMix64,
+    TraceReplay,
+    TraceRun,
+    TraceWorkload,
+    replay_trace,
+    seeded_workload,
+)
 from springtide.policies.published import PUBLISHED
-from tests.reference.trace import World
-from tests.traces import openb_nodes, openb_pods, openb_recorded
+from tests.support.builders.traces import openb_nodes, openb_pods, openb_recorded
+from tests.support.reference.trace import ReferenceReplay
 
 PLAIN_PODS = 12
 TIMES = 10
@@ -37,15 +45,15 @@ def measure() -> Iterator[Figure]:
     yield _memory(openb_recorded("default"))
 
 
-def tenfold() -> Workload:
+def tenfold() -> TraceWorkload:
     """Return ten of each node and pod, in the order of a seed, without clones."""
     copies = range(TIMES)
     nodes = [replace(node, name=f"{node.name}-{n}") for n in copies for node in openb_nodes()]
     pods = [replace(pod, name=f"{pod.name}-{n}") for n in copies for pod in openb_pods("default")]
-    return seeded(nodes, pods, seed=42, tune=0)
+    return seeded_workload(nodes, pods, seed=42, tune=0)
 
 
-def _rate(name: str, workload: Workload, policy: str, *, repeat: int) -> Figure:
+def _rate(name: str, workload: TraceWorkload, policy: str, *, repeat: int) -> Figure:
     count = len(workload.arrivals)
     took_s = cpu_s(lambda: _decided(workload, policy, count), repeat=repeat)
     whole_s = cpu_s(lambda: _run(workload, policy), repeat=repeat)
@@ -53,9 +61,9 @@ def _rate(name: str, workload: Workload, policy: str, *, repeat: int) -> Figure:
     return Figure(name, count / whole_s, "pods/s", how)
 
 
-def _against_plain(workload: Workload) -> Figure:
+def _against_plain(workload: TraceWorkload) -> Figure:
     """Return how many times as many of the first pods are placed as by the plain rules."""
-    world = World(workload.nodes, workload.typical, Chance(42, Stream.POLICY))
+    world = ReferenceReplay(workload.nodes, workload.typical, SplitMix64(42, RandomStream.POLICY))
     first = [workload.pods[index] for index in workload.arrivals[:PLAIN_PODS].tolist()]
     plain_s = cpu_s(lambda: [world.place(pod, "fgd") for pod in first]) / PLAIN_PODS
     count = len(workload.arrivals)
@@ -64,7 +72,7 @@ def _against_plain(workload: Workload) -> Figure:
     return Figure("against the plain rules", plain_s / ours_s, "times", how)
 
 
-def _memory(workload: Workload) -> Figure:
+def _memory(workload: TraceWorkload) -> Figure:
     tracemalloc.start()
     run = _run(workload, "fgd")
     peak_mib = tracemalloc.get_traced_memory()[1] / 2**20
@@ -72,11 +80,11 @@ def _memory(workload: Workload) -> Figure:
     return Figure("memory", peak_mib, "MiB", f"at the peak of {run.arrived:,} pods, FGD")
 
 
-def _run(workload: Workload, policy: str) -> Run:
-    return replayed(workload, PUBLISHED[policy], rng=Chance(42, Stream.POLICY))
+def _run(workload: TraceWorkload, policy: str) -> TraceRun:
+    return replay_trace(workload, PUBLISHED[policy], rng=SplitMix64(42, RandomStream.POLICY))
 
 
-def _decided(workload: Workload, policy: str, count: int) -> None:
-    replay = Replay(workload, PUBLISHED[policy], rng=Chance(42, Stream.POLICY))
+def _decided(workload: TraceWorkload, policy: str, count: int) -> None:
+    replay = TraceReplay(workload, PUBLISHED[policy], rng=SplitMix64(42, RandomStream.POLICY))
     for _ in range(count):
         replay.place()

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 from bench import clusters, world
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.families import Policies, families
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
+from springtide.state.assemble import assemble
+from springtide.state.registry import PlacementPolicies, build_families
 
 ROUNDS = 2_000
 
@@ -23,7 +23,7 @@ def measure() -> Iterator[Figure]:
 
 def _round_s(nodes: int) -> float:
     dump = clusters.dump(nodes=nodes, placed=0, pending=0, shape_count=1, groups=20)
-    kinds = families(None, Policies())
+    kinds = build_families(None, PlacementPolicies())
     picture = assemble(world.read(dump, groups=20), kinds)
     overlay = Overlay(picture.ledger)
     node = picture.ledger.nodes[0]

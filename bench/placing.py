@@ -14,20 +14,20 @@ from itertools import count
 
 from bench.clusters import CARDS
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner.families import Policies, families
 from springtide.base.quantity import parse
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.choice import best_fit
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.placing import Placement, holding
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.best_fit import best_fit
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.device import Device, Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod, PodSpec
+from springtide.state.registry import PlacementPolicies, build_families
 
-KINDS = families(None, Policies())
+KINDS = build_families(None, PlacementPolicies())
 NAMES = frozenset(name for family in KINDS.values() for name in family.resource_names())
 PEER = 6
 """Pods a second of HAMi's scheduler at 5,000 nodes, as measured in a process of its own."""
@@ -37,7 +37,7 @@ TRIES = 2_000
 
 def measure() -> Iterator[Figure]:
     """Yield pods a second, and how they compare."""
-    world = World(5_000, classes=100)
+    world = PlacementFixture(5_000, classes=100)
     yield _first_sight(world)
     rate_s = world.place(MEASURED)
     how = f"5,000 nodes x 8, 100 classes; {1 / rate_s / PEER:,.0f} times HAMi's {PEER}"
@@ -45,13 +45,13 @@ def measure() -> Iterator[Figure]:
     plain_s = world.place_plainly(10)
     how = f"{plain_s * 1e3:.0f} ms a pod when every node is asked"
     yield Figure("100 classes against node by node", plain_s / rate_s, "times", how)
-    yield from _tried(world)
+    yield from _trial_figures(world)
     del world
     gc.collect()
-    many_s = World(5_000, classes=1_000).place(MEASURED)
+    many_s = PlacementFixture(5_000, classes=1_000).place(MEASURED)
     yield Figure("1,000 classes", 1 / many_s, "pods/s", "more than tables are kept for")
     gc.collect()
-    large = World(20_000, classes=100)
+    large = PlacementFixture(20_000, classes=100)
     large_s = large.place(MEASURED)
     how = f"{large_s * 1e6:.0f} us a pod against {rate_s * 1e6:.0f} us"
     yield Figure("20,000 nodes against 5,000", large_s / rate_s, "times", how)
@@ -60,15 +60,15 @@ def measure() -> Iterator[Figure]:
     yield _memory()
 
 
-class World:
+class PlacementFixture:
     """A cluster of nodes with cards, and pods of some classes that keep coming."""
 
     def __init__(self, nodes: int, *, classes: int) -> None:
         self.ledger = ledger(nodes)
-        self.tables = Tables(
+        self.tables = ClassTables(
             self.ledger, Framework(FrameworkConfig(ignored_resources=NAMES)), KINDS
         )
-        self.classify = Classifier(KINDS).classify
+        self.classify = PodClassifier(KINDS).classify
         self.specs = [spec_of(index) for index in range(classes)]
         self._chance = random.Random(1)
         self._number = count()
@@ -110,10 +110,10 @@ class World:
         pod_class = self.classify(pod)
         placement = best_fit(pod_class, self.tables)
         if placement is not None:
-            self.ledger.hold(holding(pod.uid, pod_class, placement))
+            self.ledger.hold(holding_of(pod.uid, pod_class, placement))
 
 
-def _first_sight(world: World) -> Figure:
+def _first_sight(world: PlacementFixture) -> Figure:
     classes = [
         world.classify(
             Pod(namespace="n", name=f"new-{index}", uid=f"new-{index}", spec=spec_of(index))
@@ -124,16 +124,16 @@ def _first_sight(world: World) -> Figure:
     return Figure("first sight of a class", took_s * 1e3, "ms", "5,000 nodes x 8, best node chosen")
 
 
-def _tried(world: World) -> Iterator[Figure]:
+def _trial_figures(world: PlacementFixture) -> Iterator[Figure]:
     """Yield what it costs to try a pod and take it back, on two sizes of cluster."""
-    small = World(500, classes=100)
+    small = PlacementFixture(500, classes=100)
     large_s, small_s = _trial_s(world), _trial_s(small)
     yield Figure("fork, place, revert", large_s * 1e6, "us", "one pod with a card, 5,000 nodes x 8")
     how = f"{large_s * 1e6:.0f} us against {small_s * 1e6:.0f} us"
     yield Figure("fork, place, revert: 5,000 nodes against 500", large_s / small_s, "times", how)
 
 
-def _trial_s(world: World) -> float:
+def _trial_s(world: PlacementFixture) -> float:
     overlay = Overlay(world.ledger)
     pod_class = world.classify(world.next())
 
@@ -142,7 +142,7 @@ def _trial_s(world: World) -> float:
             overlay.fork()
             placement = best_fit(pod_class, world.tables)
             assert isinstance(placement, Placement)
-            overlay.hold(holding("tried", pod_class, placement))
+            overlay.hold(holding_of("tried", pod_class, placement))
             overlay.revert()
 
     return cpu_s(tries, repeat=3) / TRIES

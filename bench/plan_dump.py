@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 from bench import clusters, world
 from bench.figure import Figure, cpu_s
-from springtide.apps.planner import PlanReport, Request, run
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.planner.families import Policies, families
+from springtide.apps.plan import PlanReport, PlanRequest, run
+from springtide.state.assemble import assemble
+from springtide.state.registry import PlacementPolicies, build_families
 from springtide.wire.documents import decode
 
 NODES, PLACED, PENDING, SHAPES, GROUPS = 1_000, 18_000, 2_000, 40, 20
@@ -32,13 +32,13 @@ def measure() -> Iterator[Figure]:
 
 def _figures(name: str, dump: bytes) -> Iterator[Figure]:
     given = world.sources(dump, groups=GROUPS)
-    kinds = families(None, Policies())
+    kinds = build_families(None, PlacementPolicies())
     load_s = cpu_s(lambda: assemble(decode(given), kinds), repeat=3)
     found = decode(given)
     reports: list[PlanReport] = []
     whole_s = cpu_s(
         lambda: reports.append(
-            run(found, Request(), clock=world.MonotonicClock(), rng=world.SeededRng())
+            run(found, PlanRequest(), clock=world.MonotonicClock(), rng=world.SeededRng())
         ),
         repeat=2,
     )

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bench.figure import Figure
-from tools.replay.hami import Report, load, replay
+from tools.replay.hami import ScenarioReport, load, replay
 
 FOLDER = Path(__file__).resolve().parent.parent / "tests" / "recorded" / "hami"
 
@@ -24,7 +24,7 @@ def measure() -> Iterator[Figure]:
     yield Figure("differ with tables off", unlike, "answers", f"of {judged:,}")
 
 
-def _reports() -> Iterator[Report]:
+def _reports() -> Iterator[ScenarioReport]:
     configs = json.loads((FOLDER / "configs.json").read_text())
     for path in sorted(FOLDER.glob("*.jsonl.gz")):
         for scenario in load(path):

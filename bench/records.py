@@ -6,12 +6,12 @@ from msgspec.structs import replace
 
 from springtide.base.quantity import parse
 from springtide.base.selectors import NodeSelectorTerm
-from springtide.engine.placement.classes import standing_holding
+from springtide.engine.placement.classes import bound_holding
 from springtide.model.ledger import Ledger
-from springtide.model.neighbours import ALONE, Neighbours
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Container, Pod, PodSpec
-from springtide.model.presence import standing
+from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS, InterPodConstraints
+from springtide.model.pod_label_index import to_indexed_pod
 
 ZONE = "topology.kubernetes.io/zone"
 NODES = 5_000
@@ -38,7 +38,7 @@ def spec(
     *,
     requests: Mapping[str, str] | None = None,
     terms: tuple[NodeSelectorTerm, ...] | None = None,
-    neighbours: Neighbours = ALONE,
+    neighbours: InterPodConstraints = NO_INTER_POD_CONSTRAINTS,
 ) -> PodSpec:
     """Return the spec of a small pod."""
     asked = {"cpu": "100m", "memory": "500Mi"} if requests is None else requests
@@ -65,7 +65,7 @@ def pods(
     return [replace(first, name=f"{name}-{n}", uid=f"{name}-{n}") for n in range(count)]
 
 
-def one_a_node(pending: Iterable[Pod], count: int = NODES) -> list[Pod]:
+def assign_round_robin(pending: Iterable[Pod], count: int = NODES) -> list[Pod]:
     """Return the pods on the nodes in turn, as scores would have it."""
     return [replace(pod, node_name=f"node-{n % count}") for n, pod in enumerate(pending)]
 
@@ -83,10 +83,10 @@ def ledger(
         made.add_node(node)
     made.hold_all(
         [
-            standing_holding(
+            bound_holding(
                 pod,
                 made.rows[pod.node_name],
-                presence=None if keys is None else standing(pod, keys),
+                presence=None if keys is None else to_indexed_pod(pod, keys),
             )
             for pod in running
         ]

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 
 from bench import clusters, world
 from bench.figure import Figure, cpu_s
-from springtide.apps.replay import ReplayReport, Request, run
+from springtide.apps.replay import ReplayReport, ReplayRequest, run
 
 PODS = 20_000
 SHAPES = 100
-REQUEST = Request(policy="binpack/spread", against="spread/binpack")
+REQUEST = ReplayRequest(policy="binpack/spread", against="spread/binpack")
 
 
 def measure() -> Iterator[Figure]:

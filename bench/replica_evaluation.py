@@ -12,15 +12,15 @@ import msgspec
 from msgspec.structs import replace
 
 from bench.figure import Figure, cpu_s
-from springtide.engine.replicas.deciding import Deciding, EvaluationDue, Rulebook, step
-from springtide.engine.replicas.round_messages import StatusSeen
-from springtide.engine.replicas.setup import course, first_windows
-from springtide.engine.replicas.verdicts import Circumstance, judge
-from springtide.model.replicas.policy import Aggregation, Operator, Policy
-from springtide.model.replicas.status import Status
-from springtide.wire.prometheus import read_answer
-from tests.members import EPOCH_S, SETTINGS, fleet
-from tests.virtual import run
+from springtide.replicas.engine.config import initial_windows, round_config
+from springtide.replicas.engine.decision import DecisionConfig, DecisionState, EvaluationDue, step
+from springtide.replicas.engine.round_messages import StatusSeen
+from springtide.replicas.engine.validity import ValidityContext, validate_result
+from springtide.replicas.model.policy import Aggregation, AggregationOperator, MetricPolicy
+from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.wire.prometheus import read_query_result
+from tests.support.fakes.virtual_time import run
+from tests.support.harness.members import EPOCH_S, SETTINGS, fleet
 
 POLICIES: Final = 100
 MEMBERS: Final = 15
@@ -29,9 +29,9 @@ SNAPSHOTS: Final = 200
 NOW_MS: Final = int(EPOCH_S * 1000)
 INTERVAL_MS: Final = 20_000
 LISTED: Final = tuple(
-    Policy(
+    MetricPolicy(
         name=f"load_{number}",
-        aggregation=Aggregation(operator=Operator.SUM),
+        aggregation=Aggregation(operator=AggregationOperator.SUM),
         up_per_replica=100,
         down_per_replica=80,
     )
@@ -51,14 +51,16 @@ def measure() -> Iterator[Figure]:
 
 def _evaluations() -> None:
     settings = replace(SETTINGS, custom=LISTED)
-    book = Rulebook(policies=LISTED, course=course(settings))
-    windows = first_windows(settings, now_ms=0, expect=MEMBERS)
-    state, _ = step(book, Deciding(windows=windows), _seen())
+    book = DecisionConfig(policies=LISTED, course=round_config(settings))
+    windows = initial_windows(settings, now_ms=0, expect=MEMBERS)
+    state, _ = step(book, DecisionState(windows=windows), _seen())
     for number in range(EVALUATIONS):
         at_ms = NOW_MS + number * INTERVAL_MS
-        circumstance = Circumstance(now_ms=at_ms, members_expected=MEMBERS)
+        circumstance = ValidityContext(now_ms=at_ms, members_expected=MEMBERS)
         judged = {
-            each.name: judge(each, read_answer(200, _body(at_ms, number)), circumstance)
+            each.name: validate_result(
+                each, read_query_result(200, _body(at_ms, number)), circumstance
+            )
             for each in LISTED
         }
         due = EvaluationDue(
@@ -85,7 +87,7 @@ async def _snapshots() -> float:
 
 
 def _seen() -> StatusSeen:
-    status = Status(
+    status = ScalingStatus(
         current=MEMBERS,
         expect=MEMBERS,
         start_ms=NOW_MS,

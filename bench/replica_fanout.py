@@ -15,14 +15,14 @@ from typing import Final
 
 from bench.figure import Figure
 from springtide.edge.machine import SeededRng
-from springtide.edge.store import StatusRead, StoreTold
-from springtide.edge.store.etcd import EtcdAccess, EtcdStore, Pace
-from springtide.edge.store.etcd.shapes import put
-from springtide.model.replicas.status import Status
-from springtide.model.replicas.workload import Workload
-from springtide.wire.replica_keys import Place, keys
-from springtide.wire.replica_status import write_status
-from tests.etcds import MISSING, Etcd, program, running
+from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.model.workload import WorkloadIdentity
+from springtide.replicas.store import StatusRead, StoreEvent
+from springtide.replicas.store.etcd import EtcdConfig, EtcdStore, EtcdTiming
+from springtide.replicas.store.etcd.api import put
+from springtide.replicas.wire.etcd_keys import KeyScope, workload_keys
+from springtide.replicas.wire.status import write_status
+from tests.support.harness.etcd import MISSING, Etcd, program, running_etcd
 
 MEMBERS: Final = 1_000
 PROCESSES: Final = 4
@@ -31,7 +31,7 @@ BEGIN_S_MAX: Final = 120.0
 SEEN_S_MAX: Final = 60.0
 BEGIN_S: Final = 0.02
 """So long after each other they begin: what a thousand that begin at once take is another question."""
-WORKLOAD: Final = Workload(name="chat", kind="StatefulSet", api_version="apps/v1")
+WORKLOAD: Final = WorkloadIdentity(name="chat", kind="StatefulSet", api_version="apps/v1")
 FIRST: Final = 1
 
 
@@ -48,7 +48,7 @@ def measure() -> Iterator[Figure]:
 
 
 async def _measured(folder: Path) -> list[float]:
-    async with running(folder) as etcd:
+    async with running_etcd(folder) as etcd:
         await _write(etcd, FIRST)
         context = multiprocessing.get_context("spawn")
         ends = [context.Pipe() for _ in range(PROCESSES)]
@@ -60,7 +60,7 @@ async def _measured(folder: Path) -> list[float]:
             each.start()
         here = [end for end, _ in ends]
         try:
-            await _all_say(here, FIRST, limit_s=BEGIN_S_MAX)
+            await _wait_for_generation(here, FIRST, limit_s=BEGIN_S_MAX)
             return [await _change(etcd, here, FIRST + 1 + number) for number in range(CHANGES)]
         finally:
             for each in followers:
@@ -72,10 +72,10 @@ async def _change(etcd: Etcd, ends: list[Connection], generation: int) -> float:
     await asyncio.sleep(1)
     begun_s = time.monotonic()
     await _write(etcd, generation)
-    return await _all_say(ends, generation, limit_s=SEEN_S_MAX) - begun_s
+    return await _wait_for_generation(ends, generation, limit_s=SEEN_S_MAX) - begun_s
 
 
-async def _all_say(ends: list[Connection], generation: int, *, limit_s: float) -> float:
+async def _wait_for_generation(ends: list[Connection], generation: int, *, limit_s: float) -> float:
     """Wait until every process says that all of its members have seen it; return when the last one had."""
 
     def wait(end: Connection) -> float:
@@ -88,8 +88,10 @@ async def _all_say(ends: list[Connection], generation: int, *, limit_s: float) -
 
 
 async def _write(etcd: Etcd, generation: int) -> None:
-    status = Status(current=8, expect=8, start_ms=0, end_ms=0, scaling_ms=0, generation=generation)
-    key = keys(Place(workload=WORKLOAD)).status
+    status = ScalingStatus(
+        current=8, expect=8, start_ms=0, end_ms=0, scaling_ms=0, generation=generation
+    )
+    key = workload_keys(KeyScope(workload=WORKLOAD)).status
     await etcd.do(put(key, write_status(status, has_objects=False)))
 
 
@@ -101,7 +103,7 @@ def follow(url: str, count: int, end: Connection) -> None:
 async def _follow(url: str, count: int, end: Connection) -> None:
     seen: dict[int, int] = {}
 
-    def take(told: StoreTold) -> None:
+    def take(told: StoreEvent) -> None:
         if isinstance(told, StatusRead) and told.status is not None:
             generation = told.status.generation
             seen[generation] = seen.get(generation, 0) + 1
@@ -109,7 +111,7 @@ async def _follow(url: str, count: int, end: Connection) -> None:
                 end.send((generation, time.monotonic()))
 
     # Nothing is confirmed meanwhile, which would be told again.
-    access = EtcdAccess(endpoints=(url,), pace=Pace(confirm_s=600.0))
+    access = EtcdConfig(endpoints=(url,), pace=EtcdTiming(confirm_s=600.0))
     async with asyncio.TaskGroup() as group:
         for number in range(count):
             store = EtcdStore(access, WORKLOAD, rng=SeededRng(number))

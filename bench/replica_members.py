@@ -14,9 +14,9 @@ from typing import Final
 import pytest
 
 from bench.figure import Figure
-from tests.e2e.meeting import Meeting, meeting
-from tests.e2e.memberprocess import LIMIT_S, Member, Object
-from tests.e2e.membership import Membership, membership
+from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
+from tests.e2e.support.replicas.member_group import MemberGroup, member_group
+from tests.e2e.support.replicas.member_process import LIMIT_S, Object, SidecarProcess
 
 MEMBERS: Final = 4
 SETTLE_S: Final = 5.0
@@ -41,14 +41,14 @@ def measure() -> Iterator[Figure]:
     """Yield what an idle member takes, and how long labels and a new leader take."""
     with tempfile.TemporaryDirectory() as folder:
         try:
-            with meeting(Path(folder)) as place:
+            with shared_backends(Path(folder)) as place:
                 yield from _measured(place)
         except pytest.skip.Exception as missing:
             print(missing)
 
 
-def _measured(place: Meeting) -> Iterator[Figure]:
-    with membership(place, "idle", MEMBERS, parts=AS_DEPLOYED) as fleet:
+def _measured(place: SharedBackends) -> Iterator[Figure]:
+    with member_group(place, "idle", MEMBERS, parts=AS_DEPLOYED) as fleet:
         targets = [each for one in fleet.members for each in one.targets]
         place.scrape(fleet.name, targets, every="15s")
         yield from _idle(fleet)
@@ -56,24 +56,24 @@ def _measured(place: Meeting) -> Iterator[Figure]:
         yield _fail_over(fleet)
 
 
-def _idle(fleet: Membership) -> Iterator[Figure]:
+def _idle(fleet: MemberGroup) -> Iterator[Figure]:
     leader = fleet.leader()
     followers = [each for each in fleet.members if each is not leader]
     time.sleep(SETTLE_S)
-    begun_s, asked = time.monotonic(), _asked(followers)
+    begun_s, asked = time.monotonic(), _etcd_requests(followers)
     took_s = {each.name: _cpu_s(each) for each in fleet.members}
     time.sleep(IDLE_S)
     for_s = time.monotonic() - begun_s
     shares = {each.name: (_cpu_s(each) - took_s[each.name]) / for_s * 100 for each in fleet.members}
     idle = sum(shares[each.name] for each in followers) / len(followers)
-    rate = (_asked(followers) - asked) / for_s / len(followers)
+    rate = (_etcd_requests(followers) - asked) / for_s / len(followers)
     yield Figure("CPU of an idle member", idle, "% of a core", f"the mean over {for_s:.0f} s")
     yield Figure("CPU of a leader", shares[leader.name], "% of a core", "one metric every 20 s")
     yield Figure("requests of an idle member", rate, "/s", "that etcd is asked")
     yield Figure("memory of a member", max(map(_rss_mib, followers)), "MiB", "resident")
 
 
-def _labels(fleet: Membership) -> Figure:
+def _labels(fleet: MemberGroup) -> Figure:
     """Return how long after a status was written the application knows of its new Target."""
     last, took_s = fleet[MEMBERS], []
     leader = fleet.leader()
@@ -94,7 +94,7 @@ def _labels(fleet: Membership) -> Figure:
     )
 
 
-def _fail_over(fleet: Membership) -> Figure:
+def _fail_over(fleet: MemberGroup) -> Figure:
     """Return how long after a leader was killed another one leads."""
     killed = fleet.leader()
     killed.kill()
@@ -105,16 +105,16 @@ def _fail_over(fleet: Membership) -> Figure:
     )
 
 
-def _asked(members: list[Member]) -> int:
+def _etcd_requests(members: list[SidecarProcess]) -> int:
     """Return what these have asked etcd so far."""
     return sum(each.lines.etcd.requests for each in members)
 
 
-def _cpu_s(member: Member) -> float:
+def _cpu_s(member: SidecarProcess) -> float:
     fields = Path(f"/proc/{member.process_id}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def _rss_mib(member: Member) -> float:
+def _rss_mib(member: SidecarProcess) -> float:
     pages = int(Path(f"/proc/{member.process_id}/statm").read_text().split()[1])
     return pages * os.sysconf("SC_PAGE_SIZE") / (1 << 20)

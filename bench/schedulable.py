@@ -8,10 +8,10 @@ from collections.abc import Iterator
 
 from bench import placing, records
 from bench.figure import Figure, cpu_s
-from springtide.engine.capacity.schedulable import Fill, fill
-from springtide.engine.framework.framework import Framework
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.schedulable import FillResult, fill_nodes
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 
@@ -30,7 +30,7 @@ def measure() -> Iterator[Figure]:
     yield Figure("12,000 pending, cards free", PENDING / took_s, "pods/s", how)
 
 
-def _full() -> tuple[float, Fill]:
+def _full() -> tuple[float, FillResult]:
     ledger = records.ledger(records.nodes(NODES), _running(), None, {})
     asked = [
         records.spec(requests={"cpu": f"{2000 + shape}m", "memory": "1Gi"})
@@ -40,25 +40,29 @@ def _full() -> tuple[float, Fill]:
         Pod(namespace="default", name=f"p{n}", uid=f"p{n}", spec=asked[n % SHAPES])
         for n in range(PENDING)
     ]
-    return _timed(Tables(ledger, Framework(), {}), Classifier({}), pending)
+    return _timed(ClassTables(ledger, Framework(), {}), PodClassifier({}), pending)
 
 
 def _running() -> list[Pod]:
     spec = records.spec(requests={"cpu": "3", "memory": "8Gi"})
-    return records.one_a_node(records.pods(NODES, spec), NODES)
+    return records.assign_round_robin(records.pods(NODES, spec), NODES)
 
 
-def _roomy() -> tuple[float, Fill]:
-    world = placing.World(NODES, classes=SHAPES)
-    return _timed(world.tables, Classifier(placing.KINDS), [world.next() for _ in range(PENDING)])
+def _roomy() -> tuple[float, FillResult]:
+    world = placing.PlacementFixture(NODES, classes=SHAPES)
+    return _timed(
+        world.tables, PodClassifier(placing.KINDS), [world.next() for _ in range(PENDING)]
+    )
 
 
-def _timed(tables: Tables, classifier: Classifier, pending: list[Pod]) -> tuple[float, Fill]:
+def _timed(
+    tables: ClassTables, classifier: PodClassifier, pending: list[Pod]
+) -> tuple[float, FillResult]:
     overlay = Overlay(tables.ledger)
-    found: list[Fill] = []
+    found: list[FillResult] = []
 
     def once() -> None:
         with overlay.trial():
-            found.append(fill(pending, tables, overlay, classifier))
+            found.append(fill_nodes(pending, tables, overlay, classifier))
 
     return cpu_s(once, repeat=2), found[-1]

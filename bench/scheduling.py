@@ -16,22 +16,18 @@ from msgspec.structs import replace
 from bench import records
 from bench.figure import Figure, cpu_s
 from springtide.base.quantity import parse
-from springtide.base.selectors import (
-    NodeSelectorRequirement,
-    NodeSelectorTerm,
-    label_selector,
-)
-from springtide.engine.framework.ask import keys_read
-from springtide.engine.framework.fit_error import fit_error
-from springtide.engine.framework.framework import Framework
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.placing import Placement, holding
-from springtide.engine.placement.tables import Tables
-from springtide.engine.scoring.ask import ScoreAsk, score_ask_of
-from springtide.engine.scoring.scoring import Scoring
-from springtide.model.neighbours import AffinityTerm, Neighbours, SpreadConstraint
+from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm, label_selector
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.fit_error import fit_error
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo, build_scoring_info
+from springtide.engine.scheduler.scoring.runner import ScoreRunner
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints, SpreadConstraint
 
 GPU = "example.com/gpu"
 PREFERRED = "PreferredTopologySpreading"
@@ -41,7 +37,7 @@ SCORED = 1_000
 TEAMS: Mapping[str, Mapping[str, str]] = {f"team-{n}": {"team": "devops"} for n in range(100)}
 
 
-class Shape(NamedTuple):
+class PerfWorkload(NamedTuple):
     """A cluster and what comes; `asks` is how many pods a second kube-scheduler must place."""
 
     name: str
@@ -51,17 +47,17 @@ class Shape(NamedTuple):
     measured: list[Pod]
 
 
-Choose = Callable[["Cluster", Pod, PodClass], int | None]
+Choose = Callable[["PerfCluster", Pod, PodClass], int | None]
 
 
-class Cluster:
+class PerfCluster:
     """A shape while its pods are placed."""
 
-    def __init__(self, shape: Shape, keys: frozenset[str] | None) -> None:
+    def __init__(self, shape: PerfWorkload, keys: frozenset[str] | None) -> None:
         self.ledger = records.ledger(shape.nodes, shape.there, keys, TEAMS)
-        self.tables = Tables(self.ledger, Framework(), {})
-        self.classify = Classifier({}, keys=keys).classify
-        self.scoring = Scoring()
+        self.tables = ClassTables(self.ledger, Framework(), {})
+        self.classify = PodClassifier({}, keys=keys).classify
+        self.scoring = ScoreRunner()
 
     def place(self, pod: Pod, pod_class: PodClass) -> int | None:
         """Return the first row that takes the pod."""
@@ -78,18 +74,18 @@ class Cluster:
 
 def measure() -> Iterator[Figure]:
     """Yield the rate of each shape, on the first node that fits and on the best of them all."""
-    for make in SHAPES:
+    for make in WORKLOADS:
         shape = make()
         if shape.name != PREFERRED:
-            keys = keys_read(each.spec for each in (*shape.there, *shape.measured))
-            yield _figure(Cluster(shape, keys), shape, choose=Cluster.place)
+            keys = referenced_label_keys(each.spec for each in (*shape.there, *shape.measured))
+            yield _figure(PerfCluster(shape, keys), shape, choose=PerfCluster.place)
         some = shape._replace(name=f"{shape.name}, scored", measured=shape.measured[:SCORED])
         # Scores look at pods whatever rules there are.
-        yield _figure(Cluster(some, COLOR), some, choose=Cluster.place_best)
+        yield _figure(PerfCluster(some, COLOR), some, choose=PerfCluster.place_best)
         gc.collect()
 
 
-def _figure(cluster: Cluster, shape: Shape, *, choose: Choose) -> Figure:
+def _figure(cluster: PerfCluster, shape: PerfWorkload, *, choose: Choose) -> Figure:
     ledger, tables, pods, placed = cluster.ledger, cluster.tables, shape.measured, 0
 
     def place_all() -> None:
@@ -100,7 +96,7 @@ def _figure(cluster: Cluster, shape: Shape, *, choose: Choose) -> Figure:
             if row is None:
                 fit_error(ledger.count, tables.histogram(pod_class, below=ledger.count))
             else:
-                ledger.hold(holding(pod.uid, pod_class, Placement(row=row)))
+                ledger.hold(holding_of(pod.uid, pod_class, Placement(row=row)))
                 placed += 1
 
     took_s = cpu_s(place_all)
@@ -112,66 +108,74 @@ def _figure(cluster: Cluster, shape: Shape, *, choose: Choose) -> Figure:
     return Figure(shape.name, rate, "pods/s", how)
 
 
-_SCORE_ASKS: dict[PodSpec, ScoreAsk] = {}
+_SCORE_ASKS: dict[PodSpec, ScoringPodInfo] = {}
 
 
-def _score_ask(pod: Pod) -> ScoreAsk:
+def _score_ask(pod: Pod) -> ScoringPodInfo:
     """Return what scores are asked for any pod of this spec."""
     found = _SCORE_ASKS.get(pod.spec)
-    return found or _SCORE_ASKS.setdefault(pod.spec, score_ask_of(pod))
+    return found or _SCORE_ASKS.setdefault(pod.spec, build_scoring_info(pod))
 
 
 # Shapes
 
 
-def _basic() -> Shape:
-    return Shape(
+def _basic() -> PerfWorkload:
+    return PerfWorkload(
         "SchedulingBasic",
         680,
         records.nodes(),
-        records.one_a_node(records.pods(1_000)),
+        records.assign_round_robin(records.pods(1_000)),
         records.pods(10_000, name="m"),
     )
 
 
-def _node_affinity() -> Shape:
+def _node_affinity() -> PerfWorkload:
     expression = NodeSelectorRequirement(key=records.ZONE, operator="In", values=("zone1", "zone2"))
     spec = records.spec(terms=(NodeSelectorTerm(expressions=(expression,)),))
     there, measured = records.pods(5_000, spec), records.pods(10_000, spec, name="m")
-    return Shape(
-        "NodeAffinity", 220, records.nodes(zones=["zone1"]), records.one_a_node(there), measured
+    return PerfWorkload(
+        "NodeAffinity",
+        220,
+        records.nodes(zones=["zone1"]),
+        records.assign_round_robin(there),
+        measured,
     )
 
 
-def _topology_spreading() -> Shape:
+def _topology_spreading() -> PerfWorkload:
     constraint = SpreadConstraint(
         max_skew=5, topology_key=records.ZONE, selector=label_selector({"color": "blue"})
     )
-    spec = records.spec(neighbours=Neighbours(spread=(constraint,)))
+    spec = records.spec(neighbours=InterPodConstraints(spread=(constraint,)))
     measured = records.pods(5_000, spec, name="m", labels={"color": "blue"})
     nodes = records.nodes(zones=["moon-1", "moon-2", "moon-3"])
-    return Shape("TopologySpreading", 460, nodes, records.one_a_node(records.pods(5_000)), measured)
+    return PerfWorkload(
+        "TopologySpreading", 460, nodes, records.assign_round_robin(records.pods(5_000)), measured
+    )
 
 
-def _preferred_spreading() -> Shape:
+def _preferred_spreading() -> PerfWorkload:
     constraint = SpreadConstraint(
         max_skew=5,
         topology_key=records.ZONE,
         is_hard=False,
         selector=label_selector({"color": "blue"}),
     )
-    spec = records.spec(neighbours=Neighbours(spread=(constraint,)))
+    spec = records.spec(neighbours=InterPodConstraints(spread=(constraint,)))
     measured = records.pods(5_000, spec, name="m", labels={"color": "blue"})
     nodes = records.nodes(zones=["moon-1", "moon-2", "moon-3"])
-    return Shape(PREFERRED, 340, nodes, records.one_a_node(records.pods(5_000)), measured)
+    return PerfWorkload(
+        PREFERRED, 340, nodes, records.assign_round_robin(records.pods(5_000)), measured
+    )
 
 
-def _affine(color: str) -> Neighbours:
-    return Neighbours(affinity=(_term(records.ZONE, color),))
+def _affinity(color: str) -> InterPodConstraints:
+    return InterPodConstraints(affinity=(_term(records.ZONE, color),))
 
 
-def _averse(color: str) -> Neighbours:
-    return Neighbours(anti_affinity=(_term(HOSTNAME_LABEL, color),))
+def _anti_affinity(color: str) -> InterPodConstraints:
+    return InterPodConstraints(anti_affinity=(_term(HOSTNAME_LABEL, color),))
 
 
 def _term(key: str, color: str) -> AffinityTerm:
@@ -182,29 +186,35 @@ def _term(key: str, color: str) -> AffinityTerm:
     )
 
 
-def _pod_affinity() -> Shape:
-    spec, blue = records.spec(neighbours=_affine("blue")), {"color": "blue"}
+def _pod_affinity() -> PerfWorkload:
+    spec, blue = records.spec(neighbours=_affinity("blue")), {"color": "blue"}
     there = records.pods(5_000, spec, labels=blue, namespace="sched-0")
     measured = records.pods(5_000, spec, name="m", labels=blue, namespace="sched-1")
-    return Shape(
-        "PodAffinity", 35, records.nodes(zones=["zone1"]), records.one_a_node(there), measured
+    return PerfWorkload(
+        "PodAffinity",
+        35,
+        records.nodes(zones=["zone1"]),
+        records.assign_round_robin(there),
+        measured,
     )
 
 
-def _pod_anti_affinity() -> Shape:
-    spec, green = records.spec(neighbours=_averse("green")), {"color": "green"}
+def _pod_anti_affinity() -> PerfWorkload:
+    spec, green = records.spec(neighbours=_anti_affinity("green")), {"color": "green"}
     there = records.pods(1_000, spec, labels=green, namespace="sched-0")
     measured = records.pods(2_000, spec, name="m", labels=green, namespace="sched-1")
-    return Shape("PodAntiAffinity", 60, records.nodes(), records.one_a_node(there), measured)
+    return PerfWorkload(
+        "PodAntiAffinity", 60, records.nodes(), records.assign_round_robin(there), measured
+    )
 
 
-def _namespace_selector() -> Shape:
+def _namespace_selector() -> PerfWorkload:
     term = AffinityTerm(
         topology_key=HOSTNAME_LABEL,
         selector=label_selector({"color": "green"}),
         namespace_selector=label_selector({"team": "devops"}),
     )
-    spec = records.spec(neighbours=Neighbours(anti_affinity=(term,)))
+    spec = records.spec(neighbours=InterPodConstraints(anti_affinity=(term,)))
     there = [
         pod
         for team in TEAMS
@@ -212,18 +222,20 @@ def _namespace_selector() -> Shape:
     ]
     measured = records.pods(1_000, spec, name="m", labels={"color": "green"}, namespace="team-0")
     name = "RequiredPodAntiAffinityWithNSSelector"
-    return Shape(name, 24, records.nodes(), records.one_a_node(there), measured)
+    return PerfWorkload(name, 24, records.nodes(), records.assign_round_robin(there), measured)
 
 
-def _daemon_set() -> Shape:
+def _daemon_set() -> PerfWorkload:
     field = NodeSelectorRequirement(key="metadata.name", operator="In", values=("large",))
     spec = records.spec(terms=(NodeSelectorTerm(fields=(field,)),), requests={})
     large = Node(name="large", allocatable=(("pods", parse("90000")),))
     nodes = [*records.nodes(15_000), large]
-    return Shape("SchedulingDaemonset", 1_100, nodes, [], records.pods(30_000, spec, name="m"))
+    return PerfWorkload(
+        "SchedulingDaemonset", 1_100, nodes, [], records.pods(30_000, spec, name="m")
+    )
 
 
-def _unschedulable() -> Shape:
+def _unschedulable() -> PerfWorkload:
     """Of 10,200 pods every 51st asks for more than any node has."""
     large, measured = (
         records.spec(requests={"cpu": "9", "memory": "500Mi"}),
@@ -231,44 +243,44 @@ def _unschedulable() -> Shape:
     )
     for index in range(0, len(measured), 51):
         measured[index] = replace(measured[index], spec=large)
-    return Shape("Unschedulable", 590, records.nodes(), [], measured)
+    return PerfWorkload("Unschedulable", 590, records.nodes(), [], measured)
 
 
-def _mixed() -> Shape:
+def _mixed() -> PerfWorkload:
     there = [
         *records.pods(2_000, name="base"),
         *records.pods(
             2_000,
-            records.spec(neighbours=_affine("blue")),
+            records.spec(neighbours=_affinity("blue")),
             name="near",
             labels={"color": "blue"},
             namespace="sched-0",
         ),
         *records.pods(
             2_000,
-            records.spec(neighbours=_averse("green")),
+            records.spec(neighbours=_anti_affinity("green")),
             name="away",
             labels={"color": "green"},
             namespace="sched-0",
         ),
     ]
     nodes = records.nodes(zones=["zone1"])
-    return Shape(
+    return PerfWorkload(
         "MixedSchedulingBasePod",
         140,
         nodes,
-        records.one_a_node(there),
+        records.assign_round_robin(there),
         records.pods(5_000, name="m"),
     )
 
 
-def _extended_resource() -> Shape:
+def _extended_resource() -> PerfWorkload:
     spec = records.spec(requests={GPU: "1"})
     nodes = records.nodes(others={GPU: "4"})
-    return Shape("ExtendedResource", 180, nodes, [], records.pods(10_000, spec, name="m"))
+    return PerfWorkload("ExtendedResource", 180, nodes, [], records.pods(10_000, spec, name="m"))
 
 
-SHAPES: Sequence[Callable[[], Shape]] = (
+WORKLOADS: Sequence[Callable[[], PerfWorkload]] = (
     _basic,
     _node_affinity,
     _topology_spreading,

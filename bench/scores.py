@@ -12,18 +12,18 @@ import numpy as np
 from bench.figure import Figure, cpu_s
 from springtide.base import quantity
 from springtide.base.selectors import label_selector
-from springtide.engine.placement.classes import standing_holding
-from springtide.engine.scoring.ask import score_ask_of
-from springtide.engine.scoring.config import ScoringConfig
-from springtide.engine.scoring.scoring import Scoring
+from springtide.engine.placement.classes import bound_holding
+from springtide.engine.scheduler.scoring.config import ScoringConfig
+from springtide.engine.scheduler.scoring.pod_info import build_scoring_info
+from springtide.engine.scheduler.scoring.runner import ScoreRunner
 from springtide.model.ledger import Ledger
-from springtide.model.neighbours import AffinityTerm, Neighbours, SpreadConstraint
-from springtide.model.node import HOSTNAME_LABEL, Image, Node
+from springtide.model.node import HOSTNAME_LABEL, Node, NodeImage
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod, PodSpec
+from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints, SpreadConstraint
+from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.preferences import Preferences, PreferredPods
-from springtide.model.presence import standing
-from tests.reference import scores as reference
+from tests.support.reference import scores as reference
 
 NODES, APPS, REPLICAS, ZONES, IMAGES = 5_000, 1_500, 100, 3, 50
 ROUNDS = 40
@@ -36,9 +36,9 @@ def measure() -> Iterator[Figure]:
     """Yield milliseconds for the first and next pods of a kind, and what the plain way takes."""
     ledger = _ledger()
     rows = np.arange(ledger.count)
-    scoring, overlay = Scoring(), Overlay(ledger)
+    scoring, overlay = ScoreRunner(), Overlay(ledger)
     pods = [_pod(app, REPLICAS) for app in range(ROUNDS)]
-    asks = [score_ask_of(pod) for pod in pods]
+    asks = [build_scoring_info(pod) for pod in pods]
     first_s = cpu_s(lambda: [scoring.score(ask, ledger, rows) for ask in asks]) / ROUNDS
     yield Figure("first of a kind", first_s * 1e3, "ms", f"{NODES} nodes, {APPS * REPLICAS} pods")
 
@@ -46,8 +46,8 @@ def measure() -> Iterator[Figure]:
         for ask, pod in zip(asks, pods, strict=True):
             overlay.fork()
             found = scoring.score(ask, ledger, rows)
-            shown = standing(pod, with_leanings=True)
-            overlay.hold(standing_holding(pod, found.best(), presence=shown))
+            shown = to_indexed_pod(pod, with_leanings=True)
+            overlay.hold(bound_holding(pod, found.best(), presence=shown))
             scoring.score(ask, ledger, rows)
             overlay.revert()
 
@@ -65,9 +65,9 @@ def _ledger() -> Ledger:
         ledger.add_node(node)
     ledger.hold_all(
         [
-            standing_holding(pod, ledger.rows[pod.node_name], presence=shown)
+            bound_holding(pod, ledger.rows[pod.node_name], presence=shown)
             for app in range(APPS)
-            for shown in [standing(_pod(app, 0), with_leanings=True)]
+            for shown in [to_indexed_pod(_pod(app, 0), with_leanings=True)]
             for pod in (_pod(app, index) for index in range(REPLICAS))
         ]
     )
@@ -81,7 +81,9 @@ def _plain_s(pod: Pod, ledger: Ledger) -> float:
     running = [
         _pod(app, 0, on=nodes[app % PLAIN_NODES].name) for app in range(APPS * REPLICAS // share)
     ]
-    world = reference.World(pod=pod, nodes=nodes, running=running, fitting=nodes, namespaces={})
+    world = reference.ScoreInput(
+        pod=pod, nodes=nodes, running=running, fitting=nodes, namespaces={}
+    )
     return cpu_s(lambda: reference.scores(world, ScoringConfig())) * share
 
 
@@ -96,7 +98,7 @@ def _nodes() -> list[Node]:
             labels={HOSTNAME_LABEL: f"node-{index}", ZONE: f"zone-{index % ZONES}"},
             allocatable=amounts,
             images=tuple(
-                Image((f"registry/app-{(index + image) % APPS}:1",), (50 + image) * 2**20)
+                NodeImage((f"registry/app-{(index + image) % APPS}:1",), (50 + image) * 2**20)
                 for image in range(IMAGES)
             ),
         )
@@ -132,7 +134,7 @@ def _asked(app: int) -> tuple[PodSpec, Preferences]:
     return (
         PodSpec(
             containers=(Container(name="main", requests=requests),),
-            neighbours=Neighbours(spread=spread),
+            neighbours=InterPodConstraints(spread=spread),
         ),
         Preferences(away=(PreferredPods(100, liked),), images=(f"registry/app-{app}:1",)),
     )

@@ -14,7 +14,12 @@ from typing import Any, Final
 
 from bench.clusters import node
 from bench.figure import Figure, cpu_s
-from springtide.apps.sessions import Moment, Service, filter_simulation, rules
+from springtide.apps.simulation.sessions import (
+    RequestTime,
+    SimulationService,
+    build_context,
+    filter_simulation,
+)
 from springtide.edge.machine import MachineClock
 
 PEER_MS: Final = {1_000: 64, 5_000: 324}
@@ -25,7 +30,7 @@ IMAGES: Final = 62
 BATCH: Final = 500
 BATCHES: Final = 20
 TRIES: Final = 5
-AT: Final = Moment(elapsed_s=0.0, unix_s=1_800_000_000.0)
+AT: Final = RequestTime(elapsed_s=0.0, unix_s=1_800_000_000.0)
 
 Json = dict[str, Any]
 
@@ -48,7 +53,7 @@ def _called(name: str, nodes: list[Json], *, peer: int = 0) -> Iterator[Figure]:
     body = encoded({"Pod": pod(0, gpumem=8192, gpucores=10), "Nodes": {"items": nodes}})
     first_ms, again_ms = [], []
     for _ in range(TRIES):
-        given = rules()
+        given = build_context()
         first_ms.append(cpu_s(lambda: filter_simulation(body, given).body) * 1e3)  # noqa: B023 - called at once
         again_ms.append(cpu_s(lambda: filter_simulation(body, given).body) * 1e3)  # noqa: B023 - called at once
     size = f"{len(body) / 1e6:.0f} MB"
@@ -84,7 +89,7 @@ def _placed() -> Iterator[Figure]:
     rate = BATCH * BATCHES / cpu_s(place)
     yield Figure("pods placed in a session", rate, "pods/s", f"1,000 nodes, batches of {BATCH}")
     one = encoded({"Pod": pod(0, gpumem=1000), "Nodes": {"items": nodes}})
-    given = rules()
+    given = build_context()
     call_s = cpu_s(lambda: filter_simulation(one, given).body, repeat=TRIES)
     how = f"{call_s * 1e3:.1f} ms for 1,000 nodes, {1e6 / rate:.0f} µs a pod"
     yield Figure("a call against a place", call_s * rate, "times", how)
@@ -111,14 +116,14 @@ def _estimated() -> Iterator[Figure]:
             for index in range(shapes)
         ]
         body = encoded({"templates": templates, "pods": pods})
-        service = Service(rules(), MachineClock())
+        service = SimulationService(build_context(), MachineClock())
         took_ms = cpu_s(lambda: service.estimate(body), repeat=TRIES) * 1e3  # noqa: B023 - called at once
         how = f"10,000 pods of {shapes} shapes, 20 templates of {kinds} kinds"
         yield Figure(f"estimate, {shapes} shapes", took_ms, "ms", how)
 
 
-def _session(nodes: list[Json]) -> Service:
-    service = Service(rules(), MachineClock())
+def _session(nodes: list[Json]) -> SimulationService:
+    service = SimulationService(build_context(), MachineClock())
     body = encoded({"operationId": "open", "nodes": nodes})
     reply = service.open("client", "session", body, AT)
     assert reply.status == 201, reply.body

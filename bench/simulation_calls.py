@@ -23,12 +23,12 @@ import msgspec
 from bench import calls
 from bench.clusters import node
 from bench.figure import Figure
-from bench.live import World
+from bench.live import SchedulerFixture
 from bench.simulation import bare_node, encoded, pod
 from springtide.client import Client, Server
-from springtide.client.calls import Call
-from springtide.wire.simulation.answers import PlaceAnswer
-from tests.simulators import CLIENT, Papers
+from springtide.client.calls import ApiCall
+from springtide.wire.simulation.responses import PlaceAnswer
+from tests.support.harness.simulation_server import CLIENT, SimulationPki
 
 GROUPS: Final = 4
 IMAGES: Final = 62
@@ -39,31 +39,31 @@ BATCH: Final = 500
 BATCHES: Final = 40
 NODES: Final = 1_000
 LIVE_CALLS: Final = 2_000
-PATIENT_S: Final = 120.0
+TIMEOUT_S: Final = 120.0
 NICENESS: Final = 15
 
 
-class Body(msgspec.Struct):
+class IgnoredResponse(msgspec.Struct):
     """Answers of which only the arrival counts."""
 
 
 def measure() -> Iterator[Figure]:
     """Yield what sessions and calls without state take, how much memory, and who waits."""
     with tempfile.TemporaryDirectory() as folder:
-        papers = Papers(Path(folder))
+        papers = SimulationPki(Path(folder))
         with serving(papers) as (server, _):
             yield _placed(server)
         nodes = [bare_node(index) for index in range(5_000)]
         with serving(papers) as (server, process):
-            yield from _at_once("5,000 nodes", nodes, server, process)
+            yield from _concurrent("5,000 nodes", nodes, server, process)
         whole = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
         with serving(papers) as (server, process):
-            yield from _at_once("5,000 whole nodes", whole, server, process)
-        yield from _beside(papers, nodes)
+            yield from _concurrent("5,000 whole nodes", whole, server, process)
+        yield from _interference(papers, nodes)
 
 
 @contextmanager
-def serving(papers: Papers, *, is_beside: bool = False) -> Iterator[tuple[Server, int]]:
+def serving(papers: SimulationPki, *, is_beside: bool = False) -> Iterator[tuple[Server, int]]:
     """Run a server while the block is entered; give its address and process.
 
     One that `is_beside` a live scheduler gives way to it.
@@ -99,7 +99,7 @@ def serving(papers: Papers, *, is_beside: bool = False) -> Iterator[tuple[Server
                     ca_file=authority,
                     cert_file=certificate,
                     key_file=key,
-                    timeout_s=PATIENT_S,
+                    timeout_s=TIMEOUT_S,
                     tries_max=100,
                 ),
                 process.pid,
@@ -130,18 +130,18 @@ def _placed(server: Server) -> Figure:
         path = f"/v1/sessions/{session.id}:place"
         begun_s = time.perf_counter()
         for body in bodies:
-            answer = client.call(Call(method="POST", path=path, body=body, answer=PlaceAnswer))
+            answer = client.call(ApiCall(method="POST", path=path, body=body, answer=PlaceAnswer))
             assert all(each.placed for each in answer.results)
         took_s = time.perf_counter() - begun_s
     how = f"{NODES:,} nodes, batches of {BATCH}, one after the other"
     return Figure("pods placed over HTTP", BATCH * BATCHES / took_s, "pods/s", how)
 
 
-def _at_once(
+def _concurrent(
     name: str, nodes: list[dict[str, Any]], server: Server, process: int
 ) -> Iterator[Figure]:
     body = encoded({"Pod": pod(0, gpumem=8192, gpucores=10), "Nodes": {"items": nodes}})
-    call = Call(method="POST", path="/filter-simulation", body=body, answer=Body)
+    call = ApiCall(method="POST", path="/filter-simulation", body=body, answer=IgnoredResponse)
 
     def ask(_: int) -> list[float]:
         with Client(server) as client:
@@ -159,7 +159,7 @@ def _at_once(
     yield Figure(f"{name}, {CALLERS} callers, memory", _peak_mib(process), "MiB", "the most it had")
 
 
-def _timed(client: Client, call: Call[Body]) -> float:
+def _timed(client: Client, call: ApiCall[IgnoredResponse]) -> float:
     begun_s = time.perf_counter()
     client.call(call)
     return time.perf_counter() - begun_s
@@ -172,16 +172,16 @@ def _peak_mib(process: int) -> float:
     return int(line.split()[1]) / 1024
 
 
-def _beside(papers: Papers, nodes: list[dict[str, Any]]) -> Iterator[Figure]:
+def _interference(papers: SimulationPki, nodes: list[dict[str, Any]]) -> Iterator[Figure]:
     """Yield what live calls take without simulations and with."""
-    world = World(NODES)
+    world = SchedulerFixture(NODES)
     named = world.called(100)
     count = LIVE_CALLS + calls.WARM_CALLS
     bodies = [calls.body(index, NodeNames=named) for index in range(count)]
-    alone = asyncio.run(calls.called(world, bodies))[calls.WARM_CALLS :]
-    world = World(NODES)
-    with serving(papers, is_beside=True) as (server, _), asking(server, papers, nodes):
-        meanwhile = asyncio.run(calls.called(world, bodies))[calls.WARM_CALLS :]
+    alone = asyncio.run(calls.time_filter_calls(world, bodies))[calls.WARM_CALLS :]
+    world = SchedulerFixture(NODES)
+    with serving(papers, is_beside=True) as (server, _), background_load(server, papers, nodes):
+        meanwhile = asyncio.run(calls.time_filter_calls(world, bodies))[calls.WARM_CALLS :]
     for name, taken in (("without simulations", alone), ("with simulations", meanwhile)):
         taken.sort()
         how = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, half {taken[len(taken) // 2] * 1e3:.2f} ms"
@@ -191,7 +191,9 @@ def _beside(papers: Papers, nodes: list[dict[str, Any]]) -> Iterator[Figure]:
 
 
 @contextmanager
-def asking(server: Server, papers: Papers, nodes: list[dict[str, Any]]) -> Iterator[None]:
+def background_load(
+    server: Server, papers: SimulationPki, nodes: list[dict[str, Any]]
+) -> Iterator[None]:
     """Ask about these nodes without a pause while the block is entered, in a process of its own."""
     file = papers.folder / "call.json"
     file.write_bytes(encoded({"Pod": pod(0, gpumem=8192), "Nodes": {"items": nodes}}))
@@ -203,14 +205,19 @@ def asking(server: Server, papers: Papers, nodes: list[dict[str, Any]]) -> Itera
             process.terminate()
 
 
-def ask_for_ever(settings: str, file: str) -> None:
+def request_forever(settings: str, file: str) -> None:
     """Ask the same again and again, as from another machine: the live calls do not wait for the cores."""
     os.nice(NICENESS)
-    call = Call(method="POST", path="/filter-simulation", body=Path(file).read_bytes(), answer=Body)
+    call = ApiCall(
+        method="POST",
+        path="/filter-simulation",
+        body=Path(file).read_bytes(),
+        answer=IgnoredResponse,
+    )
     with Client(msgspec.json.decode(settings, type=Server)) as client:
         while True:
             client.call(call)
 
 
 if __name__ == "__main__":
-    ask_for_ever(sys.argv[1], sys.argv[2])
+    request_forever(sys.argv[1], sys.argv[2])

@@ -4,8 +4,8 @@ import random
 import time
 
 from bench import clusters
-from springtide.wire.documents import Input, decode
-from springtide.wire.source import Source
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.source import InputSource
 
 
 class MonotonicClock:
@@ -27,12 +27,15 @@ class SeededRng:
         return self._random.randrange(count)
 
 
-def sources(dump: bytes, *, groups: int, max_size: int = 1000) -> list[Source]:
+def sources(dump: bytes, *, groups: int, max_size: int = 1000) -> list[InputSource]:
     """Return a dump with the NodeGroups that find its nodes."""
     document = clusters.node_groups(groups, max_size=max_size)
-    return [Source(name="dump.json", data=dump), Source(name="groups.json", data=document)]
+    return [
+        InputSource(name="dump.json", data=dump),
+        InputSource(name="groups.json", data=document),
+    ]
 
 
-def read(dump: bytes, *, groups: int, max_size: int = 1000) -> Input:
+def read(dump: bytes, *, groups: int, max_size: int = 1000) -> DecodedInput:
     """Return the decoded dump with its NodeGroups."""
     return decode(sources(dump, groups=groups, max_size=max_size))

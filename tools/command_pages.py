@@ -31,7 +31,7 @@ REGION: Final = re.compile(
 VERBATIM: Final = "\b\n"
 STALE: Final = "The part about {} is out of date: run `make pages`."
 UNKNOWN: Final = "There is no command for the part `{}`: remove it or correct its name."
-HOMELESS: Final = (
+MISSING_REGION: Final = (
     "The {part} of `springtide {command}` has no place in any page: add the lines "
     "`<!-- made by tools/command_pages.py: {command} {part} -->` and `<!-- end -->`, "
     "and run `make pages`."
@@ -44,8 +44,8 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--check", action="store_true", help="write nothing, say what is stale")
     if not parser.parse_args(arguments).check:
         for page in pages(DOCS):
-            page.write_text(renewed(page.read_text("utf-8")), "utf-8")
-    findings = list(faults({page: page.read_text("utf-8") for page in pages(DOCS)}))
+            page.write_text(regenerate(page.read_text("utf-8")), "utf-8")
+    findings = list(find_problems({page: page.read_text("utf-8") for page in pages(DOCS)}))
     for page, sentence in findings:
         print(f"docs/{page.name}\t{sentence}")
     return 1 if findings else 0
@@ -56,18 +56,18 @@ def pages(folder: Path) -> list[Path]:
     return sorted(folder.glob("*.md"))
 
 
-def renewed(page: str) -> str:
+def regenerate(page: str) -> str:
     """The page with each of its parts as it has to be."""
-    return REGION.sub(lambda hit: f"{hit['start']}{made(hit)}{hit['end']}", page)
+    return REGION.sub(lambda hit: f"{hit['start']}{render_region(hit)}{hit['end']}", page)
 
 
-def made(hit: re.Match[str]) -> str:
+def render_region(hit: re.Match[str]) -> str:
     """What belongs between the marks; nothing if nobody knows."""
     maker = parts().get((hit["command"], hit["part"]))
     return "" if maker is None else f"\n{maker()}\n\n"
 
 
-def faults(texts: Mapping[Path, str]) -> Iterator[tuple[Path, str]]:
+def find_problems(texts: Mapping[Path, str]) -> Iterator[tuple[Path, str]]:
     """What is stale, unknown, or has no place."""
     placed = set()
     for page, text in texts.items():
@@ -76,13 +76,13 @@ def faults(texts: Mapping[Path, str]) -> Iterator[tuple[Path, str]]:
             placed.add(named)
             if named not in parts():
                 yield page, UNKNOWN.format(" ".join(named))
-            elif hit[0] != f"{hit['start']}{made(hit)}{hit['end']}":
+            elif hit[0] != f"{hit['start']}{render_region(hit)}{hit['end']}":
                 yield page, STALE.format(" ".join(named))
     for command, part in parts():
         if (command, part) not in placed:
             yield (
                 Path(f"{command.partition(' ')[0]}.md"),
-                HOMELESS.format(command=command, part=part),
+                MISSING_REGION.format(command=command, part=part),
             )
 
 

@@ -12,9 +12,9 @@ from typing import Any, Final
 import msgspec
 import yaml
 
-from springtide.apps.planner.families import FAMILIES
-from springtide.wire.crd.profile_schema import KIND, ProfileSpec, ProfileStatusEntry
-from springtide.wire.k8s.resources import OURS, RESOURCES
+from springtide.state.registry import FAMILIES
+from springtide.wire.config.profile_schema import KIND, ProfileSpec, ProfileStatusEntry
+from springtide.wire.k8s.api_resources import RESOURCES, SPRINGTIDE_GROUP
 
 Schema = dict[str, Any]
 
@@ -45,13 +45,15 @@ COLUMNS: Final = (
 
 def definition() -> Schema:
     """Returns the CustomResourceDefinition of device profiles."""
-    resource = next(each for each in RESOURCES if (each.kind, each.group) == (KIND, OURS))
+    resource = next(
+        each for each in RESOURCES if (each.kind, each.group) == (KIND, SPRINGTIDE_GROUP)
+    )
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {"name": resource.name},
         "spec": {
-            "group": OURS,
+            "group": SPRINGTIDE_GROUP,
             "scope": "Cluster",
             "names": {
                 "kind": KIND,
@@ -103,7 +105,7 @@ def _of(record: type[msgspec.Struct]) -> Schema:
 
 def _structural(given: Schema, parts: Mapping[str, Schema]) -> Schema:
     """Returns the schema as an API server takes it: whole, and with a type at every step."""
-    schema = _whole(given, parts)
+    schema = _inline(given, parts)
     found: Schema = {key: schema[key] for key in schema if key in _KEPT}
     if "enum" in found:
         found["type"] = "string"
@@ -125,7 +127,7 @@ def _structural(given: Schema, parts: Mapping[str, Schema]) -> Schema:
     return found
 
 
-def _whole(given: Schema, parts: Mapping[str, Schema]) -> Schema:
+def _inline(given: Schema, parts: Mapping[str, Schema]) -> Schema:
     """Returns the schema without references and without the choice of null."""
     schema = dict(given)
     choices = schema.pop("anyOf", None)
@@ -134,7 +136,7 @@ def _whole(given: Schema, parts: Mapping[str, Schema]) -> Schema:
         schema = {**only, **schema}
     if "$ref" in schema:
         part = parts[schema.pop("$ref")]
-        schema = {**_whole(part, parts), **schema}
+        schema = {**_inline(part, parts), **schema}
     return schema
 
 

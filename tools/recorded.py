@@ -33,7 +33,7 @@ from tools.replay import (
 Case = dict[str, Any]
 
 
-class Outcome(NamedTuple):
+class CaseResult(NamedTuple):
     """What became of one case: equal answers, differences, and what was skipped, by reason."""
 
     passed: int
@@ -41,17 +41,17 @@ class Outcome(NamedTuple):
     skipped: Mapping[str, int]
 
 
-def compared(differences: list[str]) -> Outcome:
+def compared(differences: list[str]) -> CaseResult:
     """Return the outcome of a case that has one answer."""
-    return Outcome(not differences, differences, {})
+    return CaseResult(not differences, differences, {})
 
 
-def skipped(reason: str) -> Outcome:
+def skipped(reason: str) -> CaseResult:
     """Return the outcome of a case that is not compared."""
-    return Outcome(0, [], {reason: 1})
+    return CaseResult(0, [], {reason: 1})
 
 
-Replay = Callable[[Case, Path], Outcome]
+Replay = Callable[[Case, Path], CaseResult]
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -80,7 +80,7 @@ def main(arguments: list[str] | None = None) -> int:
     return 1 if failed else 0
 
 
-def replay_kube(case: Case, path: Path) -> Outcome:
+def replay_kube(case: Case, path: Path) -> CaseResult:
     """Replay one case of the scheduler's recordings."""
     kind = path.name.removesuffix(".jsonl.gz")
     if kind in PLAIN:
@@ -94,30 +94,30 @@ def replay_kube(case: Case, path: Path) -> Outcome:
     return compared(differences)
 
 
-def replay_hami(case: Case, path: Path) -> Outcome:
+def replay_hami(case: Case, path: Path) -> CaseResult:
     """Replay one scenario of the device scheduler's recordings; its steps count one each."""
     return _hami_outcome(case, path, is_strict=False)
 
 
-def replay_hami_strictly(case: Case, path: Path) -> Outcome:
+def replay_hami_strictly(case: Case, path: Path) -> CaseResult:
     """Replay one scenario of the device scheduler's recordings with its peculiarities."""
     return _hami_outcome(case, path, is_strict=True)
 
 
-def _hami_outcome(case: Case, path: Path, *, is_strict: bool) -> Outcome:
+def _hami_outcome(case: Case, path: Path, *, is_strict: bool) -> CaseResult:
     configs = _configs(path.with_name("configs.json"))
     report = hami.replay(case, configs, is_strict=is_strict)
     unlike = [f"{case['id']}: {text}" for text in report.unlike]
-    return Outcome(report.equal, [*report.differences, *unlike], report.skipped)
+    return CaseResult(report.equal, [*report.differences, *unlike], report.skipped)
 
 
-def replay_hami_live(case: Case, path: Path) -> Outcome:
+def replay_hami_live(case: Case, path: Path) -> CaseResult:
     """Replay one scenario of the device scheduler's recordings through the live scheduler."""
     report = hami_live.replay(case, _configs(path.with_name("configs.json")))
-    return Outcome(report.equal, report.differences, report.skipped)
+    return CaseResult(report.equal, report.differences, report.skipped)
 
 
-def replay_autoscaler(case: Case, _path: Path) -> Outcome:
+def replay_autoscaler(case: Case, _path: Path) -> CaseResult:
     """Replay one record of the autoscaler's recordings."""
     replay = AUTOSCALER.get(case["kind"])
     if replay is None:

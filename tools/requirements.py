@@ -21,7 +21,7 @@ PAGE: Final = Path("docs/replicas-requirements.md")
 NOT_YET: Final = "not yet"
 REAL: Final = "e2e"
 """The folder of tests on real processes."""
-OURS: Final = "tests/unit/tools"
+TOOL_TESTS: Final = "tests/unit/tools"
 """Tests of the tools: what they hold are examples."""
 CLAIM: Final = re.compile(
     r"(?P<group>[ACFHKLMNPRWXZ])-(?P<number>\d+)(?: to (?P=group)-(?P<last>\d+))?(?P<part> in part)?"
@@ -32,7 +32,7 @@ ROW: Final = re.compile(
 )
 STALE: Final = "The page is out of date: run `make pages`."
 
-ASKED: Final = {
+REQUIREMENTS: Final = {
     1: "the controller lives in the members; nothing else is needed for suggestions",
     2: "the library never writes the replicas of a workload",
     3: "a metrics adapter and a native HPA object can be deployed",
@@ -122,15 +122,15 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--check", action="store_true", help="write nothing, say what is stale")
     if not parser.parse_args(arguments).check:
         (ROOT / PAGE).write_text(page(ROOT), "utf-8")
-    findings = list(faults(ROOT))
+    findings = list(find_problems(ROOT))
     for sentence in findings:
         print(f"{PAGE}\t{sentence}")
     return 1 if findings else 0
 
 
-def faults(root: Path) -> Iterator[str]:
+def find_problems(root: Path) -> Iterator[str]:
     """What is stale, and what is claimed that nobody asks for."""
-    for number in sorted(claims(root).keys() - ASKED.keys()):
+    for number in sorted(claims(root).keys() - REQUIREMENTS.keys()):
         yield f"A test covers R-{number}, which nobody asks for: correct its number."
     for row in sorted(rows(root)):
         group, _, place = row.partition("-")
@@ -145,12 +145,13 @@ def page(root: Path) -> str:
     """The whole page as it has to be."""
     covered = claims(root)
     lines = [
-        f"| R-{number} | {asked} | {told(covered, number)} |" for number, asked in ASKED.items()
+        f"| R-{number} | {asked} | {format_tests(covered, number)} |"
+        for number, asked in REQUIREMENTS.items()
     ]
     return HEAD + "\n".join(lines) + "\n" + ROWS_HEAD + "\n".join(row_lines(root)) + "\n"
 
 
-def told(covered: dict[int, dict[str, bool]], number: int) -> str:
+def format_tests(covered: dict[int, dict[str, bool]], number: int) -> str:
     """The tests of one requirement; it is whole where one of them covers it whole."""
     tests = covered.get(number)
     if not tests:
@@ -167,10 +168,10 @@ def row_lines(root: Path) -> Iterator[str]:
         done = [number for number, row in named.items() if row in found]
         real = [number for number in done if found[named[number]]]
         left = [number for number in named if number not in done]
-        yield f"| {group} | {about} | {runs(done)} | {runs(real)} | {runs(left)} |"
+        yield f"| {group} | {about} | {format_ranges(done)} | {format_ranges(real)} | {format_ranges(left)} |"
 
 
-def runs(numbers: list[int]) -> str:
+def format_ranges(numbers: list[int]) -> str:
     """Numbers as people list them: 1–4, 7."""
     parts: list[list[int]] = []
     for number in numbers:
@@ -234,7 +235,9 @@ def claimed(path: Path) -> Iterator[tuple[str, re.Match[str]]]:
 def tests(root: Path) -> list[Path]:
     """Every file of tests and of their tables, but those of the tools."""
     return sorted(
-        path for path in (root / "tests").rglob("*.py") if not path.is_relative_to(root / OURS)
+        path
+        for path in (root / "tests").rglob("*.py")
+        if not path.is_relative_to(root / TOOL_TESTS)
     )
 
 

@@ -21,12 +21,12 @@ from typing import Final
 ROOT: Final = Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(ROOT), str(ROOT / "src")]
 
-from examples.rooms.showing import Plan, show  # noqa: E402
+from examples.rooms.showing import DemoOptions, run_demo  # noqa: E402
 from examples.rooms.weather import FAULTS  # noqa: E402
-from tests.rooms.living import Life, live  # noqa: E402
+from tests.support.harness.rooms.scenario import ScenarioOutcome, run_scenario  # noqa: E402
 
 PROCESSES: Final = 2
-TOLD_MAX: Final = 5
+PRINTED_MAX: Final = 5
 """So many wrongs of one seed are printed."""
 
 
@@ -42,21 +42,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
     seeds = range(asked.first, asked.first + asked.seeds)
     began_s, bad, lives = time.monotonic(), [], []
     with ProcessPoolExecutor(asked.processes) as pool:
-        for life in pool.map(partial(live, faults=faults), seeds):
+        for life in pool.map(partial(run_scenario, faults=faults), seeds):
             lives.append(life)
             if life.wrongs:
                 bad.append(life.seed)
-                _tell(life)
+                _print_violations(life)
     print(_summary(lives, time.monotonic() - began_s))
     print(f"{len(bad)} of {len(seeds)} seeds went wrong{_listed(bad)}.")
     return 1 if bad else 0
 
 
 def _one(seed: int, faults: tuple[str, ...], *, is_told: bool) -> int:
-    life = live(seed, faults=faults)
+    life = run_scenario(seed, faults=faults)
     if is_told:
         print("\n".join(life.story))
-    _tell(life)
+    _print_violations(life)
     print(_summary([life], 0.0))
     return 1 if life.wrongs else 0
 
@@ -65,11 +65,11 @@ def _real(seeds: range, faults: tuple[str, ...], *, seconds: float, etcd: str) -
     """Run the service with processes, once a seed, one after the other."""
     bad = []
     for seed in seeds:
-        plan = Plan(
+        plan = DemoOptions(
             seconds=seconds, members=6, rooms=16, seed=seed, faults=faults, pace=0.05, etcd=etcd
         )
         said: list[str] = []
-        outcome = asyncio.run(show(plan, said.append))
+        outcome = asyncio.run(run_demo(plan, said.append))
         tally = outcome.checker.tally
         print(
             f"run {seed}: {outcome.moved} moves, {tally.asked} requests, {tally.again} again, "
@@ -83,12 +83,12 @@ def _real(seeds: range, faults: tuple[str, ...], *, seconds: float, etcd: str) -
     return 1 if bad else 0
 
 
-def _tell(life: Life) -> None:
-    for words in life.wrongs[:TOLD_MAX]:
+def _print_violations(life: ScenarioOutcome) -> None:
+    for words in life.wrongs[:PRINTED_MAX]:
         print(f"seed {life.seed}: {words}", flush=True)
 
 
-def _summary(lives: Sequence[Life], seconds: float) -> str:
+def _summary(lives: Sequence[ScenarioOutcome], seconds: float) -> str:
     asked = sum(each.tally.asked for each in lives)
     failed = sum(each.tally.failed for each in lives)
     again = sum(each.tally.again for each in lives)

@@ -14,14 +14,14 @@ import msgspec
 from springtide.apps.bench.report import BenchReport
 from springtide.apps.extender import endpoints as extender
 from springtide.apps.headroom import HeadroomReport
-from springtide.apps.planner.report import API_VERSION, PlanReport
+from springtide.apps.plan.report import API_VERSION, PlanReport
 from springtide.apps.profiles.report import ProfilesReport
 from springtide.apps.replay import ReplayReport
 from springtide.apps.simulation import endpoints as simulation
 from springtide.apps.why.report import WhyReport
 
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
-ANSWERS: Final[dict[str, type[msgspec.Struct]]] = {
+REPORTS: Final[dict[str, type[msgspec.Struct]]] = {
     "plan": PlanReport,
     "why": WhyReport,
     "headroom": HeadroomReport,
@@ -34,14 +34,14 @@ APIS: Final[dict[str, Callable[[], dict[str, object]]]] = {
     "simulation": simulation.openapi,
 }
 """Processes that serve an API, and what makes its document."""
-CALLED: Final = {"bench": "bench openb", "profile": "profile check"}
+COMMAND_NAMES: Final = {"bench": "bench openb", "profile": "profile check"}
 """Commands that are called otherwise than their answers."""
 
 
 def schema(command: str) -> dict[str, object]:
     """Returns the schema of a command's answer, its definitions in the order of their names."""
-    called = CALLED.get(command, command)
-    made = msgspec.json.schema(ANSWERS[command])
+    called = COMMAND_NAMES.get(command, command)
+    made = msgspec.json.schema(REPORTS[command])
     definitions = {name: made["$defs"][name] for name in sorted(made["$defs"])}
     return {
         "$schema": DIALECT,

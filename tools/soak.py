@@ -18,35 +18,30 @@ import msgspec
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from springtide.edge.cluster import Cluster, NotFound, pod
-from tests.e2e import ours
-from tests.e2e.commands import Object, Setup
-from tests.e2e.controlplane import (
-    MISSING,
-    ControlPlane,
-    all_programs,
-    control_plane,
-)
-from tests.e2e.crowds import PATIENT_S, a_cluster, create_all, create_nodes, metrics
-from tests.e2e.fleets import Aside
-from tests.e2e.objects import PODS
-from tests.e2e.waiting import eventually
-from tests.ports import free_port
-from tests.standin.answering import Answering
-from tests.standin.live import CARDS
-from tests.standin.seen import Pod
+from springtide.edge.cluster import Cluster, NotFoundError, pod_ref
+from tests.e2e.support import extender_process
+from tests.e2e.support.bulk import NODE_GRACE_S, admin_cluster, create_all, create_nodes, metrics
+from tests.e2e.support.commands import Object, PlaneOptions
+from tests.e2e.support.controlplane import MISSING, ControlPlane, all_programs, control_plane
+from tests.e2e.support.node_fleet import BackgroundLoop
+from tests.e2e.support.objects import PODS
+from tests.support.fakes.kubernetes.instant_plugins import InstantPlugins
+from tests.support.fakes.kubernetes.live_fleet import CARDS
+from tests.support.fakes.kubernetes.schema import Pod
+from tests.support.harness.polling import eventually
+from tests.support.harness.ports import free_port
 
 NODES: Final = 50
 WAVE: Final = 500
 """Pods that come at once; the next ones come when these are gone."""
-HURRIED: Final = 0.1
+EARLY_DELETE_RATIO: Final = 0.1
 """So large a part of them is deleted as soon as it is there."""
 WAVE_S: Final = 300.0
 HOLDING: Final = ("hami_gpu_memory_allocated_bytes", "hami_vgpu_memory_allocated_bytes")
 OWN: Final = ("springtide_extender_reservations_held", "springtide_extender_reservations_leaked")
 
 
-class Soaked(msgspec.Struct, frozen=True, kw_only=True):
+class SoakResult(msgspec.Struct, frozen=True, kw_only=True):
     """What it came to; `left` is what is still held, by metric."""
 
     pods: int
@@ -56,19 +51,23 @@ class Soaked(msgspec.Struct, frozen=True, kw_only=True):
     memory_mib: tuple[float, ...]
 
 
-def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]) -> Soaked:
+def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]) -> SoakResult:
     """Let so many pods come and go, and return what is left of them."""
     port, log = free_port(), folder / "extender.log"
-    setup = Setup(has_controllers=True, extenders=(ours.configured(port),), grace_s=PATIENT_S)
+    setup = PlaneOptions(
+        has_controllers=True,
+        extenders=(extender_process.extender_config(port),),
+        grace_s=NODE_GRACE_S,
+    )
     options = ["--node-scheduler-policy=spread"]
     with (
         control_plane(programs, folder, setup) as plane,
-        ours.extender(plane, port, log, options=options) as process,
-        a_cluster(plane) as (cluster, aside),
+        extender_process.extender(plane, port, log, options=options) as process,
+        admin_cluster(plane) as (cluster, aside),
     ):
         create_nodes(plane, NODES)
-        ours.wait_for_devices(port, NODES * CARDS)
-        plugins = Answering(cluster, then=lambda served: _delete(cluster, served))
+        extender_process.wait_for_devices(port, NODES * CARDS)
+        plugins = InstantPlugins(cluster, then=lambda served: _delete(cluster, served))
         running = aside.start(plugins.run())
         begun_s = time.monotonic()
         memory = []
@@ -79,7 +78,7 @@ def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]
         left = eventually(lambda: _left(port), lambda found: not found, limit_s=WAVE_S)
         assert not running.done()
         assert b'"event":"bug"' not in log.read_bytes()
-        return Soaked(
+        return SoakResult(
             pods=pods,
             took_s=time.monotonic() - begun_s,
             left=left,
@@ -88,19 +87,19 @@ def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]
         )
 
 
-def _wave(plane: ControlPlane, cluster: Cluster, aside: Aside, numbers: range) -> None:
+def _wave(plane: ControlPlane, cluster: Cluster, aside: BackgroundLoop, numbers: range) -> None:
     """Let pods come, delete some at once, and wait until all are gone."""
     chance = random.Random(numbers.start)  # noqa: S311 - nothing is secret here
     create_all(plane, PODS, [_a_pod(number, chance) for number in numbers])
     for number in numbers:
-        if chance.random() < HURRIED:
+        if chance.random() < EARLY_DELETE_RATIO:
             aside.done(_delete_named(cluster, f"soaked-{number}"))
     eventually(lambda: _count(plane), lambda found: found == 0, limit_s=WAVE_S)
 
 
 def _a_pod(number: int, chance: random.Random) -> Object:
     memory_mib = chance.choice((1000, 2000, 4000, 8000))
-    return ours.share_of_a_card(
+    return extender_process.shared_gpu_pod(
         f"soaked-{number}", memory_mib=memory_mib, cores=chance.choice((1, 5))
     )
 
@@ -111,8 +110,8 @@ async def _delete(cluster: Cluster, served: Pod) -> None:
 
 async def _delete_named(cluster: Cluster, name: str) -> None:
     try:
-        await cluster.delete(pod("default", name), grace_s=0)
-    except NotFound:
+        await cluster.delete(pod_ref("default", name), grace_s=0)
+    except NotFoundError:
         return
 
 

@@ -73,7 +73,7 @@ def undocumented_reasons(root: Path) -> Iterator[Finding]:
                 sentence = (
                     f"Reason {reason} is not in {REASONS}: add a line that says what it means."
                 )
-                yield found(root, path, line, sentence)
+                yield make_finding(root, path, line, sentence)
 
 
 def reasons_in(path: Path) -> Iterator[tuple[int, str]]:
@@ -99,7 +99,9 @@ def addresses_in_locks(root: Path) -> Iterator[Finding]:
     for path in sorted((root / "requirements").glob("*.*")):
         for line, text in lines_of(path):
             if ADDRESS.search(text):
-                yield found(root, path, line, "A lock names no address: compile it by `make lock`.")
+                yield make_finding(
+                    root, path, line, "A lock names no address: compile it by `make lock`."
+                )
 
 
 def incomplete_locks(root: Path) -> Iterator[Finding]:
@@ -108,7 +110,9 @@ def incomplete_locks(root: Path) -> Iterator[Finding]:
     for lock, names in ((RUN_LOCK, runtime), (DEV_LOCK, runtime | development)):
         locked = {package_name(text) for _, text in lines_of(root / lock) if "==" in text}
         for name in sorted(names - locked):
-            yield found(root, root / lock, 1, f"The lock lacks {name}: compile it by `make lock`.")
+            yield make_finding(
+                root, root / lock, 1, f"The lock lacks {name}: compile it by `make lock`."
+            )
 
 
 def unexplained_dependencies(root: Path) -> Iterator[Finding]:
@@ -117,7 +121,7 @@ def unexplained_dependencies(root: Path) -> Iterator[Finding]:
     explained = {word.lower() for word in PACKAGE.findall(read(root / DEPENDENCIES))}
     for name in sorted((runtime | development) - explained):
         sentence = f"{name} is not in {DEPENDENCIES}: add a line that says why it is needed."
-        yield found(root, root / "pyproject.toml", 1, sentence)
+        yield make_finding(root, root / "pyproject.toml", 1, sentence)
 
 
 def machine_paths(root: Path) -> Iterator[Finding]:
@@ -128,7 +132,7 @@ def machine_paths(root: Path) -> Iterator[Finding]:
                 sentence = (
                     f"{hit[0]} is a folder of one machine: write a path relative to the root."
                 )
-                yield found(root, path, line, sentence)
+                yield make_finding(root, path, line, sentence)
 
 
 def unfinished_work(root: Path) -> Iterator[Finding]:
@@ -137,7 +141,7 @@ def unfinished_work(root: Path) -> Iterator[Finding]:
         for line, text in lines_of(path):
             if (hit := UNFINISHED.search(text)) and not ISSUE.search(text):
                 sentence = f"{hit[0]} has no issue number: add one, as in #12, or do it now."
-                yield found(root, path, line, sentence)
+                yield make_finding(root, path, line, sentence)
 
 
 def misnamed_fragments(root: Path) -> Iterator[Finding]:
@@ -145,9 +149,11 @@ def misnamed_fragments(root: Path) -> Iterator[Finding]:
     for path in sorted((root / "changes").glob("*")):
         if not FRAGMENT.fullmatch(path.name):
             sentence = "A fragment is named <issue>.<added|changed|fixed|removed>.md: rename it."
-            yield found(root, path, 1, sentence)
+            yield make_finding(root, path, 1, sentence)
         elif not read(path).strip():
-            yield found(root, path, 1, "The fragment is empty: say what changed for the user.")
+            yield make_finding(
+                root, path, 1, "The fragment is empty: say what changed for the user."
+            )
 
 
 def stale_schema(root: Path) -> Iterator[Finding]:
@@ -159,9 +165,9 @@ def stale_schema(root: Path) -> Iterator[Finding]:
         made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
         if made.returncode != 0:
             last = (made.stderr.strip().splitlines() or ["it said nothing"])[-1]
-            yield found(root, root / SCHEMA_TOOL, 1, f"The schema cannot be made: {last}.")
+            yield make_finding(root, root / SCHEMA_TOOL, 1, f"The schema cannot be made: {last}.")
         elif made.stdout != read(path):
-            yield found(root, path, 1, "The schema is out of date: run `make schema`.")
+            yield make_finding(root, path, 1, "The schema is out of date: run `make schema`.")
 
 
 def stale_definition(root: Path) -> Iterator[Finding]:
@@ -172,9 +178,13 @@ def stale_definition(root: Path) -> Iterator[Finding]:
     made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     if made.returncode != 0:
         last = (made.stderr.strip().splitlines() or ["it said nothing"])[-1]
-        yield found(root, root / DEFINITION_TOOL, 1, f"The definition cannot be made: {last}.")
+        yield make_finding(
+            root, root / DEFINITION_TOOL, 1, f"The definition cannot be made: {last}."
+        )
     elif made.stdout != read(root / DEFINITION):
-        yield found(root, root / DEFINITION, 1, "The definition is out of date: run `make crds`.")
+        yield make_finding(
+            root, root / DEFINITION, 1, "The definition is out of date: run `make crds`."
+        )
 
 
 def stale_pages(root: Path) -> Iterator[Finding]:
@@ -190,10 +200,10 @@ def stale_by(root: Path, tool: Path) -> Iterator[Finding]:
     checked = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     for line in checked.stdout.splitlines():
         page, _, sentence = line.partition("\t")
-        yield found(root, root / page, 1, sentence)
+        yield make_finding(root, root / page, 1, sentence)
     if checked.returncode != 0 and not checked.stdout:
         last = (checked.stderr.strip().splitlines() or ["it said nothing"])[-1]
-        yield found(root, root / tool, 1, f"The pages cannot be checked: {last}.")
+        yield make_finding(root, root / tool, 1, f"The pages cannot be checked: {last}.")
 
 
 RULES: tuple[Callable[[Path], Iterator[Finding]], ...] = (
@@ -210,7 +220,7 @@ RULES: tuple[Callable[[Path], Iterator[Finding]], ...] = (
 )
 
 
-def found(root: Path, path: Path, line: int, sentence: str) -> Finding:
+def make_finding(root: Path, path: Path, line: int, sentence: str) -> Finding:
     """A finding whose path is relative to the root, as editors and people expect it."""
     return Finding(path=path.relative_to(root).as_posix(), line=line, sentence=sentence)
 

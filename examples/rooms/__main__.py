@@ -6,8 +6,8 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from examples.rooms.etcd import EtcdNotStarted
-from examples.rooms.showing import Plan, show
+from examples.rooms.etcd import EtcdStartError
+from examples.rooms.showing import DemoOptions, run_demo
 from examples.rooms.weather import FAULTS
 
 MEMBERS: Final = range(4, 13)
@@ -23,7 +23,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         parser.error(f"--faults: {unknown[0]} is none of {', '.join(FAULTS)}.")
     if asked.members not in MEMBERS:
         parser.error(f"--members: {asked.members} is not between 4 and 12.")
-    plan = Plan(
+    plan = DemoOptions(
         seconds=asked.seconds,
         members=asked.members,
         rooms=asked.rooms,
@@ -34,14 +34,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
         etcd=asked.etcd,
     )
     try:
-        return 0 if asyncio.run(show(plan, _say)).is_well else 1
+        return 0 if asyncio.run(run_demo(plan, _say)).is_well else 1
     except KeyboardInterrupt:
         return 130
-    except EtcdNotStarted as fault:
+    except EtcdStartError as fault:
         parser.error(f"--etcd: {fault}")
     except ExceptionGroup as faults:
         # It is started again by whoever wipes it.
-        found: Exception | None = faults.subgroup(EtcdNotStarted)
+        found: Exception | None = faults.subgroup(EtcdStartError)
         while isinstance(found, ExceptionGroup):
             found = found.exceptions[0]
         if found is None:

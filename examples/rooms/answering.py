@@ -6,7 +6,7 @@ from typing import Final, assert_never
 from msgspec.structs import replace
 
 from examples.rooms.book import Changed, Created, Expecting, Refused
-from examples.rooms.holding import Holding
+from examples.rooms.holding import DurableRooms
 from examples.rooms.messages import (
     Answer,
     Count,
@@ -29,11 +29,11 @@ from examples.rooms.messages import (
 )
 from examples.rooms.placing import owner, target_count
 from examples.rooms.room import Room
-from examples.rooms.world import Peers, Unreached
-from springtide.model.replicas.member import Member
+from examples.rooms.world import Peers, PeerUnreachableError
 from springtide.replicas import ReplicaController
-from springtide.replicas.forwarding import Forward, Forwarding, Serve, Unavailable
-from springtide.replicas.ownership import owner_of
+from springtide.replicas.member.forwarding import Forward, Forwarding, Serve, Unavailable
+from springtide.replicas.member.ownership import owner_of
+from springtide.replicas.model.member import Member
 
 MOVE_S_MAX: Final = 2.0
 """So long does a request wait for a room that is on its way."""
@@ -44,10 +44,10 @@ DRAWS_MAX: Final = 200
 _RETRY_S: Final = 1
 
 
-class Answering:
+class RequestHandler:
     """One member's answers."""
 
-    def __init__(self, controller: ReplicaController, holding: Holding, peers: Peers) -> None:
+    def __init__(self, controller: ReplicaController, holding: DurableRooms, peers: Peers) -> None:
         self._controller = controller
         self._holding = holding
         self._peers = peers
@@ -162,7 +162,7 @@ class Answering:
     async def _asked(self, member: Member, message: Message, timeout_s: float) -> Answer:
         try:
             return await self._peers.ask(member.address, message, timeout_s=timeout_s)
-        except Unreached as fault:
+        except PeerUnreachableError as fault:
             return Later(retry_after_s=_RETRY_S, why=f"{member.name} does not answer: {fault}")
 
     # -- members

@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from examples.rooms.room import Room, changed
-from springtide.replicas.migration import Versions
+from springtide.replicas.member.migration import Versions
 
 DIGITS_MAX: Final = 12
 
@@ -83,10 +83,12 @@ class Taken(msgspec.Struct, frozen=True, tag=True):
     room: Room
 
 
-Line: TypeAlias = Created | Changed | Giving | Given | Kept | Expecting | Dropped | Refused | Taken
+JournalEntry: TypeAlias = (
+    Created | Changed | Giving | Given | Kept | Expecting | Dropped | Refused | Taken
+)
 
 
-class Book:
+class RoomBook:
     """The rooms of a member, where others went, and what is under way."""
 
     def __init__(self) -> None:
@@ -123,7 +125,7 @@ class Book:
         is_number = number.isascii() and number.isdecimal() and len(number) <= DIGITS_MAX
         return creator == by and (not is_number or int(number) >= self.created)
 
-    def answer_to(self, room: Room, giver: str) -> Line | None:
+    def answer_to(self, room: Room, giver: str) -> JournalEntry | None:
         """Return what to write down when a room comes; None if that was done already."""
         if not self.versions.accepts(room.id, room.version):
             return None
@@ -131,7 +133,7 @@ class Book:
             return Taken(room)
         return Refused(room.id, room.version)
 
-    def apply(self, line: Line) -> None:
+    def apply(self, line: JournalEntry) -> None:
         """Take one line."""
         match line:
             case Created(room=room):

@@ -7,7 +7,7 @@ import aiohttp
 import msgspec
 
 from examples.rooms.messages import Answer, Message
-from examples.rooms.world import Unreached
+from examples.rooms.world import PeerUnreachableError
 
 CONNECTIONS_MAX: Final = 64
 _DECODER: Final = msgspec.json.Decoder(Answer)
@@ -32,7 +32,7 @@ class HttpPeers:
                 async with self._session.post(f"http://{address}/ask", data=body) as response:
                     said = await response.read()
                 if response.status != 200:  # noqa: PLR2004
-                    raise Unreached(f"it answers {response.status}")
+                    raise PeerUnreachableError(f"it answers {response.status}")
         except (aiohttp.ClientError, OSError, TimeoutError) as fault:
-            raise Unreached(str(fault) or "no answer in time") from fault
+            raise PeerUnreachableError(str(fault) or "no answer in time") from fault
         return _DECODER.decode(said)

@@ -11,11 +11,11 @@ import msgspec
 
 from examples.rooms.room import Room
 
-WRONGS_MAX: Final = 100
+VIOLATIONS_MAX: Final = 100
 """So many of the first are kept."""
 
 
-class Tally(msgspec.Struct, kw_only=True):
+class RequestCounts(msgspec.Struct, kw_only=True):
     """How requests went."""
 
     asked: int = 0
@@ -28,11 +28,11 @@ class Tally(msgspec.Struct, kw_only=True):
     why: dict[str, int] = {}
 
 
-class Checker:
+class ConsistencyChecker:
     """Judges every answer."""
 
     def __init__(self) -> None:
-        self.tally = Tally()
+        self.tally = RequestCounts()
         self.wrongs: list[str] = []
         self._newest: dict[str, int] = {}
         self._written: dict[str, dict[int, str]] = {}
@@ -80,5 +80,5 @@ class Checker:
         self._newest[room.id] = max(self.newest(room.id), room.version)
 
     def _wrong(self, words: str) -> None:
-        if len(self.wrongs) < WRONGS_MAX:
+        if len(self.wrongs) < VIOLATIONS_MAX:
             self.wrongs.append(words)

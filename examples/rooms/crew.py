@@ -12,35 +12,35 @@ from typing import Final, Literal, Never
 import aiohttp
 import msgspec
 
-from examples.rooms.places import Place
-from examples.rooms.scaler import Exported, Scaler
+from examples.rooms.places import StoreHost
+from examples.rooms.scaler import Scaler, ScalingMetrics
 from examples.rooms.settings import name_of
-from examples.rooms.state import State
-from examples.rooms.switches import Switches
+from examples.rooms.state import MemberState
+from examples.rooms.switches import FaultSwitches
 from examples.rooms.users import Users
 from examples.rooms.weather import Cut
 from springtide.base.errors import SpringtideError
 
-LOOK_S: Final = 0.3
-LOOK_S_MAX: Final = 1.0
+POLL_S: Final = 0.3
+POLL_TIMEOUT_S: Final = 1.0
 START_S_MAX: Final = 20.0
 GRACE_S: Final = 60.0
 ROOT: Final = Path(__file__).resolve().parents[2]
 
 
-class NotStarted(SpringtideError):
+class MemberStartError(SpringtideError):
     """A member ended before it said where it listens; its log says why."""
 
 
-class Process:
+class MemberProcess:
     """One run of a member."""
 
     def __init__(self, running: asyncio.subprocess.Process, address: str) -> None:
         self.running = running
         self.address = address
         self.is_frozen = False
-        self.switches = Switches()
-        self.state: State | None = None
+        self.switches = FaultSwitches()
+        self.state: MemberState | None = None
 
     def signal(self, number: signal.Signals) -> None:
         """Send a signal; who has ended gets none."""
@@ -48,10 +48,10 @@ class Process:
             self.running.send_signal(number)
 
 
-class Crew:
+class ProcessManager:
     """All of them."""
 
-    def __init__(self, folder: Path, place: Place, *, pace: float, members_max: int) -> None:
+    def __init__(self, folder: Path, place: StoreHost, *, pace: float, members_max: int) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self._folder = folder
         self._place = place
@@ -59,14 +59,14 @@ class Crew:
         self._members_max = members_max
         self._session = aiohttp.ClientSession()
         self._is_prometheus_down = False
-        self.processes: dict[int, Process] = {}
+        self.processes: dict[int, MemberProcess] = {}
         self._starting: set[int] = set()
         self.scaler: Scaler | None = None
         self.users: Users | None = None
         self.forced = 0
 
     @property
-    def states(self) -> list[State]:
+    def states(self) -> list[MemberState]:
         """Return what the members that answer show."""
         found = (self.processes[index].state for index in sorted(self.processes))
         return [each for each in found if each is not None]
@@ -83,23 +83,23 @@ class Crew:
         """Ask every member what it shows, until cancelled."""
         while True:
             await asyncio.gather(*(self._look(each) for each in list(self.processes.values())))
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)
 
-    async def _look(self, process: Process) -> None:
+    async def _look(self, process: MemberProcess) -> None:
         try:
-            async with asyncio.timeout(LOOK_S_MAX):
+            async with asyncio.timeout(POLL_TIMEOUT_S):
                 async with self._session.get(f"http://{process.address}/state") as response:
-                    process.state = msgspec.json.decode(await response.read(), type=State)
+                    process.state = msgspec.json.decode(await response.read(), type=MemberState)
         except (aiohttp.ClientError, OSError, TimeoutError, msgspec.MsgspecError):
             process.state = None
 
     # -- the autoscaler
 
-    def exported(self) -> list[Exported]:
+    def exported(self) -> list[ScalingMetrics]:
         """Return what can be seen of all members."""
         if self._is_prometheus_down:
             return []
-        return [Exported(each.expected, each.stateful_index) for each in self.states]
+        return [ScalingMetrics(each.expected, each.stateful_index) for each in self.states]
 
     async def start(self, index: int) -> None:
         """Start a member, and wait until it listens; whoever is being started is not started twice."""
@@ -111,7 +111,7 @@ class Crew:
         finally:
             self._starting.discard(index)
 
-    async def _started(self, index: int) -> Process:
+    async def _started(self, index: int) -> MemberProcess:
         log = os.open(self._log(index), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         try:
             running = await asyncio.create_subprocess_exec(
@@ -130,8 +130,10 @@ class Crew:
             raise
         if not address:
             code = await running.wait()
-            raise NotStarted(f"Member {index} ended with {code} at once: {self._last_words(index)}")
-        return Process(running, address)
+            raise MemberStartError(
+                f"Member {index} ended with {code} at once: {self._last_words(index)}"
+            )
+        return MemberProcess(running, address)
 
     def _log(self, index: int) -> Path:
         return self._folder / f"{name_of(index)}.log"
@@ -219,10 +221,10 @@ class Crew:
         process.switches.clock_offset_s = offset_s
         await self._switch(process)
 
-    async def _switch(self, process: Process) -> None:
+    async def _switch(self, process: MemberProcess) -> None:
         body = msgspec.json.encode(process.switches)
         with suppress(aiohttp.ClientError, OSError, TimeoutError):
-            async with asyncio.timeout(LOOK_S_MAX):
+            async with asyncio.timeout(POLL_TIMEOUT_S):
                 async with self._session.post(
                     f"http://{process.address}/switches", data=body
                 ) as response:
@@ -248,7 +250,7 @@ class Crew:
             self._place.cut(name_of(index), is_cut=False)
         for index, process in list(self.processes.items()):
             self.thaw(index)
-            process.switches = Switches()
+            process.switches = FaultSwitches()
             await self._switch(process)
         for index in range(1, self.scaler.replicas + 1):
             await self.start_again(index)

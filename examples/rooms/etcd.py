@@ -12,10 +12,10 @@ from springtide.base.errors import SpringtideError
 
 HOST: Final = "127.0.0.1"
 START_S_MAX: Final = 30.0
-LOOK_S: Final = 0.1
+POLL_S: Final = 0.1
 
 
-class EtcdNotStarted(SpringtideError):
+class EtcdStartError(SpringtideError):
     """It does not answer; its log says why."""
 
 
@@ -39,14 +39,14 @@ class EtcdServer:
                     *self._command(), stdout=log, stderr=log
                 )
             except OSError as fault:
-                raise EtcdNotStarted(
+                raise EtcdStartError(
                     f"{self._program} cannot be started: {fault.strerror}."
                 ) from fault
         try:
             async with asyncio.timeout(START_S_MAX), aiohttp.ClientSession() as session:
                 await self._until_well(session)
         except TimeoutError as fault:
-            raise EtcdNotStarted(
+            raise EtcdStartError(
                 f"{self._program} does not answer; {self._log} says why."
             ) from fault
 
@@ -77,12 +77,12 @@ class EtcdServer:
     async def _until_well(self, session: aiohttp.ClientSession) -> None:
         is_well = False
         while not is_well:
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)
             is_well = await self._is_well(session)
 
     async def _is_well(self, session: aiohttp.ClientSession) -> bool:
         if self._running is None or self._running.returncode is not None:
-            raise EtcdNotStarted(f"{self._program} has ended; {self._log} says why.")
+            raise EtcdStartError(f"{self._program} has ended; {self._log} says why.")
         try:
             async with session.get(f"http://{HOST}:{self.port}/health") as answer:
                 return b"true" in await answer.read()

@@ -2,18 +2,18 @@
 
 import asyncio
 
-from examples.rooms.book import Book, Given, Kept, Line, Taken
+from examples.rooms.book import Given, JournalEntry, Kept, RoomBook, Taken
 from examples.rooms.world import Journal
-from springtide.replicas.migration import InFlight
+from springtide.replicas.member.migration import InFlight
 
 
-class Holding:
+class DurableRooms:
     """What one member holds, and who waits for it to change."""
 
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
         self._moved = asyncio.Event()
-        self.book = Book()
+        self.book = RoomBook()
         self.requests = InFlight()
         self.offering: set[tuple[str, str]] = set()
         """Rooms that are being offered, and to whom."""
@@ -21,7 +21,7 @@ class Holding:
             self.book.apply(line)
         self.has_restored = self.book.owned > 0
 
-    def write(self, line: Line) -> None:
+    def write(self, line: JournalEntry) -> None:
         """Write a line down and take it."""
         self._journal.append(line)
         self.book.apply(line)

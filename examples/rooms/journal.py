@@ -10,13 +10,13 @@ from pathlib import Path
 
 import msgspec
 
-from examples.rooms.book import Line
+from examples.rooms.book import JournalEntry
 from springtide.base.errors import SpringtideError
 
 _MODE = 0o644
 
 
-class InUse(SpringtideError):
+class JournalLockedError(SpringtideError):
     """Another process writes this journal; end it first."""
 
 
@@ -32,18 +32,20 @@ class FileJournal:
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             os.close(self._file)
-            raise InUse(f"{path} is written by another process; end it first.") from None
+            raise JournalLockedError(
+                f"{path} is written by another process; end it first."
+            ) from None
 
-    def lines(self) -> list[Line]:
+    def lines(self) -> list[JournalEntry]:
         """Return what was written; a line that was not finished was never answered, and goes."""
         written = self._path.read_bytes()
         whole, _, torn = written.rpartition(b"\n")
         if torn:
             os.truncate(self._path, len(written) - len(torn))
-        decoder = msgspec.json.Decoder(Line)
+        decoder = msgspec.json.Decoder(JournalEntry)
         return [decoder.decode(each) for each in whole.splitlines()]
 
-    def append(self, line: Line) -> None:
+    def append(self, line: JournalEntry) -> None:
         """Write a line."""
         os.write(self._file, self._encoder.encode(line) + b"\n")
 

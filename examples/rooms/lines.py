@@ -8,7 +8,7 @@ CHUNK_BYTES: Final = 64 << 10
 HOST: Final = "127.0.0.1"
 
 
-class Line:
+class PausableProxy:
     """Carries connections to the port; what is said while it is closed arrives when it is open again."""
 
     def __init__(self, before: int) -> None:

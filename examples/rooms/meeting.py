@@ -9,16 +9,16 @@ from typing import Final, TypeAlias, assert_never
 import msgspec
 from aiohttp import web
 
-from springtide.edge.store import (
-    Conflict,
+from springtide.replicas.model.member import Member, ProtectionRecord
+from springtide.replicas.model.values import ValueFolder
+from springtide.replicas.store import (
     LockRead,
-    MemorySite,
-    Offer,
+    MemoryBackend,
     StatusDamaged,
     StatusRead,
+    StatusWrite,
+    StoreConflictError,
 )
-from springtide.model.replicas.member import Member, Record
-from springtide.model.replicas.values import Folder
 
 POLL_S_MAX: Final = 1.0
 
@@ -65,14 +65,14 @@ class Release(msgspec.Struct, frozen=True, tag=True):
 class Put(msgspec.Struct, frozen=True, tag=True):
     """Write the status."""
 
-    offer: Offer
+    offer: StatusWrite
 
 
 class Keep(msgspec.Struct, frozen=True, tag=True):
     """Write a record."""
 
     index: int
-    record: Record
+    record: ProtectionRecord
 
 
 class Forget(msgspec.Struct, frozen=True, tag=True):
@@ -82,7 +82,7 @@ class Forget(msgspec.Struct, frozen=True, tag=True):
     boot: str
 
 
-Asked: TypeAlias = Poll | Join | Leave | Acquire | Renew | Release | Put | Keep | Forget
+StoreRequest: TypeAlias = Poll | Join | Leave | Acquire | Renew | Release | Put | Keep | Forget
 
 
 class Whole(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -90,7 +90,7 @@ class Whole(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     status: StatusRead | StatusDamaged
     members: tuple[Member, ...]
-    records: dict[int, Record]
+    records: dict[int, ProtectionRecord]
     lock: LockRead
     revision: int
     wipes: int
@@ -100,7 +100,7 @@ class Whole(msgspec.Struct, frozen=True, kw_only=True, tag=True):
         """Return who claimed a number: nobody, as each process is given its own."""
         return {}
 
-    def values(self, folder: Folder) -> dict[str, str]:
+    def values(self, folder: ValueFolder) -> dict[str, str]:
         """Return what lies in a folder of the application's own: nothing."""
         del folder
         return {}
@@ -119,17 +119,17 @@ class Refused(msgspec.Struct, frozen=True, tag=True):
     why: str
 
 
-Reply: TypeAlias = Whole | Done | Refused
+StoreResponse: TypeAlias = Whole | Done | Refused
 
 
-class Meeting:
+class StoreServer:
     """Serves a site."""
 
-    def __init__(self, site: MemorySite) -> None:
+    def __init__(self, site: MemoryBackend) -> None:
         self.site = site
         self.cut: set[str] = set()
         """Members that do not reach it, by name."""
-        self._decoder = msgspec.msgpack.Decoder(Asked)
+        self._decoder = msgspec.msgpack.Decoder(StoreRequest)
 
     async def serve(self, request: web.Request) -> web.Response:
         """Answer one request; members that are cut off are told 503."""
@@ -137,11 +137,11 @@ class Meeting:
             return web.Response(status=503)
         try:
             reply = await self._answer(self._decoder.decode(await request.read()))
-        except Conflict as fault:
+        except StoreConflictError as fault:
             reply = Refused(fault.reason, str(fault))
         return web.Response(body=msgspec.msgpack.encode(reply))
 
-    async def _answer(self, asked: Asked) -> Reply:
+    async def _answer(self, asked: StoreRequest) -> StoreResponse:
         site = self.site
         match asked:
             case Poll():

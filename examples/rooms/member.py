@@ -6,17 +6,17 @@ The same code runs in a process of its own and in virtual time; the world that i
 import asyncio
 from typing import Final
 
-from examples.rooms.answering import Answering
-from examples.rooms.holding import Holding
+from examples.rooms.answering import RequestHandler
+from examples.rooms.holding import DurableRooms
 from examples.rooms.messages import Answer, Count, Counted, Message
-from examples.rooms.moving import Moving
-from examples.rooms.world import Unreached, World
-from springtide.model.replicas.member import Member as OtherMember
-from springtide.model.replicas.settings import ReplicaSettings
+from examples.rooms.moving import RoomMigrator
+from examples.rooms.world import Dependencies, PeerUnreachableError
 from springtide.replicas import Identity, ReplicaController
-from springtide.replicas.migration import Draining
-from springtide.replicas.reaching import Reaching
-from springtide.replicas.stopping import drain
+from springtide.replicas.member.migration import Draining
+from springtide.replicas.member.peer_check import PeerCheck
+from springtide.replicas.member.shutdown import drain
+from springtide.replicas.model.member import Member as OtherMember
+from springtide.replicas.model.settings import ReplicaSettings
 
 RECOVERY_S: Final = 1.0
 """So often a member that came back looks whether what it had is elsewhere by now."""
@@ -25,12 +25,12 @@ EMPTY_S: Final = 0.2
 """So often a member looks whether it is empty that came back too late to be ready, and leaves."""
 
 
-class Member:
+class RoomsMember:
     """A member that was started; `answer` is what the server calls."""
 
-    def __init__(self, identity: Identity, settings: ReplicaSettings, world: World) -> None:
+    def __init__(self, identity: Identity, settings: ReplicaSettings, world: Dependencies) -> None:
         self._world = world
-        self.holding = Holding(world.journal)
+        self.holding = DurableRooms(world.journal)
         self.controller = ReplicaController(
             settings,
             identity,
@@ -44,9 +44,9 @@ class Member:
         self.draining = Draining(
             owned=lambda: self.holding.book.owned, in_flight=self.holding.requests
         )
-        self._reaching = Reaching(identity.name, self._is_there, timeout_s=PING_S_MAX)
-        self._answering = Answering(self.controller, self.holding, world.peers)
-        self.moving = Moving(self.controller, self.holding, world.peers, world.clock)
+        self._reaching = PeerCheck(identity.name, self._is_there, timeout_s=PING_S_MAX)
+        self._answering = RequestHandler(self.controller, self.holding, world.peers)
+        self.moving = RoomMigrator(self.controller, self.holding, world.peers, world.clock)
         self.tasks: list[asyncio.Task[None]] = []
         """What runs until the end; none of it ends before."""
 
@@ -96,7 +96,7 @@ class Member:
     async def _is_there(self, other: OtherMember) -> bool:
         try:
             found = await self._world.peers.ask(other.address, Count(), timeout_s=PING_S_MAX)
-        except Unreached:
+        except PeerUnreachableError:
             return False
         return isinstance(found, Counted)
 

@@ -4,29 +4,29 @@ import asyncio
 from typing import Final, Never
 
 from examples.rooms.book import Dropped, Given, Giving, Kept
-from examples.rooms.holding import Holding
+from examples.rooms.holding import DurableRooms
 from examples.rooms.messages import Answer, Give, Means, Message, No, Offer, Yes
 from examples.rooms.placing import owner
-from examples.rooms.world import Peers, Unreached
+from examples.rooms.world import Peers, PeerUnreachableError
 from springtide.base.clock import Clock
-from springtide.model.replicas.member import Member
 from springtide.replicas import ReplicaController
+from springtide.replicas.model.member import Member
 
-TURN_S: Final = 1.0
+INTERVAL_S: Final = 1.0
 """So often is looked for rooms that are in the wrong place; a change of the Target is looked at at once."""
-ASK_S_MAX: Final = 1.0
-AT_ONCE_MAX: Final = 8
-DOUBT_S: Final = 3.0
+REQUEST_TIMEOUT_S: Final = 1.0
+CONCURRENCY_MAX: Final = 8
+RECHECK_S: Final = 3.0
 """After so long is asked whether a promised room will really come."""
 PROMISE_S_MAX: Final = 120.0
 """So long does a promise hold to a member that is not there any more."""
 
 
-class Moving:
+class RoomMigrator:
     """One member's moves."""
 
     def __init__(
-        self, controller: ReplicaController, holding: Holding, peers: Peers, clock: Clock
+        self, controller: ReplicaController, holding: DurableRooms, peers: Peers, clock: Clock
     ) -> None:
         self._controller = controller
         self._holding = holding
@@ -45,7 +45,7 @@ class Moving:
         while True:
             await self.turn()
             try:
-                async with asyncio.timeout(TURN_S):
+                async with asyncio.timeout(INTERVAL_S):
                     await self._woken.wait()
             except TimeoutError:
                 pass
@@ -53,7 +53,7 @@ class Moving:
 
     async def turn(self) -> None:
         """Look once at all rooms."""
-        turns = asyncio.Semaphore(AT_ONCE_MAX)
+        turns = asyncio.Semaphore(CONCURRENCY_MAX)
 
         async def one(room: str) -> None:
             async with turns:
@@ -107,7 +107,7 @@ class Moving:
         book, now_s = self._holding.book, self._clock.monotonic_s()
         self._promised_s = {each: self._promised_s.get(each, now_s) for each in book.expecting}
         for room, giver in list(book.expecting.items()):
-            if now_s - self._promised_s[room] < DOUBT_S:
+            if now_s - self._promised_s[room] < RECHECK_S:
                 continue
             if await self._is_off(room, giver) and book.expecting.get(room) == giver:
                 self._holding.write(Dropped(room))
@@ -130,6 +130,6 @@ class Moving:
 
     async def _ask(self, member: Member, message: Message) -> Answer | None:
         try:
-            return await self._peers.ask(member.address, message, timeout_s=ASK_S_MAX)
-        except Unreached:
+            return await self._peers.ask(member.address, message, timeout_s=REQUEST_TIMEOUT_S)
+        except PeerUnreachableError:
             return None

@@ -8,16 +8,16 @@ from typing import Final, Protocol
 from aiohttp import web
 
 from examples.rooms.etcd import EtcdServer
-from examples.rooms.lines import Line
-from examples.rooms.meeting import Meeting
+from examples.rooms.lines import PausableProxy
+from examples.rooms.meeting import StoreServer
 from examples.rooms.settings import ETCD, MEMBER_TTL_S
 from springtide.base.clock import Clock
-from springtide.edge.store import MemorySite
+from springtide.replicas.store import MemoryBackend
 
 HOST: Final = "127.0.0.1"
 
 
-class Place(Protocol):
+class StoreHost(Protocol):
     """Where they meet."""
 
     async def way(self, member: str) -> str:
@@ -37,10 +37,10 @@ class Place(Protocol):
         ...
 
 
-class InMemory:
+class MemoryHost:
     """A site in the memory of this process, served to the others."""
 
-    def __init__(self, meeting: Meeting, url: str) -> None:
+    def __init__(self, meeting: StoreServer, url: str) -> None:
         self._meeting = meeting
         self._url = url
 
@@ -62,19 +62,19 @@ class InMemory:
         self._meeting.site.wipe()
 
 
-class InEtcd:
+class EtcdHost:
     """An etcd as a process, which each member reaches by a line of its own."""
 
     def __init__(self, server: EtcdServer) -> None:
         self._server = server
-        self._lines: dict[str, Line] = {}
+        self._lines: dict[str, PausableProxy] = {}
         self._is_down = False
         self._cut: set[str] = set()
 
     async def way(self, member: str) -> str:
         """Return the URL of a member's line."""
         if member not in self._lines:
-            self._lines[member] = Line(self._server.port)
+            self._lines[member] = PausableProxy(self._server.port)
             await self._lines[member].open()
             self._turn()
         return f"{ETCD}http://{HOST}:{self._lines[member].port}"
@@ -104,25 +104,25 @@ class InEtcd:
 
 
 @asynccontextmanager
-async def in_memory(clock: Clock) -> AsyncIterator[Place]:
+async def in_memory(clock: Clock) -> AsyncIterator[StoreHost]:
     """Serve a site as long as the block."""
-    meeting = Meeting(MemorySite(clock, member_ttl_s=MEMBER_TTL_S))
+    meeting = StoreServer(MemoryBackend(clock, member_ttl_s=MEMBER_TTL_S))
     application = web.Application()
     application.add_routes([web.post("/store", meeting.serve)])
     runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0)
     await runner.setup()
     try:
         await web.TCPSite(runner, HOST, 0).start()
-        yield InMemory(meeting, f"http://{HOST}:{runner.addresses[0][1]}/store")
+        yield MemoryHost(meeting, f"http://{HOST}:{runner.addresses[0][1]}/store")
     finally:
         await runner.cleanup()
 
 
 @asynccontextmanager
-async def in_etcd(program: str, folder: Path) -> AsyncIterator[Place]:
+async def in_etcd(program: str, folder: Path) -> AsyncIterator[StoreHost]:
     """Run an etcd as long as the block."""
     server = EtcdServer(program, folder)
-    place = InEtcd(server)
+    place = EtcdHost(server)
     try:
         await server.start()
         yield place

@@ -1,10 +1,10 @@
 """Where a room belongs, by what this member knows of the others."""
 
-from springtide.engine.replicas.phases import Phase
-from springtide.model.replicas.member import Member
 from springtide.replicas import Snapshot
-from springtide.replicas.forwarding import numbered
-from springtide.replicas.ownership import owner_of
+from springtide.replicas.engine.phases import RoundPhase
+from springtide.replicas.member.forwarding import members_by_index
+from springtide.replicas.member.ownership import owner_of
+from springtide.replicas.model.member import Member
 
 
 def target_count(snapshot: Snapshot) -> int:
@@ -12,10 +12,14 @@ def target_count(snapshot: Snapshot) -> int:
     status = snapshot.status
     if status is None:
         return max(
-            (each for each, member in numbered(snapshot.members).items() if member.is_target),
+            (
+                each
+                for each, member in members_by_index(snapshot.members).items()
+                if member.is_target
+            ),
             default=0,
         )
-    return status.current if snapshot.phase is Phase.PENDING else status.expect
+    return status.current if snapshot.phase is RoundPhase.PENDING else status.expect
 
 
 def owner(room: str, snapshot: Snapshot, *, is_target: bool) -> Member | None:
@@ -28,7 +32,7 @@ def owner(room: str, snapshot: Snapshot, *, is_target: bool) -> Member | None:
         return None
     there = {
         index: each
-        for index, each in numbered(snapshot.members).items()
+        for index, each in members_by_index(snapshot.members).items()
         if each.is_target and each.is_ready and not each.is_stopping and index <= count
     }
     if is_target and snapshot.index is not None and snapshot.index <= count:

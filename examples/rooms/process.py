@@ -23,38 +23,38 @@ import msgspec
 from aiohttp import web
 
 from examples.rooms.calling import HttpPeers
-from examples.rooms.crowded import Crowded
+from examples.rooms.crowded import PeerMetrics
 from examples.rooms.journal import FileJournal
-from examples.rooms.member import Member
+from examples.rooms.member import RoomsMember
 from examples.rooms.messages import Answer, Later, Look, Message, NotFound, Open, Say, Shown
 from examples.rooms.remote import RemoteStore
 from examples.rooms.settings import ETCD, MEMBER_TTL_S, name_of, settings
-from examples.rooms.state import State, state_of
-from examples.rooms.switches import SwitchedCalendar, SwitchedMetrics, SwitchedPeers, Switches
-from examples.rooms.world import World
-from springtide.edge.lines import JsonLines
-from springtide.edge.machine import MachineCalendar, MachineClock, SeededRng
-from springtide.edge.store import Store
-from springtide.edge.store.etcd import EtcdAccess, EtcdStore, Pace
+from examples.rooms.state import MemberState, state_of
+from examples.rooms.switches import FaultSwitches, SkewedClock, SwitchedMetrics, SwitchedPeers
+from examples.rooms.world import Dependencies
+from springtide.edge.json_log import JsonLogger
+from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.replicas import Identity
-from springtide.replicas.exporting import Exported
-from springtide.replicas.forwarding import HOPS_HEADER, hops_of
-from springtide.replicas.observing import Observers
-from springtide.replicas.registering import page, registry_of
+from springtide.replicas.member.collector import registry_of, render_metrics
+from springtide.replicas.member.exporter import MemberExporter
+from springtide.replicas.member.forwarding import HOPS_HEADER, hops_of
+from springtide.replicas.member.observers import Observers
+from springtide.replicas.store import Store
+from springtide.replicas.store.etcd import EtcdConfig, EtcdStore, EtcdTiming
 
 HOST: Final = "127.0.0.1"
-PACE: Final = Pace(member_ttl_s=MEMBER_TTL_S, confirm_s=2.0)
+PACE: Final = EtcdTiming(member_ttl_s=MEMBER_TTL_S, confirm_s=2.0)
 T = TypeVar("T")
 _CODES: Final[dict[type, int]] = {Shown: 200, NotFound: 404, Later: 503}
 
 
-class Served:
+class MemberServer:
     """The HTTP of one member."""
 
-    def __init__(self, switches: Switches) -> None:
+    def __init__(self, switches: FaultSwitches) -> None:
         self._switches = switches
         self._asked: msgspec.json.Decoder[Message] = msgspec.json.Decoder(Message)
-        self.member: Member | None = None
+        self.member: RoomsMember | None = None
         self.page: Callable[[], bytes] = bytes
 
     def application(self) -> web.Application:
@@ -108,11 +108,11 @@ class Served:
     async def _state(self, _request: web.Request) -> web.Response:
         if self.member is None:
             return web.Response(status=503)
-        found: State = state_of(self.member)
+        found: MemberState = state_of(self.member)
         return web.Response(body=msgspec.json.encode(found), content_type="application/json")
 
     async def _switch(self, request: web.Request) -> web.Response:
-        wanted = msgspec.json.decode(await request.read(), type=Switches)
+        wanted = msgspec.json.decode(await request.read(), type=FaultSwitches)
         self._switches.cut_peers = wanted.cut_peers
         self._switches.cut_prometheus = wanted.cut_prometheus
         self._switches.clock_offset_s = wanted.clock_offset_s
@@ -137,8 +137,8 @@ async def serve(asked: argparse.Namespace) -> None:
     told = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, told.set)
     async with AsyncExitStack() as stack:
-        switches = Switches()
-        served = Served(switches)
+        switches = FaultSwitches()
+        served = MemberServer(switches)
         runner = web.AppRunner(served.application(), access_log=None, shutdown_timeout=1.0)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
@@ -153,41 +153,43 @@ async def serve(asked: argparse.Namespace) -> None:
 async def _member(
     asked: argparse.Namespace,
     address: str,
-    switches: Switches,
-    served: Served,
+    switches: FaultSwitches,
+    served: MemberServer,
     stack: AsyncExitStack,
-) -> Member:
+) -> RoomsMember:
     name = name_of(asked.index)
     clock, found = MachineClock(), settings(asked.pace, members_max=asked.members_max)
-    calendar = SwitchedCalendar(MachineCalendar(), switches)
+    calendar = SkewedClock(MachineWallClock(), switches)
     peers = SwitchedPeers(await stack.enter_async_context(HttpPeers()), switches)
     session = await stack.enter_async_context(aiohttp.ClientSession())
-    holder: list[Member] = []
-    crowded = Crowded(peers, lambda: holder[0].controller.snapshot().members, MachineCalendar())
+    holder: list[RoomsMember] = []
+    crowded = PeerMetrics(
+        peers, lambda: holder[0].controller.snapshot().members, MachineWallClock()
+    )
     store: Store
     if asked.store.startswith(ETCD):
-        access = EtcdAccess(endpoints=(asked.store.removeprefix(ETCD),), pace=PACE)
+        access = EtcdConfig(endpoints=(asked.store.removeprefix(ETCD),), pace=PACE)
         store = EtcdStore(access, found.workload, rng=SeededRng(asked.index))
         await stack.enter_async_context(store)
     else:
         store = RemoteStore(session, asked.store, name, clock=clock, replicas=asked.replicas)
-    world = World(
+    world = Dependencies(
         store=store,
         clock=clock,
         calendar=calendar,
-        log=JsonLines(calendar),
+        log=JsonLogger(calendar),
         journal=FileJournal(Path(asked.disk) / f"{name}.jsonl"),
         peers=peers,
         metrics=SwitchedMetrics(crowded, switches),
     )
     identity = Identity(name=name, index=asked.index, service="rooms", address=address)
-    member = Member(identity, found, world)
+    member = RoomsMember(identity, found, world)
     holder.append(member)
-    exported = Exported(
+    exported = MemberExporter(
         member.controller.snapshot, found, observers=Observers(clock), load=None, calendar=calendar
     )
     registry = registry_of(exported)
-    served.page = lambda: page(registry)
+    served.page = lambda: render_metrics(registry)
     await member.start()
     return member
 

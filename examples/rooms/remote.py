@@ -9,7 +9,6 @@ import msgspec
 
 from examples.rooms.meeting import (
     Acquire,
-    Asked,
     Done,
     Forget,
     Join,
@@ -20,31 +19,32 @@ from examples.rooms.meeting import (
     Refused,
     Release,
     Renew,
-    Reply,
+    StoreRequest,
+    StoreResponse,
     Whole,
 )
 from springtide.base.clock import Clock
-from springtide.edge.store import (
-    Conflict,
-    Denied,
-    Held,
-    Offer,
+from springtide.replicas.model.member import Member, ProtectionRecord
+from springtide.replicas.model.values import ValueFolder, ValueKey
+from springtide.replicas.store import (
+    LockGrant,
     StatusDamaged,
     StatusRead,
-    StoreFault,
-    Unreachable,
+    StatusWrite,
+    StoreConflictError,
+    StoreDeniedError,
+    StoreError,
+    StoreUnreachableError,
 )
-from springtide.edge.store.looking import Looking
-from springtide.edge.store.memory import Telling
-from springtide.edge.store.port import Deliver
-from springtide.model.replicas.member import Member, Record
-from springtide.model.replicas.values import Folder, ValueKey
+from springtide.replicas.store.memory import MemoryNotifier
+from springtide.replicas.store.port import StoreEventHandler
+from springtide.replicas.store.watched_folders import WatchedFolders
 
-ASK_S_MAX: Final = 3.0
+REQUEST_TIMEOUT_S: Final = 3.0
 PAUSE_S: Final = 0.2
 GATHER_S: Final = 0.05
 NO_VALUES: Final = "This store keeps no values of the application's own."
-_DECODER: Final = msgspec.msgpack.Decoder(Reply)
+_DECODER: Final = msgspec.msgpack.Decoder(StoreResponse)
 
 
 class RemoteStore:
@@ -60,9 +60,9 @@ class RemoteStore:
         self._replicas = replicas
         self._member: Member | None = None
 
-    async def follow(self, deliver: Deliver) -> Never:
+    async def follow(self, deliver: StoreEventHandler) -> Never:
         """Poll, and tell what changes."""
-        telling = Telling(deliver, Looking())
+        telling = MemoryNotifier(deliver, WatchedFolders())
         revision = wipes = -1
         while True:
             try:
@@ -72,7 +72,7 @@ class RemoteStore:
                 revision, wipes = found.revision, found.wipes
                 telling.tell(found, now_s=self._clock.monotonic_s())
                 await asyncio.sleep(GATHER_S)
-            except StoreFault as fault:
+            except StoreError as fault:
                 telling.away(str(fault))
                 await asyncio.sleep(PAUSE_S)
 
@@ -87,10 +87,10 @@ class RemoteStore:
         if member is not None:
             await self._ask(Leave(member))
 
-    async def acquire(self, holder: str, *, ttl_ms: int) -> Held | None:
+    async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
         """Take the lock if it is free."""
         token = await self._number(Acquire(holder, ttl_ms / 1000))
-        return None if token is None else Held(token)
+        return None if token is None else LockGrant(token)
 
     async def renew(self, token: int) -> None:
         """Hold the lock for another while."""
@@ -100,7 +100,7 @@ class RemoteStore:
         """Give the lock back."""
         await self._ask(Release(token))
 
-    async def put_status(self, offer: Offer) -> int:
+    async def put_status(self, offer: StatusWrite) -> int:
         """Write the status."""
         return await self._number(Put(offer)) or 0
 
@@ -110,7 +110,7 @@ class RemoteStore:
         assert isinstance(found, Whole)
         return found.status
 
-    async def put_record(self, index: int, record: Record) -> None:
+    async def put_record(self, index: int, record: ProtectionRecord) -> None:
         """Write a record."""
         await self._ask(Keep(index, record))
 
@@ -118,20 +118,20 @@ class RemoteStore:
         """Delete the record of this run."""
         await self._ask(Forget(index, boot))
 
-    def look_at(self, folders: Set[Folder]) -> None:
+    def look_at(self, folders: Set[ValueFolder]) -> None:
         """Refuse to tell values: this service has none."""
         if folders:
-            raise Denied(NO_VALUES)
+            raise StoreDeniedError(NO_VALUES)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
         """Refuse to keep a value."""
         del key, text
-        raise Denied(NO_VALUES)
+        raise StoreDeniedError(NO_VALUES)
 
     async def claim_index(self, index: int) -> bool:
         """Refuse to give a number away: each process is given its own."""
         del index
-        raise Denied("Members of this service have numbers of their own.")
+        raise StoreDeniedError("Members of this service have numbers of their own.")
 
     async def set_cost(self, member: str, cost: int) -> None:
         """Do nothing: members are processes."""
@@ -141,24 +141,26 @@ class RemoteStore:
         """Return how many there were when this member was started."""
         return self._replicas
 
-    async def _number(self, asked: Asked) -> int | None:
+    async def _number(self, asked: StoreRequest) -> int | None:
         found = await self._ask(asked)
         assert isinstance(found, Done)
         return found.number
 
-    async def _ask(self, asked: Asked) -> Reply:
+    async def _ask(self, asked: StoreRequest) -> StoreResponse:
         body = msgspec.msgpack.encode(asked)
         try:
-            async with asyncio.timeout(ASK_S_MAX):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 async with self._session.post(
                     self._url, data=body, headers={"member": self._name}
                 ) as response:
                     said = await response.read()
         except (aiohttp.ClientError, OSError, TimeoutError) as fault:
-            raise Unreachable(str(fault) or "The meeting place does not answer.") from fault
+            raise StoreUnreachableError(
+                str(fault) or "The meeting place does not answer."
+            ) from fault
         if response.status != 200:  # noqa: PLR2004
-            raise Unreachable(f"The meeting place answers {response.status}.")
+            raise StoreUnreachableError(f"The meeting place answers {response.status}.")
         reply = _DECODER.decode(said)
         if isinstance(reply, Refused):
-            raise Conflict(reply.reason, reply.why)
+            raise StoreConflictError(reply.reason, reply.why)
         return reply

@@ -12,11 +12,11 @@ import msgspec
 
 from springtide.base.clock import Clock
 
-LOOK_S: Final = 1.0
-WISHES_MAX: Final = 10_000
+POLL_S: Final = 1.0
+HISTORY_MAX: Final = 10_000
 
 
-class Exported(msgspec.Struct, frozen=True, gc=False):
+class ScalingMetrics(msgspec.Struct, frozen=True, gc=False):
     """What one member exports: replicas that are expected, and the highest number that holds state."""
 
     expected: int | None
@@ -26,7 +26,7 @@ class Exported(msgspec.Struct, frozen=True, gc=False):
 class Hosts(Protocol):
     """Where members run."""
 
-    def exported(self) -> list[Exported]:
+    def exported(self) -> list[ScalingMetrics]:
         """Return what can be seen of all members."""
         ...
 
@@ -46,7 +46,7 @@ class Scaler:
         self._hosts = hosts
         self._clock = clock
         self._down_window_s = down_window_s
-        self._wishes: deque[tuple[float, int]] = deque(maxlen=WISHES_MAX)
+        self._wishes: deque[tuple[float, int]] = deque(maxlen=HISTORY_MAX)
         self.replicas = replicas
 
     async def run(self) -> Never:
@@ -54,7 +54,7 @@ class Scaler:
         for index in range(1, self.replicas + 1):
             await self._hosts.start(index)
         while True:
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)
             await self._scale(self._wanted())
 
     def _wanted(self) -> int:

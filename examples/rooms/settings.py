@@ -2,15 +2,15 @@
 
 from typing import Final
 
-from springtide.model.replicas.policy import Aggregation, Operator, Policy
-from springtide.model.replicas.rules import Limits, Schedule
-from springtide.model.replicas.settings import (
+from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
+from springtide.replicas.model.policy import Aggregation, AggregationOperator, MetricPolicy
+from springtide.replicas.model.settings import (
     LabelSettings,
     PullSettings,
     ReplicaSettings,
     WindowSettings,
 )
-from springtide.model.replicas.workload import Workload
+from springtide.replicas.model.workload import WorkloadIdentity
 
 PEOPLE_EACH: Final = 100
 """So many people one member may carry."""
@@ -34,17 +34,17 @@ def settings(pace: float = 1.0, *, members_max: int = 12) -> ReplicaSettings:
     def ms(seconds: float) -> int:
         return int(seconds * pace * _MS)
 
-    people = Policy(
+    people = MetricPolicy(
         name="people",
-        aggregation=Aggregation(operator=Operator.SUM),
+        aggregation=Aggregation(operator=AggregationOperator.SUM),
         up_per_replica=PEOPLE_EACH,
         down_per_replica=PEOPLE_FEW,
     )
     return ReplicaSettings(
-        workload=Workload(name="rooms", kind="StatefulSet", api_version="apps/v1"),
+        workload=WorkloadIdentity(name="rooms", kind="StatefulSet", api_version="apps/v1"),
         is_enabled=True,
-        limits=Limits(replicas_min=2, replicas_max=members_max),
-        schedule=Schedule(start_delay_ms=ms(20), period_ms=ms(45), scaling_delay_ms=ms(10)),
+        limits=ReplicaLimits(replicas_min=2, replicas_max=members_max),
+        schedule=RoundSchedule(start_delay_ms=ms(20), period_ms=ms(45), scaling_delay_ms=ms(10)),
         windows=WindowSettings(up_ms=ms(10), down_ms=ms(20)),
         pull=PullSettings(interval_ms=ms(10), retry_ms=ms(3), export_interval_ms=ms(10)),
         labels=LabelSettings(init_wait_ms=ms(10)),

@@ -15,28 +15,28 @@ from typing import Any, Final, Never
 import msgspec
 
 from examples.rooms.calling import HttpPeers
-from examples.rooms.checking import Checker
-from examples.rooms.crew import Crew
+from examples.rooms.checking import ConsistencyChecker
+from examples.rooms.crew import ProcessManager
 from examples.rooms.places import in_etcd, in_memory
 from examples.rooms.scaler import Scaler
 from examples.rooms.settings import PEOPLE_EACH, down_window_s
-from examples.rooms.state import State
+from examples.rooms.state import MemberState
 from examples.rooms.timeline import headline, line, verdict
 from examples.rooms.users import Users
-from examples.rooms.weather import Weather
+from examples.rooms.weather import FaultInjector
 from springtide.edge.machine import MachineClock
 
 MEMBERS_FIRST: Final = 3
 READY_S_MAX: Final = 60.0
-CALM_S_MAX: Final = 120.0
+SETTLE_S_MAX: Final = 120.0
 LINE_S: Final = 1.0
 POLL_S: Final = 0.2
-DOORS_FIRST: Final = 2
+READY_MEMBERS_MIN: Final = 2
 WAVES: Final = 4
 """So often do people come and go in one run."""
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class DemoOptions(msgspec.Struct, frozen=True, kw_only=True):
     """What is run."""
 
     seconds: float = 60.0
@@ -51,10 +51,10 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """The program of an etcd to meet in; a site in memory, if empty."""
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class DemoResult(msgspec.Struct, frozen=True, kw_only=True):
     """How it went."""
 
-    checker: Checker
+    checker: ConsistencyChecker
     is_settled: bool
     moved: int
     is_in_peace: bool
@@ -68,23 +68,23 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
         return not self.checker.wrongs and self.is_settled and is_answered
 
 
-async def show(plan: Plan, say: Callable[[str], None]) -> Outcome:
+async def run_demo(plan: DemoOptions, say: Callable[[str], None]) -> DemoResult:
     """Run it, and say what happens."""
     with tempfile.TemporaryDirectory(prefix="rooms-") as made:
         folder = Path(plan.folder or made)
         async with _crew(plan, folder) as (crew, users):
-            outcome = await _days(plan, crew, users, say)
+            outcome = await _run_phases(plan, crew, users, say)
     for words in verdict(outcome.checker, moved=outcome.moved, is_settled=outcome.is_settled):
         say(words)
     return outcome
 
 
 @asynccontextmanager
-async def _crew(plan: Plan, folder: Path) -> AsyncIterator[tuple[Crew, Users]]:
+async def _crew(plan: DemoOptions, folder: Path) -> AsyncIterator[tuple[ProcessManager, Users]]:
     clock = MachineClock()
     meeting = in_etcd(plan.etcd, folder) if plan.etcd else in_memory(clock)
     async with meeting as place, HttpPeers() as peers:
-        crew = Crew(folder, place, pace=plan.pace, members_max=plan.members)
+        crew = ProcessManager(folder, place, pace=plan.pace, members_max=plan.members)
         first = min(MEMBERS_FIRST, plan.members)
         crew.scaler = Scaler(crew, clock, replicas=first, down_window_s=down_window_s(plan.pace))
         rng = Random(plan.seed)  # noqa: S311 - it is to be repeated
@@ -96,7 +96,9 @@ async def _crew(plan: Plan, folder: Path) -> AsyncIterator[tuple[Crew, Users]]:
             await crew.close()
 
 
-async def _days(plan: Plan, crew: Crew, users: Users, say: Callable[[str], None]) -> Outcome:
+async def _run_phases(
+    plan: DemoOptions, crew: ProcessManager, users: Users, say: Callable[[str], None]
+) -> DemoResult:
     assert crew.scaler is not None
     seen: list[int] = []
     begun_s = MachineClock().monotonic_s()
@@ -109,21 +111,21 @@ async def _days(plan: Plan, crew: Crew, users: Users, say: Callable[[str], None]
             group.create_task(crew.watch()),
             group.create_task(crew.scaler.run()),
         ]
-        await _until(lambda: len(crew.doors()) >= DOORS_FIRST, timeout_s=READY_S_MAX)
+        await _until(lambda: len(crew.doors()) >= READY_MEMBERS_MIN, timeout_s=READY_S_MAX)
         await users.open(plan.rooms, people=crew.scaler.replicas * PEOPLE_EACH * 9 // 10)
         for index, process in sorted(crew.processes.items()):
             say(f"Member {index} listens on http://{process.address}.")
         say(headline(plan.members))
         going.append(group.create_task(_timeline(crew, users.checker, tell, seen)))
         talking = [group.create_task(users.talk()) for _ in range(plan.users)]
-        await _weather(plan, crew, tell)
-        is_settled = await _until(lambda: _is_settled(crew.states, crew), timeout_s=CALM_S_MAX)
+        await _inject_faults(plan, crew, tell)
+        is_settled = await _until(lambda: _is_settled(crew.states, crew), timeout_s=SETTLE_S_MAX)
         for task in talking:
             task.cancel()
         await users.all_there()
         for task in going:
             task.cancel()
-    return Outcome(
+    return DemoResult(
         checker=users.checker,
         is_settled=is_settled,
         moved=sum(each.moved for each in crew.states),
@@ -133,12 +135,14 @@ async def _days(plan: Plan, crew: Crew, users: Users, say: Callable[[str], None]
     )
 
 
-async def _weather(plan: Plan, crew: Crew, tell: Callable[[str], None]) -> None:
+async def _inject_faults(
+    plan: DemoOptions, crew: ProcessManager, tell: Callable[[str], None]
+) -> None:
     """Let people come and go, and things break, for as long as the plan says."""
     async with asyncio.TaskGroup() as group:
         waves = group.create_task(_waves(plan, crew, tell))
         rng = Random(plan.seed + 1)  # noqa: S311 - it is to be repeated
-        weather = Weather(crew, rng, faults=plan.faults, pace=max(plan.pace, 0.2), tell=tell)
+        weather = FaultInjector(crew, rng, faults=plan.faults, pace=max(plan.pace, 0.2), tell=tell)
         broken = group.create_task(weather.run()) if plan.faults else None
         await asyncio.sleep(plan.seconds)
         waves.cancel()
@@ -147,7 +151,7 @@ async def _weather(plan: Plan, crew: Crew, tell: Callable[[str], None]) -> None:
     await weather.calm()
 
 
-async def _waves(plan: Plan, crew: Crew, tell: Callable[[str], None]) -> None:
+async def _waves(plan: DemoOptions, crew: ProcessManager, tell: Callable[[str], None]) -> None:
     sizes = (plan.members, max(2, plan.members // 3)) * (WAVES // 2)
     for members in sizes:
         people = members * PEOPLE_EACH * 95 // 100
@@ -157,7 +161,7 @@ async def _waves(plan: Plan, crew: Crew, tell: Callable[[str], None]) -> None:
 
 
 async def _timeline(
-    crew: Crew, checker: Checker, tell: Callable[[str], None], seen: list[int]
+    crew: ProcessManager, checker: ConsistencyChecker, tell: Callable[[str], None], seen: list[int]
 ) -> Never:
     while True:
         seen.append(len(crew.processes))
@@ -174,7 +178,7 @@ async def _until(is_so: Callable[[], bool], *, timeout_s: float) -> bool:
     return False
 
 
-def _is_settled(states: list[State], crew: Crew) -> bool:
+def _is_settled(states: list[MemberState], crew: ProcessManager) -> bool:
     assert crew.scaler is not None
     assert crew.users is not None
     if not states or len(states) != crew.scaler.replicas:

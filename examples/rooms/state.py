@@ -2,10 +2,10 @@
 
 import msgspec
 
-from examples.rooms.member import Member
+from examples.rooms.member import RoomsMember
 
 
-class State(msgspec.Struct, frozen=True, kw_only=True):
+class MemberState(msgspec.Struct, frozen=True, kw_only=True):
     """One moment of one member."""
 
     index: int
@@ -26,14 +26,14 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     moved: int
 
 
-def state_of(member: Member) -> State:
+def state_of(member: RoomsMember) -> MemberState:
     """Return it."""
     shown, book, status = (
         member.controller.snapshot(),
         member.holding.book,
         member.controller.snapshot().status,
     )
-    return State(
+    return MemberState(
         index=shown.index or 0,
         name=shown.name,
         is_target=member.controller.is_target(),

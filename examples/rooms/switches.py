@@ -3,14 +3,14 @@
 import msgspec
 
 from examples.rooms.messages import Answer, Message
-from examples.rooms.world import Peers, Unreached
-from springtide.base.clock import Calendar
-from springtide.model.replicas.answer import Answer as Said
-from springtide.model.replicas.answer import Unreachable
+from examples.rooms.world import Peers, PeerUnreachableError
+from springtide.base.clock import WallClock
 from springtide.replicas import Metrics
+from springtide.replicas.model.query_result import QueryResult as Said
+from springtide.replicas.model.query_result import Unreachable
 
 
-class Switches(msgspec.Struct, kw_only=True):
+class FaultSwitches(msgspec.Struct, kw_only=True):
     """What is broken now."""
 
     cut_peers: bool = False
@@ -21,21 +21,21 @@ class Switches(msgspec.Struct, kw_only=True):
 class SwitchedPeers:
     """Peers that can be cut off."""
 
-    def __init__(self, peers: Peers, switches: Switches) -> None:
+    def __init__(self, peers: Peers, switches: FaultSwitches) -> None:
         self._peers = peers
         self._switches = switches
 
     async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
         """Return the answer, if the other can be reached."""
         if self._switches.cut_peers:
-            raise Unreached("the network is cut")
+            raise PeerUnreachableError("the network is cut")
         return await self._peers.ask(address, message, timeout_s=timeout_s)
 
 
 class SwitchedMetrics:
     """Prometheus, or nobody."""
 
-    def __init__(self, metrics: Metrics, switches: Switches) -> None:
+    def __init__(self, metrics: Metrics, switches: FaultSwitches) -> None:
         self._metrics = metrics
         self._switches = switches
 
@@ -46,10 +46,10 @@ class SwitchedMetrics:
         return await self._metrics.answer(text)
 
 
-class SwitchedCalendar:
+class SkewedClock:
     """A clock that can be wrong."""
 
-    def __init__(self, calendar: Calendar, switches: Switches) -> None:
+    def __init__(self, calendar: WallClock, switches: FaultSwitches) -> None:
         self._calendar = calendar
         self._switches = switches
 

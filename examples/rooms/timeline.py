@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from examples.rooms.checking import Checker
-from examples.rooms.state import State
+from examples.rooms.checking import ConsistencyChecker
+from examples.rooms.state import MemberState
 
 HEAD: Final = "   time    round                 Target    Ready     rooms of each member"
-WRONGS_MAX: Final = 10
+VIOLATIONS_MAX: Final = 10
 _EVERY_ROOM: Final = 5
 
 
@@ -17,7 +17,7 @@ def headline(members: int) -> str:
     return f"{HEAD:<{53 + width}}requests"
 
 
-def line(states: Sequence[State], checker: Checker) -> str:
+def line(states: Sequence[MemberState], checker: ConsistencyChecker) -> str:
     """Return one line: the round, who is Target and Ready, rooms of each, and requests."""
     leader = next((each for each in states if each.is_leader), None)
     known = leader or next(iter(states), None)
@@ -36,11 +36,11 @@ def line(states: Sequence[State], checker: Checker) -> str:
     )
 
 
-def _change(known: State) -> str:
+def _change(known: MemberState) -> str:
     return f"{known.current} → {known.expect}"
 
 
-def verdict(checker: Checker, *, moved: int, is_settled: bool) -> Iterator[str]:
+def verdict(checker: ConsistencyChecker, *, moved: int, is_settled: bool) -> Iterator[str]:
     """Return what is to be said at the end."""
     tally = checker.tally
     answered = tally.at_first + tally.again
@@ -53,7 +53,7 @@ def verdict(checker: Checker, *, moved: int, is_settled: bool) -> Iterator[str]:
     for why, count in sorted(tally.why.items()):
         yield f"  {count} were not: {why}"
     yield f"{len(checker.rooms)} rooms; at least {moved} moves."
-    for words in checker.wrongs[:WRONGS_MAX]:
+    for words in checker.wrongs[:VIOLATIONS_MAX]:
         yield f"  WRONG: {words}"
     if not checker.wrongs:
         yield "No room was lost, none had two owners, and no sentence that was accepted is missing."

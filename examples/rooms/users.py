@@ -9,18 +9,18 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import Final, Never
 
-from examples.rooms.checking import Checker
+from examples.rooms.checking import ConsistencyChecker
 from examples.rooms.messages import Answer, FromUser, Later, Look, NotFound, Open, Say, Shown
-from examples.rooms.world import Peers, Unreached
+from examples.rooms.world import Peers, PeerUnreachableError
 from springtide.base.clock import Clock
 
 REQUEST_S_MAX: Final = 20.0
 TRY_S_MAX: Final = 5.0
 PAUSE_S: Final = 0.25
 THINK_S: Final = 1.0
-LOOKS_IN_TEN: Final = 3
+READS_IN_TEN: Final = 3
 
-Doors = Callable[[], Sequence[str]]
+ReadyAddresses = Callable[[], Sequence[str]]
 """Returns the addresses of the members that may serve."""
 
 
@@ -28,7 +28,13 @@ class Users:
     """Some users, each asking one thing after the other."""
 
     def __init__(
-        self, peers: Peers, doors: Doors, *, clock: Clock, rng: Random, think_s: float = THINK_S
+        self,
+        peers: Peers,
+        doors: ReadyAddresses,
+        *,
+        clock: Clock,
+        rng: Random,
+        think_s: float = THINK_S,
     ) -> None:
         self._peers = peers
         self._doors = doors
@@ -36,7 +42,7 @@ class Users:
         self._rng = rng
         self._think_s = think_s
         self._people = 0
-        self.checker = Checker()
+        self.checker = ConsistencyChecker()
 
     async def open(self, count: int, *, people: int) -> None:
         """Open rooms, with so many people in all of them together."""
@@ -59,7 +65,7 @@ class Users:
     async def once(self, room: str) -> None:
         """Ask one thing about a room, and check the answer."""
         since = self.checker.newest(room)
-        if self._rng.randrange(10) < LOOKS_IN_TEN:
+        if self._rng.randrange(10) < READS_IN_TEN:
             answer = await self.ask(Look(room=room))
             if isinstance(answer, Shown):
                 self.checker.looked(answer.room, answer.by, since=since)
@@ -110,5 +116,5 @@ class Users:
         door = self._rng.choice(doors)
         try:
             return await self._peers.ask(door, message, timeout_s=TRY_S_MAX)
-        except Unreached as fault:
+        except PeerUnreachableError as fault:
             return Later(retry_after_s=1, why=f"No answer: {fault}")

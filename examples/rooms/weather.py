@@ -20,7 +20,7 @@ OFFSET_S_MAX: Final = 20.0
 Cut: TypeAlias = Literal["store", "peers", "prometheus"]
 
 
-class Breakable(Protocol):
+class FaultTarget(Protocol):
     """Where members run, as far as it can be broken."""
 
     @property
@@ -69,12 +69,12 @@ class Breakable(Protocol):
         ...
 
 
-class Weather:
+class FaultInjector:
     """Breaks one thing after the other, and mends each after a while."""
 
     def __init__(
         self,
-        town: Breakable,
+        town: FaultTarget,
         rng: Random,
         *,
         faults: tuple[str, ...] = FAULTS,
@@ -85,7 +85,7 @@ class Weather:
         self._rng = rng
         self._pace = pace
         self._tell = tell
-        self._breaks = [each for name in faults for each in BREAKS[name]]
+        self._breaks = [each for name in faults for each in INJECTIONS[name]]
         self._mending: list[asyncio.Task[None]] = []
         self.story: list[str] = []
 
@@ -209,17 +209,17 @@ class Weather:
         task.add_done_callback(self._mending.remove)
 
 
-Break: TypeAlias = Callable[[Weather], Awaitable[None]]
-BREAKS: Final[dict[str, tuple[Break, ...]]] = {
-    "kill": (Weather.kill, Weather.kill),
-    "pause": (Weather.pause,),
+Injection: TypeAlias = Callable[[FaultInjector], Awaitable[None]]
+INJECTIONS: Final[dict[str, tuple[Injection, ...]]] = {
+    "kill": (FaultInjector.kill, FaultInjector.kill),
+    "pause": (FaultInjector.pause,),
     "partition": (
-        Weather.cut_store,
-        Weather.cut_peers,
-        Weather.cut_prometheus,
-        Weather.store_down,
-        Weather.prometheus_down,
+        FaultInjector.cut_store,
+        FaultInjector.cut_peers,
+        FaultInjector.cut_prometheus,
+        FaultInjector.store_down,
+        FaultInjector.prometheus_down,
     ),
-    "clock": (Weather.clock,),
-    "wipe": (Weather.wipe,),
+    "clock": (FaultInjector.clock,),
+    "wipe": (FaultInjector.wipe,),
 }

@@ -5,16 +5,16 @@ from typing import Protocol
 
 import msgspec
 
-from examples.rooms.book import Line
+from examples.rooms.book import JournalEntry
 from examples.rooms.messages import Answer, Message
-from springtide.base.clock import Calendar, Clock
+from springtide.base.clock import Clock, WallClock
 from springtide.base.errors import SpringtideError
-from springtide.edge.lines import Log
-from springtide.edge.store import Store
+from springtide.edge.json_log import Log
 from springtide.replicas import Metrics
+from springtide.replicas.store import Store
 
 
-class Unreached(SpringtideError):
+class PeerUnreachableError(SpringtideError):
     """No answer came: what was asked may have been done or not."""
 
 
@@ -29,21 +29,21 @@ class Peers(Protocol):
 class Journal(Protocol):
     """Where a member writes down what must outlive it."""
 
-    def lines(self) -> list[Line]:
+    def lines(self) -> list[JournalEntry]:
         """Return what was written, from the first line on."""
         ...
 
-    def append(self, line: Line) -> None:
+    def append(self, line: JournalEntry) -> None:
         """Write a line; it outlives this process when this returns."""
         ...
 
 
-class World(msgspec.Struct, frozen=True, kw_only=True):
+class Dependencies(msgspec.Struct, frozen=True, kw_only=True):
     """All of it."""
 
     store: Store
     clock: Clock
-    calendar: Calendar
+    calendar: WallClock
     log: Log
     journal: Journal
     peers: Peers

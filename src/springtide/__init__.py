@@ -5,6 +5,12 @@ are passed in. The rooms of the package, from the outside in, and what may impor
 `docs/architecture.md`; `make check` enforces it.
 """
 
+import sys
+
+from springtide._compat import AliasFinder
+
 __all__ = ["__version__"]
 
 __version__ = "0.1.0"
+
+sys.meta_path.insert(0, AliasFinder)

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.etcdsite import ETCD
-from tests.contract.kuberealsite import REAL_KUBERNETES, SHARED
-from tests.contract.kubesites import KUBERNETES
-from tests.contract.memorysite import MEMORY
-from tests.contract.stores import Play, World
+from tests.contract.apiserver_backend import REAL_KUBERNETES, SHARED
+from tests.contract.kubernetes_backend import KUBERNETES
+from tests.contract.memory_backend import MEMORY
+from tests.support.harness.etcd_backend import ETCD
+from tests.support.harness.stores import BackendFactory, ScenarioRunner
 
-WORLDS = (
+BACKENDS = (
     *(pytest.param(each, id=each.name) for each in (MEMORY, KUBERNETES)),
     *(pytest.param(each, id=each.name, marks=pytest.mark.e2e) for each in (ETCD, REAL_KUBERNETES)),
 )
@@ -24,10 +24,10 @@ def shared() -> Iterator[None]:
     SHARED.close()
 
 
-@pytest.fixture(params=WORLDS)
-def play(request: pytest.FixtureRequest, tmp_path: Path) -> Play:
+@pytest.fixture(params=BACKENDS)
+def play(request: pytest.FixtureRequest, tmp_path: Path) -> ScenarioRunner:
     """Return what plays a scene, at one kind of store after the other."""
-    world: World = request.param
+    world: BackendFactory = request.param
     if world.missing:
         pytest.skip(world.missing)
     return lambda scene: world.play(scene, tmp_path)

@@ -23,40 +23,40 @@ from springtide.edge.cluster import (
     PODS,
     STATEFUL_SETS,
     Added,
-    AlreadyThere,
-    BudgetSpent,
-    Change,
+    AlreadyExistsError,
     Cluster,
-    Conflict,
+    ConflictError,
     Deleted,
-    Invalid,
-    Kind,
-    Metadata,
-    NotFound,
-    Scope,
+    EvictionBlockedError,
+    InformerEvent,
+    InvalidObjectError,
+    MetadataPatch,
+    NotFoundError,
+    ObjectRef,
     Skipped,
     Synced,
-    Target,
+    TypedResource,
     Updated,
-    node,
-    pod,
+    WatchScope,
+    node_ref,
+    pod_ref,
     raw,
 )
-from springtide.edge.kube import Access, KubeCluster, Waiting, connect
+from springtide.edge.kube import ConnectionOptions, InformerTiming, KubeCluster, connect
 from springtide.edge.machine import MachineClock, SeededRng
 from springtide.model.config_map import ConfigMap
+from springtide.model.event import KubeEvent, ObjectReference
 from springtide.model.lease import Lease
 from springtide.model.node import Node
-from springtide.model.occurrence import Occurrence, Regarding
-from springtide.model.scale import Scale
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s import Parts, decode_node
+from springtide.model.scale import WorkloadScale
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import DecodeCache, decode_node
 from springtide.wire.k8s.scales import decode_ordinals_start
-from tests.apiserver import kubeconfig
-from tests.e2e.controlplane import MISSING, ControlPlane, assets, control_plane
-from tests.kubeapi import KubeApi, served
-from tests.memorycluster import MemoryCluster
-from tests.objectstore import Object, ObjectStore
+from tests.e2e.support.controlplane import MISSING, ControlPlane, assets, control_plane
+from tests.support.fakes.kube_api import KubeApi, serve_api
+from tests.support.fakes.list_server import kubeconfig
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.fakes.object_store import Object, ObjectStore
 
 PROGRAMS = assets()
 NAMESPACE = "t"
@@ -79,12 +79,12 @@ class _Read(msgspec.Struct, frozen=True):
 def labels_of(data: msgspec.Raw) -> Labels:
     read = msgspec.json.decode(data, type=_Read).metadata
     if "unreadable" in read.labels:
-        raise MalformedObject("metadata.labels", "it says that it cannot be read.")
+        raise MalformedObjectError("metadata.labels", "it says that it cannot be read.")
     return read
 
 
-POD_LABELS: Kind[Labels] = Kind(PODS, labels_of)
-POD_RAW: Kind[bytes] = Kind(PODS, raw)
+POD_LABELS: TypedResource[Labels] = TypedResource(PODS, labels_of)
+POD_RAW: TypedResource[bytes] = TypedResource(PODS, raw)
 
 
 class World(Protocol):
@@ -138,8 +138,8 @@ class Real(msgspec.Struct):
 Build: TypeAlias = Callable[[], Any]
 
 
-def waiting() -> Waiting:
-    return Waiting(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
+def waiting() -> InformerTiming:
+    return InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
 
 
 @pytest.fixture(scope="module")
@@ -168,15 +168,15 @@ def build(request: pytest.FixtureRequest, tmp_path: Path) -> Build:
     @asynccontextmanager
     async def over_http() -> AsyncIterator[World]:
         store = ObjectStore()
-        async with served(KubeApi(store, page_objects=2)) as url:
-            access = Access(kubeconfig=kubeconfig(tmp_path / "config", url))
+        async with serve_api(KubeApi(store, page_objects=2)) as url:
+            access = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", url))
             async with await connect(access) as connection:
                 yield Made(KubeCluster(connection, waiting=waiting()), store)
 
     @asynccontextmanager
     async def real() -> AsyncIterator[World]:
         assert plane is not None
-        access = Access(kubeconfig=plane.kubeconfig("admin"))
+        access = ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))
         async with await connect(access) as connection:
             yield Real(KubeCluster(connection, waiting=waiting()), plane)
 
@@ -213,19 +213,19 @@ class Following:
     """Somebody who follows labels of pods."""
 
     def __init__(self) -> None:
-        self._changes: asyncio.Queue[Change[Labels]] = asyncio.Queue(1)
+        self._changes: asyncio.Queue[InformerEvent[Labels]] = asyncio.Queue(1)
 
-    async def __call__(self, change: Change[Labels]) -> None:
+    async def __call__(self, change: InformerEvent[Labels]) -> None:
         await self._changes.put(change)
 
-    async def until_synced(self) -> list[Change[Labels]]:
+    async def until_synced(self) -> list[InformerEvent[Labels]]:
         """Return what is told up to the end of the list."""
-        told: list[Change[Labels]] = []
+        told: list[InformerEvent[Labels]] = []
         while not isinstance(change := await self._changes.get(), Synced):
             told.append(change)
         return told
 
-    async def next(self) -> Change[Labels]:
+    async def next(self) -> InformerEvent[Labels]:
         """Return the next change that is one."""
         while isinstance(change := await self._changes.get(), Synced):
             pass
@@ -233,7 +233,7 @@ class Following:
 
 
 @asynccontextmanager
-async def followed(world: World, scope: Scope) -> AsyncIterator[Following]:
+async def followed(world: World, scope: WatchScope) -> AsyncIterator[Following]:
     """Follow pods as long as the block."""
     following = Following()
     task = asyncio.create_task(world.cluster.follow(POD_LABELS, following, scope=scope))
@@ -247,7 +247,7 @@ async def followed(world: World, scope: Scope) -> AsyncIterator[Following]:
 
 def test_what_there_is_is_told_and_then_what_changes(build: Build) -> None:
     async def play(world: World) -> None:
-        scope = Scope(namespace=NAMESPACE, labels="play=follow")
+        scope = WatchScope(namespace=NAMESPACE, labels="play=follow")
         marked = {"play": "follow"}
         for name in ("f-1", "f-2", "f-3"):
             await world.create(a_pod(name, labels=marked))
@@ -258,12 +258,14 @@ def test_what_there_is_is_told_and_then_what_changes(build: Build) -> None:
             await world.create(a_pod("f-4", labels=marked))
             added = await following.next()
             version = await world.cluster.patch(
-                pod(NAMESPACE, "f-4"), Metadata(annotations={"a": "1"})
+                pod_ref(NAMESPACE, "f-4"), MetadataPatch(annotations={"a": "1"})
             )
             updated = await following.next()
-            await world.cluster.patch(pod(NAMESPACE, "f-3"), Metadata(labels={"play": None}))
+            await world.cluster.patch(
+                pod_ref(NAMESPACE, "f-3"), MetadataPatch(labels={"play": None})
+            )
             unmarked = await following.next()
-            await world.cluster.delete(pod(NAMESPACE, "f-1"), grace_s=0)
+            await world.cluster.delete(pod_ref(NAMESPACE, "f-1"), grace_s=0)
             # A real server first marks what is to be deleted.
             while not isinstance(deleted := await following.next(), Deleted):
                 assert isinstance(deleted, Updated)
@@ -288,14 +290,16 @@ def test_what_there_is_is_told_and_then_what_changes(build: Build) -> None:
 
 def test_an_object_that_cannot_be_read_is_told_and_the_others_go_on(build: Build) -> None:
     async def play(world: World) -> None:
-        scope = Scope(namespace=NAMESPACE, labels="play=skip")
+        scope = WatchScope(namespace=NAMESPACE, labels="play=skip")
         marked = {"play": "skip"}
         await world.create(a_pod("s-1", labels={**marked, "unreadable": "yes"}))
         await world.create(a_pod("s-2", labels=marked))
 
         async with followed(world, scope) as following:
             listed = await following.until_synced()
-            await world.cluster.patch(pod(NAMESPACE, "s-1"), Metadata(labels={"unreadable": None}))
+            await world.cluster.patch(
+                pod_ref(NAMESPACE, "s-1"), MetadataPatch(labels={"unreadable": None})
+            )
             readable = await following.next()
 
         assert [type(each) for each in listed] == [Skipped, Added]
@@ -317,7 +321,7 @@ def test_an_object_is_read_as_it_is(build: Build) -> None:
 
         assert found.labels == {"name": "r-1"}
         assert msgspec.json.decode(bytes_found)["spec"]["containers"][0]["image"] == "image"
-        with pytest.raises(NotFound, match="r-0"):
+        with pytest.raises(NotFoundError, match="r-0"):
             await world.cluster.read(POD_LABELS, "r-0", namespace=NAMESPACE)
 
     played(build, play)
@@ -326,10 +330,10 @@ def test_an_object_is_read_as_it_is(build: Build) -> None:
 def test_a_patch_sets_and_removes_and_leaves_the_rest(build: Build) -> None:
     async def play(world: World) -> None:
         await world.create(a_pod("p-1", annotations={"gone": "1", "kept": "1"}))
-        target = pod(NAMESPACE, "p-1")
+        target = pod_ref(NAMESPACE, "p-1")
 
         await world.cluster.patch(
-            target, Metadata(annotations={"gone": None, "new": "ü,:;"}, labels={"l": "1"})
+            target, MetadataPatch(annotations={"gone": None, "new": "ü,:;"}, labels={"l": "1"})
         )
 
         found = await world.cluster.read(POD_LABELS, "p-1", namespace=NAMESPACE)
@@ -342,16 +346,18 @@ def test_a_patch_sets_and_removes_and_leaves_the_rest(build: Build) -> None:
 def test_a_patch_of_what_has_changed_or_is_another_is_a_conflict(build: Build) -> None:
     async def play(world: World) -> None:
         await world.create(a_node("n-1"))
-        change = Metadata(annotations={"lock": "1"})
-        version = await world.cluster.patch(node("n-1"), change)
-        await world.cluster.patch(node("n-1", version=version), Metadata(labels={"l": "1"}))
+        change = MetadataPatch(annotations={"lock": "1"})
+        version = await world.cluster.patch(node_ref("n-1"), change)
+        await world.cluster.patch(
+            node_ref("n-1", version=version), MetadataPatch(labels={"l": "1"})
+        )
 
-        with pytest.raises(Conflict, match="n-1"):
-            await world.cluster.patch(node("n-1", version=version), change)
-        with pytest.raises(Conflict, match="n-1"):
-            await world.cluster.patch(node("n-1", uid="another"), change)
-        with pytest.raises(NotFound, match="n-0"):
-            await world.cluster.patch(node("n-0"), change)
+        with pytest.raises(ConflictError, match="n-1"):
+            await world.cluster.patch(node_ref("n-1", version=version), change)
+        with pytest.raises(ConflictError, match="n-1"):
+            await world.cluster.patch(node_ref("n-1", uid="another"), change)
+        with pytest.raises(NotFoundError, match="n-0"):
+            await world.cluster.patch(node_ref("n-0"), change)
 
     played(build, play)
 
@@ -359,18 +365,18 @@ def test_a_patch_of_what_has_changed_or_is_another_is_a_conflict(build: Build) -
 def test_a_pod_is_bound_once(build: Build) -> None:
     async def play(world: World) -> None:
         await world.create(a_pod("b-1"))
-        target = pod(NAMESPACE, "b-1")
-        with pytest.raises(Conflict, match="b-1"):
-            await world.cluster.bind(pod(NAMESPACE, "b-1", uid="another"), "n-1")
+        target = pod_ref(NAMESPACE, "b-1")
+        with pytest.raises(ConflictError, match="b-1"):
+            await world.cluster.bind(pod_ref(NAMESPACE, "b-1", uid="another"), "n-1")
 
         await world.cluster.bind(target, "n-1")
 
         bound = await world.cluster.read(POD_RAW, "b-1", namespace=NAMESPACE)
         assert msgspec.json.decode(bound)["spec"]["nodeName"] == "n-1"
-        with pytest.raises(Conflict, match="b-1"):
+        with pytest.raises(ConflictError, match="b-1"):
             await world.cluster.bind(target, "n-2")
-        with pytest.raises(NotFound, match="b-0"):
-            await world.cluster.bind(pod(NAMESPACE, "b-0"), "n-1")
+        with pytest.raises(NotFoundError, match="b-0"):
+            await world.cluster.bind(pod_ref(NAMESPACE, "b-0"), "n-1")
 
     played(build, play)
 
@@ -380,18 +386,18 @@ def test_an_eviction_heeds_budgets(build: Build) -> None:
         await world.create(a_pod("e-1"))
         await world.create(a_pod("e-2"))
         # A pod that has not started counts for no budget.
-        await world.cluster.bind(pod(NAMESPACE, "e-2"), "n-1")
-        await world.cluster.patch_status(pod(NAMESPACE, "e-2"), {"phase": "Running"})
+        await world.cluster.bind(pod_ref(NAMESPACE, "e-2"), "n-1")
+        await world.cluster.patch_status(pod_ref(NAMESPACE, "e-2"), {"phase": "Running"})
         await world.protect("e-2")
 
-        await world.cluster.evict(pod(NAMESPACE, "e-1"))
+        await world.cluster.evict(pod_ref(NAMESPACE, "e-1"))
 
-        with pytest.raises(NotFound):
+        with pytest.raises(NotFoundError):
             await world.cluster.read(POD_LABELS, "e-1", namespace=NAMESPACE)
-        with pytest.raises(BudgetSpent, match="e-2"):
-            await world.cluster.evict(pod(NAMESPACE, "e-2"))
-        with pytest.raises(NotFound, match="e-0"):
-            await world.cluster.evict(pod(NAMESPACE, "e-0"))
+        with pytest.raises(EvictionBlockedError, match="e-2"):
+            await world.cluster.evict(pod_ref(NAMESPACE, "e-2"))
+        with pytest.raises(NotFoundError, match="e-0"):
+            await world.cluster.evict(pod_ref(NAMESPACE, "e-0"))
 
     played(build, play)
 
@@ -400,11 +406,11 @@ def test_only_what_is_meant_is_deleted(build: Build) -> None:
     async def play(world: World) -> None:
         await world.create(a_pod("d-1"))
 
-        with pytest.raises(Conflict, match="d-1"):
-            await world.cluster.delete(pod(NAMESPACE, "d-1", uid="another"))
-        await world.cluster.delete(pod(NAMESPACE, "d-1"), grace_s=0)
-        with pytest.raises(NotFound, match="d-1"):
-            await world.cluster.delete(pod(NAMESPACE, "d-1"))
+        with pytest.raises(ConflictError, match="d-1"):
+            await world.cluster.delete(pod_ref(NAMESPACE, "d-1", uid="another"))
+        await world.cluster.delete(pod_ref(NAMESPACE, "d-1"), grace_s=0)
+        with pytest.raises(NotFoundError, match="d-1"):
+            await world.cluster.delete(pod_ref(NAMESPACE, "d-1"))
 
     played(build, play)
 
@@ -416,7 +422,7 @@ def test_taints_come_and_go_and_those_of_others_stay(build: Build) -> None:
 
     async def play(world: World) -> None:
         await world.cluster.create_node(Node(name="t-1", taints=(theirs,)))
-        target = node("t-1")
+        target = node_ref("t-1")
 
         await world.cluster.taint(target, before)
         first = await taints(world, "t-1")
@@ -441,16 +447,16 @@ def test_a_node_that_is_another_or_has_changed_is_not_tainted(build: Build) -> N
 
     async def play(world: World) -> None:
         made = await world.cluster.create_node(Node(name="t-2"))
-        await world.cluster.patch(node("t-2"), Metadata(labels={"l": "1"}))
+        await world.cluster.patch(node_ref("t-2"), MetadataPatch(labels={"l": "1"}))
 
-        with pytest.raises(Conflict, match="t-2"):
+        with pytest.raises(ConflictError, match="t-2"):
             await world.cluster.taint(made, ours)
-        with pytest.raises(Conflict, match="t-2"):
-            await world.cluster.taint(node("t-2", uid="another"), ours)
-        with pytest.raises(NotFound, match="t-0"):
-            await world.cluster.taint(node("t-0"), ours)
+        with pytest.raises(ConflictError, match="t-2"):
+            await world.cluster.taint(node_ref("t-2", uid="another"), ours)
+        with pytest.raises(NotFoundError, match="t-0"):
+            await world.cluster.taint(node_ref("t-0"), ours)
         assert await taints(world, "t-2") == set()
-        await world.cluster.taint(node("t-2", uid=made.uid), ours)
+        await world.cluster.taint(node_ref("t-2", uid=made.uid), ours)
         assert await taints(world, "t-2") == {ours}
 
     played(build, play)
@@ -458,7 +464,7 @@ def test_a_node_that_is_another_or_has_changed_is_not_tainted(build: Build) -> N
 
 async def taints(world: World, name: str) -> set[Taint]:
     """Return the taints of a node, but for those that the API server gives to new ones."""
-    read = msgspec.json.decode(await world.cluster.read(Kind(NODES, raw), name))
+    read = msgspec.json.decode(await world.cluster.read(TypedResource(NODES, raw), name))
     listed = msgspec.convert(read.get("spec", {}).get("taints") or [], tuple[Taint, ...])
     return {each for each in listed if not each.key.startswith("node.kubernetes.io/")}
 
@@ -468,16 +474,16 @@ def test_a_status_is_merged_and_the_rest_stays(build: Build) -> None:
         made = await world.cluster.create_node(Node(name="s-1", labels={"kept": "yes"}))
 
         await world.cluster.patch_status(made, {"capacity": {"example.com/card": "2"}})
-        version = await world.cluster.patch_status(node("s-1"), {"capacity": {"cpu": "8"}})
+        version = await world.cluster.patch_status(node_ref("s-1"), {"capacity": {"cpu": "8"}})
 
-        found = msgspec.json.decode(await world.cluster.read(Kind(NODES, raw), "s-1"))
+        found = msgspec.json.decode(await world.cluster.read(TypedResource(NODES, raw), "s-1"))
         assert found["status"]["capacity"] == {"example.com/card": "2", "cpu": "8"}
         assert found["metadata"]["labels"]["kept"] == "yes"
         assert found["metadata"]["resourceVersion"] == version
-        with pytest.raises(Conflict, match="s-1"):
+        with pytest.raises(ConflictError, match="s-1"):
             await world.cluster.patch_status(made, {"capacity": {"cpu": "9"}})
-        with pytest.raises(NotFound, match="s-0"):
-            await world.cluster.patch_status(node("s-0"), {})
+        with pytest.raises(NotFoundError, match="s-0"):
+            await world.cluster.patch_status(node_ref("s-0"), {})
 
     played(build, play)
 
@@ -498,39 +504,41 @@ def test_a_node_is_created_once_as_it_is_described(build: Build) -> None:
     async def play(world: World) -> None:
         made = await world.cluster.create_node(described)
 
-        found = decode_node(await world.cluster.read(Kind(NODES, raw), "c-1"), Parts())
+        found = decode_node(
+            await world.cluster.read(TypedResource(NODES, raw), "c-1"), DecodeCache()
+        )
         for field in ("labels", "annotations", "capacity", "allocatable", "provider_id"):
             assert getattr(found, field) == getattr(described, field)
         assert (found.uid, found.is_unschedulable) == (made.uid, True)
         assert found.conditions == described.conditions
         assert described.taints[0] in found.taints
-        with pytest.raises(AlreadyThere, match="c-1"):
+        with pytest.raises(AlreadyExistsError, match="c-1"):
             await world.cluster.create_node(described)
 
-        await world.cluster.delete(node("c-1", uid=made.uid))
-        with pytest.raises(NotFound, match="c-1"):
-            await world.cluster.read(Kind(NODES, raw), "c-1")
+        await world.cluster.delete(node_ref("c-1", uid=made.uid))
+        with pytest.raises(NotFoundError, match="c-1"):
+            await world.cluster.read(TypedResource(NODES, raw), "c-1")
         again = await world.cluster.create_node(described)
         assert again.uid != made.uid
-        with pytest.raises(Conflict, match="c-1"):
-            await world.cluster.delete(node("c-1", uid=made.uid))
+        with pytest.raises(ConflictError, match="c-1"):
+            await world.cluster.delete(node_ref("c-1", uid=made.uid))
 
     played(build, play)
 
 
 def test_a_node_that_cannot_be_is_invalid(build: Build) -> None:
     async def play(world: World) -> None:
-        with pytest.raises(Invalid, match="No_Name"):
+        with pytest.raises(InvalidObjectError, match="No_Name"):
             await world.cluster.create_node(Node(name="No_Name"))
 
     played(build, play)
 
 
 def test_an_event_is_created_once_and_counted_on(build: Build) -> None:
-    occurrence = Occurrence(
+    occurrence = KubeEvent(
         name="pod.1",
         namespace=NAMESPACE,
-        regarding=Regarding(kind="Pod", namespace=NAMESPACE, name="pod", uid="u"),
+        regarding=ObjectReference(kind="Pod", namespace=NAMESPACE, name="pod", uid="u"),
         reason="FilteringFailed",
         message="1 of 1 nodes lack memory.",
         component="springtide",
@@ -542,11 +550,11 @@ def test_an_event_is_created_once_and_counted_on(build: Build) -> None:
 
     async def play(world: World) -> None:
         await world.cluster.record(occurrence)
-        with pytest.raises(AlreadyThere, match=r"pod\.1"):
+        with pytest.raises(AlreadyExistsError, match=r"pod\.1"):
             await world.cluster.record(occurrence)
         await world.cluster.recount(again)
 
-        data = await world.cluster.read(Kind(EVENTS, raw), "pod.1", namespace=NAMESPACE)
+        data = await world.cluster.read(TypedResource(EVENTS, raw), "pod.1", namespace=NAMESPACE)
         event = msgspec.json.decode(data)
         assert (event["count"], event["type"], event["reason"]) == (2, "Warning", "FilteringFailed")
         assert event["involvedObject"]["name"] == "pod"
@@ -561,13 +569,13 @@ def test_a_lease_is_written_by_who_saw_it_last(build: Build) -> None:
     )
 
     async def play(world: World) -> None:
-        with pytest.raises(NotFound, match="office"):
+        with pytest.raises(NotFoundError, match="office"):
             await world.cluster.read_lease(NAMESPACE, "office")
         first = await world.cluster.create_lease(lease)
-        with pytest.raises(AlreadyThere, match="office"):
+        with pytest.raises(AlreadyExistsError, match="office"):
             await world.cluster.create_lease(lease)
         second = await world.cluster.replace_lease(msgspec.structs.replace(first, renewed=LATER))
-        with pytest.raises(Conflict, match="office"):
+        with pytest.raises(ConflictError, match="office"):
             await world.cluster.replace_lease(msgspec.structs.replace(first, holder="b"))
 
         found = await world.cluster.read_lease(NAMESPACE, "office")
@@ -581,10 +589,10 @@ def test_a_lease_is_written_by_who_saw_it_last(build: Build) -> None:
 
 def test_a_lease_is_followed(build: Build) -> None:
     lease = Lease(namespace=NAMESPACE, name="followed", holder="a", duration_s=15, renewed=WHEN)
-    seen: asyncio.Queue[Change[Lease]] = asyncio.Queue(1)
+    seen: asyncio.Queue[InformerEvent[Lease]] = asyncio.Queue(1)
 
     async def play(world: World) -> None:
-        scope = Scope(namespace=NAMESPACE, fields="metadata.name=followed")
+        scope = WatchScope(namespace=NAMESPACE, fields="metadata.name=followed")
         task = asyncio.create_task(world.cluster.follow(LEASE, seen.put, scope=scope))
         assert isinstance(await seen.get(), Synced)
 
@@ -601,19 +609,19 @@ def test_a_lease_is_followed(build: Build) -> None:
 
 def test_texts_are_kept_and_changed_by_who_saw_them_last(build: Build) -> None:
     config = ConfigMap(namespace=NAMESPACE, name="texts", data={"a": "1", "b": "2"})
-    target = Target(resource=CONFIG_MAPS, namespace=NAMESPACE, name="texts")
+    target = ObjectRef(resource=CONFIG_MAPS, namespace=NAMESPACE, name="texts")
 
     async def play(world: World) -> None:
-        with pytest.raises(NotFound, match="texts"):
+        with pytest.raises(NotFoundError, match="texts"):
             await world.cluster.patch_data(target, {"a": "3"})
         made = await world.cluster.create_config_map(config)
-        with pytest.raises(AlreadyThere, match="texts"):
+        with pytest.raises(AlreadyExistsError, match="texts"):
             await world.cluster.create_config_map(config)
         seen = msgspec.structs.replace(target, version=made.version)
         changed = await world.cluster.patch_data(seen, {"a": None, "c": "ü\n"})
-        with pytest.raises(Conflict, match="texts"):
+        with pytest.raises(ConflictError, match="texts"):
             await world.cluster.patch_data(seen, {"a": "4"})
-        with pytest.raises(Conflict, match="texts"):
+        with pytest.raises(ConflictError, match="texts"):
             await world.cluster.patch_data(
                 msgspec.structs.replace(target, uid="another"), {"a": "4"}
             )
@@ -642,16 +650,16 @@ def test_a_workload_tells_how_many_pods_it_wants_and_has(build: Build) -> None:
             "template": template,
         },
     }
-    target = Target(resource=STATEFUL_SETS, namespace=NAMESPACE, name="chat")
-    starts = Kind(STATEFUL_SETS, decode_ordinals_start)
+    target = ObjectRef(resource=STATEFUL_SETS, namespace=NAMESPACE, name="chat")
+    starts = TypedResource(STATEFUL_SETS, decode_ordinals_start)
 
     async def play(world: World) -> None:
-        with pytest.raises(NotFound, match="chat"):
+        with pytest.raises(NotFoundError, match="chat"):
             await world.cluster.read_scale(target)
         await world.create(made)
         await world.cluster.patch_status(target, {"replicas": 3})
 
-        assert await world.cluster.read_scale(target) == Scale(wanted=4, current=3)
+        assert await world.cluster.read_scale(target) == WorkloadScale(wanted=4, current=3)
         assert await world.cluster.read(starts, "chat", namespace=NAMESPACE) == 5
 
     played(build, play)
@@ -662,9 +670,9 @@ def test_kinds_do_not_mix(build: Build) -> None:
         await world.create(a_node("k-1"))
         await world.create(a_pod("k-1"))
 
-        await world.cluster.patch(node("k-1"), Metadata(labels={"of": "node"}))
+        await world.cluster.patch(node_ref("k-1"), MetadataPatch(labels={"of": "node"}))
 
-        found = await world.cluster.read(Kind(NODES, labels_of), "k-1")
+        found = await world.cluster.read(TypedResource(NODES, labels_of), "k-1")
         other = await world.cluster.read(POD_LABELS, "k-1", namespace=NAMESPACE)
         assert (found.labels.get("of"), other.labels.get("of")) == ("node", None)
 

@@ -6,31 +6,38 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from springtide.edge.store import (
+from springtide.replicas.store import (
     ABSENT,
     Confirmed,
-    Conflict,
     FenceReason,
     MembersRead,
-    Offer,
     RecordsRead,
     StatusRead,
+    StatusWrite,
+    StoreConflictError,
 )
-from springtide.edge.store.etcd.shapes import delete, get, put
-from tests.contract.etcdsite import KEYS, PACE, PATIENCE_S, SERVICES, followed, store_at
-from tests.contract.stores import eventually, member, names, record, status
-from tests.etcds import MISSING, program, running
+from springtide.replicas.store.etcd.api import delete, get, put
+from tests.support.harness.etcd import MISSING, program, running_etcd
+from tests.support.harness.etcd_backend import (
+    KEYS,
+    PACE,
+    SERVICES,
+    TIMEOUT_S,
+    store_at,
+    watching_store,
+)
+from tests.support.harness.stores import eventually, member, names, record, status
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
 
 
 def test_a_member_asks_little_while_nothing_happens(tmp_path: Path) -> None:
     async def scene() -> None:
-        async with running(tmp_path) as etcd:
+        async with running_etcd(tmp_path) as etcd:
             # The shipped rhythm, six times as fast.
             pace = msgspec.structs.replace(PACE, member_ttl_s=15 / 6, confirm_s=20 / 6)
             store = store_at(etcd.url, pace=pace)
-            async with followed(store) as heard:
+            async with watching_store(store) as heard:
                 await store.join(member("chat-1"))
                 await heard.hears(MembersRead, lambda read: names(read) == ["chat-1"])
                 before = store.asked
@@ -50,21 +57,21 @@ def test_a_token_of_an_etcd_that_was_lost_fences_though_its_number_comes_again(
     """F-18: revisions count from the beginning again."""
 
     async def scene() -> None:
-        async with running(tmp_path) as etcd, store_at(etcd.url) as a, store_at(etcd.url) as b:
+        async with running_etcd(tmp_path) as etcd, store_at(etcd.url) as a, store_at(etcd.url) as b:
             old = await a.acquire("chat-0", ttl_ms=30_000)
             await etcd.wipe()
             new = await b.acquire("chat-1", ttl_ms=30_000)
             assert old is not None
             assert new == old
-            with pytest.raises(Conflict) as caught:
-                await a.put_status(Offer(token=old.token, revision=ABSENT, status=status(9)))
-            with pytest.raises(Conflict):
+            with pytest.raises(StoreConflictError) as caught:
+                await a.put_status(StatusWrite(token=old.token, revision=ABSENT, status=status(9)))
+            with pytest.raises(StoreConflictError):
                 await a.renew(old.token)
             await a.release(old.token)
 
             assert caught.value.reason == FenceReason.DEPOSED
             await b.renew(new.token)
-            await b.put_status(Offer(token=new.token, revision=ABSENT, status=status(2)))
+            await b.put_status(StatusWrite(token=new.token, revision=ABSENT, status=status(2)))
 
     asyncio.run(scene())
 
@@ -76,11 +83,11 @@ def test_a_status_keeps_the_form_of_times_that_older_members_gave_it(tmp_path: P
     older = b'{"expect_replicas": 2, "expect_scaling_timepoint": {"seconds": "3"}}'
 
     async def scene() -> None:
-        async with running(tmp_path) as etcd, store_at(etcd.url) as store:
+        async with running_etcd(tmp_path) as etcd, store_at(etcd.url) as store:
             await etcd.do(put(KEYS.status, older))
             there = await store.read_status()
             await store.put_status(
-                Offer(token=ABSENT, revision=there.revision, status=status(4, 1))
+                StatusWrite(token=ABSENT, revision=there.revision, status=status(4, 1))
             )
             (found,) = (await etcd.do(get(KEYS.status))).found[0].kvs
 
@@ -92,14 +99,14 @@ def test_a_status_keeps_the_form_of_times_that_older_members_gave_it(tmp_path: P
 
 def test_who_only_observes_decides_apart_from_those_who_act(tmp_path: Path) -> None:
     async def scene() -> None:
-        async with running(tmp_path) as etcd, store_at(etcd.url) as acting:
+        async with running_etcd(tmp_path) as etcd, store_at(etcd.url) as acting:
             observing = store_at(etcd.url, is_observing=True)
-            async with followed(observing) as heard:
+            async with watching_store(observing) as heard:
                 ours = await acting.acquire("chat-0", ttl_ms=5_000)
                 theirs = await observing.acquire("chat-1", ttl_ms=5_000)
                 assert ours is not None
                 assert theirs is not None
-                offer = Offer(token=theirs.token, revision=ABSENT, status=status(9))
+                offer = StatusWrite(token=theirs.token, revision=ABSENT, status=status(9))
                 await observing.put_status(offer)
                 await acting.put_record(3, record("chat-2"))
                 await heard.settles(StatusRead, lambda read: read.status == status(9))
@@ -115,9 +122,9 @@ def test_a_member_that_can_no_longer_be_read_is_a_member_no_more(tmp_path: Path)
     older = b'{"id": "12", "name": "chat-12", "metadata": {"labels": {"hpa_scaling_ready": "1"}}}'
 
     async def scene() -> None:
-        async with running(tmp_path) as etcd:
+        async with running_etcd(tmp_path) as etcd:
             await etcd.do(put(f"{SERVICES}by_name/bad-1", b"{"))
-            async with followed(store_at(etcd.url)) as heard:
+            async with watching_store(store_at(etcd.url)) as heard:
                 await heard.hears(Confirmed)
                 assert heard.all(MembersRead) == [MembersRead(())]
                 await etcd.do(put(f"{SERVICES}by_name/chat-12-12", older))
@@ -131,9 +138,9 @@ def test_a_member_that_can_no_longer_be_read_is_a_member_no_more(tmp_path: Path)
 
 def test_a_member_whose_key_somebody_deleted_is_written_again(tmp_path: Path) -> None:
     async def scene() -> None:
-        async with running(tmp_path) as etcd:
+        async with running_etcd(tmp_path) as etcd:
             store = store_at(etcd.url)
-            async with followed(store) as heard:
+            async with watching_store(store) as heard:
                 await store.join(member("chat-1"))
                 await heard.settles(MembersRead, lambda read: names(read) == ["chat-1"])
                 key = f"{SERVICES}by_name/chat-1-1"
@@ -142,7 +149,7 @@ def test_a_member_whose_key_somebody_deleted_is_written_again(tmp_path: Path) ->
                 async def is_back() -> bool:
                     return bool((await etcd.do(get(key))).found[0].kvs)
 
-                await eventually(is_back, patience_s=PATIENCE_S)
+                await eventually(is_back, patience_s=TIMEOUT_S)
                 await heard.settles(MembersRead, lambda read: names(read) == ["chat-1"])
 
     asyncio.run(scene())
@@ -150,9 +157,9 @@ def test_a_member_whose_key_somebody_deleted_is_written_again(tmp_path: Path) ->
 
 def test_siblings_with_longer_names_are_others(tmp_path: Path) -> None:
     async def scene() -> None:
-        async with running(tmp_path) as etcd:
+        async with running_etcd(tmp_path) as etcd:
             await etcd.do(put(f"{KEYS.base}-v7", b"{}"), put(f"{KEYS.base}-v7/.ready/1", b"{}"))
-            async with followed(store_at(etcd.url)) as heard:
+            async with watching_store(store_at(etcd.url)) as heard:
                 await heard.hears(Confirmed)
 
                 assert heard.all(StatusRead) == [StatusRead(status=None)]

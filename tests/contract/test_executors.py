@@ -10,74 +10,78 @@ from typing import Any, Final
 
 import pytest
 
-from springtide.edge.executors import (
-    ByIndex,
-    ByNumber,
-    Called,
-    Commands,
-    Hook,
-    KubeScale,
-    NotDone,
-    OutcomeUnknown,
-    Place,
-    Pool,
-    Processes,
-    Systemd,
-    Units,
-    Unobservable,
-    Webhook,
+from springtide.edge.kube.transport import ApiRequest, ApiResponse, Query
+from springtide.replicas.executors import (
+    ActionFailedError,
+    CommandExecutor,
+    CommandExecutorConfig,
+    CountExecutor,
+    IndexExecutor,
+    KubeScaleExecutor,
+    ObservationError,
+    OutcomeUnknownError,
+    ProcessExecutor,
+    ProcessExecutorConfig,
+    ScaleTargetRef,
+    SystemdExecutor,
+    SystemdExecutorConfig,
+    WebhookExecutor,
+    WebhookExecutorConfig,
 )
-from springtide.edge.executors.webhook import ACCEPTED_MAX
-from springtide.edge.kube.transport import Answer, Query, Request
-from springtide.model.replicas.execution import NodeState, Observation, ScaleOrder
-from tests.e2e.waiting import eventually
-from tests.executed import Members, NumberFile, members
-from tests.serving import Body, Extender, Reply, serving
+from springtide.replicas.executors.webhook import ACCEPTED_MAX
+from springtide.replicas.model.execution import InstanceState, MemberObservation, ScaleRequest
+from tests.support.fakes.member_processes import MemberProcesses, ReplicaCountFile, members
+from tests.support.fakes.scripted_server import Body, ScriptedReply, ScriptedServer, scripted_server
+from tests.support.harness.polling import eventually
 
 TIMEOUT_S: Final = 10.0
 SOON_S: Final = 0.3
 STATUS: Final = Path("/proc/self/status")
 
-MakeByIndex = Callable[[Members], ByIndex]
+MakeByIndex = Callable[[MemberProcesses], IndexExecutor]
 
 
-def processes(found: Members, *, is_stubborn: bool = False) -> Processes:
+def processes(found: MemberProcesses, *, is_stubborn: bool = False) -> ProcessExecutor:
     """Return an executor of processes."""
     command = found.command(is_stubborn=is_stubborn)
     folder = found.folder / "state"
-    return Processes(Pool(command=command, folder=folder, timeout_s=TIMEOUT_S))
+    return ProcessExecutor(
+        ProcessExecutorConfig(command=command, folder=folder, timeout_s=TIMEOUT_S)
+    )
 
 
-def units(found: Members, *, is_stubborn: bool = False) -> Systemd:
+def units(found: MemberProcesses, *, is_stubborn: bool = False) -> SystemdExecutor:
     """Return an executor of units."""
     environ = found.systemctl(is_stubborn=is_stubborn)
-    return Systemd(Units(template="chat@.service", environ=environ, timeout_s=TIMEOUT_S))
+    return SystemdExecutor(
+        SystemdExecutorConfig(template="chat@.service", environ=environ, timeout_s=TIMEOUT_S)
+    )
 
 
 BY_INDEX: Final = {"processes": processes, "units": units}
 
 
 @pytest.fixture
-def world(tmp_path: Path) -> Iterator[Members]:
+def world(tmp_path: Path) -> Iterator[MemberProcesses]:
     """Members that end with the test."""
     with members(tmp_path) as found:
         yield found
 
 
 @pytest.fixture(params=sorted(BY_INDEX))
-def make(request: pytest.FixtureRequest) -> Callable[..., ByIndex]:
+def make(request: pytest.FixtureRequest) -> Callable[..., IndexExecutor]:
     """What makes one of the executors by index."""
     return BY_INDEX[request.param]  # type: ignore[return-value]
 
 
-def states(executor: ByIndex | ByNumber) -> dict[int, NodeState]:
+def states(executor: IndexExecutor | CountExecutor) -> dict[int, InstanceState]:
     """Return who is there, by number."""
     observation = asyncio.run(executor.observe())
     return {each.index: each.state for each in observation.members}
 
 
 def test_members_are_started_once_and_found_by_the_next_executor(
-    make: Callable[..., ByIndex], world: Members
+    make: Callable[..., IndexExecutor], world: MemberProcesses
 ) -> None:
     first, second = make(world), make(world)
     assert states(first) == {}
@@ -88,12 +92,12 @@ def test_members_are_started_once_and_found_by_the_next_executor(
     asyncio.run(second.start(1))
 
     eventually(world.running, lambda found: found == [1, 2])
-    assert states(second) == {1: NodeState.RUNNING, 2: NodeState.RUNNING}
+    assert states(second) == {1: InstanceState.RUNNING, 2: InstanceState.RUNNING}
     assert sorted(world.born()) == [1, 2]
 
 
 def test_a_member_that_is_asked_to_end_is_gone_when_it_has(
-    make: Callable[..., ByIndex], world: Members
+    make: Callable[..., IndexExecutor], world: MemberProcesses
 ) -> None:
     executor = make(world)
     asyncio.run(executor.start(1))
@@ -108,7 +112,7 @@ def test_a_member_that_is_asked_to_end_is_gone_when_it_has(
 
 
 def test_a_member_that_does_not_end_is_seen_stopping_and_can_be_killed(
-    make: Callable[..., ByIndex], world: Members
+    make: Callable[..., IndexExecutor], world: MemberProcesses
 ) -> None:
     executor = make(world, is_stubborn=True)
     asyncio.run(executor.start(1))
@@ -119,12 +123,12 @@ def test_a_member_that_does_not_end_is_seen_stopping_and_can_be_killed(
     stopping = states(make(world, is_stubborn=True))
     asyncio.run(executor.kill(1))
 
-    assert stopping == {1: NodeState.STOPPING}
+    assert stopping == {1: InstanceState.STOPPING}
     eventually(lambda: states(executor), lambda found: found == {})
 
 
 def test_a_member_that_was_stopped_is_started_anew(
-    make: Callable[..., ByIndex], world: Members
+    make: Callable[..., IndexExecutor], world: MemberProcesses
 ) -> None:
     executor = make(world)
     asyncio.run(executor.start(1))
@@ -135,36 +139,40 @@ def test_a_member_that_was_stopped_is_started_anew(
     asyncio.run(executor.start(1))
 
     eventually(world.born, lambda found: found == [1, 1])
-    assert states(executor) == {1: NodeState.RUNNING}
+    assert states(executor) == {1: InstanceState.RUNNING}
 
 
-def test_what_cannot_be_run_is_not_done(world: Members) -> None:
-    pool = Pool(command=("nothing-of-this-name",), folder=world.folder / "state")
-    broken = Systemd(Units(template="other@.service", environ=world.systemctl()))
+def test_what_cannot_be_run_is_not_done(world: MemberProcesses) -> None:
+    pool = ProcessExecutorConfig(command=("nothing-of-this-name",), folder=world.folder / "state")
+    broken = SystemdExecutor(
+        SystemdExecutorConfig(template="other@.service", environ=world.systemctl())
+    )
 
-    for executor, words in ((Processes(pool), "No such file"), (broken, "not found")):
-        with pytest.raises(NotDone, match=words):
+    for executor, words in ((ProcessExecutor(pool), "No such file"), (broken, "not found")):
+        with pytest.raises(ActionFailedError, match=words):
             asyncio.run(executor.start(1))
         # Whoever was to become the program may still be ending.
         eventually(partial(states, executor), lambda found: found == {})
 
 
 def test_without_systemctl_nothing_is_seen() -> None:
-    executor = Systemd(Units(template="chat@.service", environ={"PATH": "nowhere"}))
+    executor = SystemdExecutor(
+        SystemdExecutorConfig(template="chat@.service", environ={"PATH": "nowhere"})
+    )
 
-    with pytest.raises(Unobservable, match="cannot be run"):
+    with pytest.raises(ObservationError, match="cannot be run"):
         asyncio.run(executor.observe())
 
 
 def test_what_a_member_prints_is_added_to_its_file(tmp_path: Path) -> None:
-    pool = Pool(
+    pool = ProcessExecutorConfig(
         command=("echo", "{index} in", "$PWD"),
         folder=tmp_path / "state",
         directory=str(tmp_path),
         log=str(tmp_path / "chat-{index}.log"),
     )
 
-    asyncio.run(Processes(pool).start(3))
+    asyncio.run(ProcessExecutor(pool).start(3))
 
     log = tmp_path / "chat-3.log"
     eventually(lambda: log.read_text() if log.exists() else "", lambda text: text == "3 in $PWD\n")
@@ -178,21 +186,21 @@ class Numbers:
         self.keys: list[str] = []
         self.orders: list[Body] = []
         self.hangs = self.refuses = False
-        self.server: Extender | None = None
+        self.server: ScriptedServer | None = None
 
-    def answer(self, path: str, request: Body) -> Reply | Body:
+    def answer(self, path: str, request: Body) -> ScriptedReply | Body:
         """Answer one request."""
         if path == "/members":
             return {"replicas": self.replicas}
         assert self.server is not None
         if self.refuses:
-            return Reply(status=422)
+            return ScriptedReply(status=422)
         key = self.server.headers[-1]["Idempotency-Key"]
         if key not in self.keys:
             self.keys.append(key)
             self.orders.append(request)
             self.replicas = request["desired"]
-        return Reply(hangs=True) if self.hangs else {}
+        return ScriptedReply(hangs=True) if self.hangs else {}
 
 
 class ScaleApi:
@@ -203,7 +211,7 @@ class ScaleApi:
         self.version = 1
         self.code = 200
 
-    async def send(self, request: Request) -> Answer:
+    async def send(self, request: ApiRequest) -> ApiResponse:
         """Read or write the scale."""
         assert request.path == "/apis/apps/v1/namespaces/game/statefulsets/chat/scale"
         if request.method == "PATCH":
@@ -213,40 +221,40 @@ class ScaleApi:
             "spec": {"replicas": self.spec},
             "status": {"replicas": self.status},
         }
-        return Answer(status=200, body=json.dumps(document).encode())
+        return ApiResponse(status=200, body=json.dumps(document).encode())
 
-    def _patched(self, body: dict[str, Any]) -> Answer:
+    def _patched(self, body: dict[str, Any]) -> ApiResponse:
         if self.code in {200, 504} and body["metadata"]["resourceVersion"] != str(self.version):
-            return Answer(status=409, body=b"{}")
+            return ApiResponse(status=409, body=b"{}")
         if self.code in {200, 504}:
             self.spec = body["spec"]["replicas"]
             self.version += 1
-        return Answer(status=self.code, body=b"{}")
+        return ApiResponse(status=self.code, body=b"{}")
 
     def stream(self, path: str, query: Query) -> Any:
         """Follow nothing."""
         raise AssertionError("an executor follows nothing")
 
 
-def order(desired: int, *, current: int = 2, keep: tuple[int, ...] = ()) -> ScaleOrder:
+def order(desired: int, *, current: int = 2, keep: tuple[int, ...] = ()) -> ScaleRequest:
     """Return an order of generation 8."""
-    return ScaleOrder(generation=8, desired=desired, current=current, keep=keep)
+    return ScaleRequest(generation=8, desired=desired, current=current, keep=keep)
 
 
 class CommandSide:
     """Commands that keep a number in a file."""
 
     def __init__(self, folder: Path) -> None:
-        self.file = NumberFile(folder, 2)
+        self.file = ReplicaCountFile(folder, 2)
 
-    def run(self, work: Callable[[ByNumber], Any]) -> Any:
-        called = Called(
+    def run(self, work: Callable[[CountExecutor], Any]) -> Any:
+        called = CommandExecutorConfig(
             workload="chat",
             command=self.file.command("scale"),
             observe=self.file.command("observe"),
             timeout_s=2.0,
         )
-        return asyncio.run(work(Commands(called)))
+        return asyncio.run(work(CommandExecutor(called)))
 
     def refuse(self) -> None:
         self.file.put(refuses=True)
@@ -261,15 +269,15 @@ class WebhookSide:
     def __init__(self) -> None:
         self.numbers = Numbers(2)
 
-    def run(self, work: Callable[[ByNumber], Any]) -> Any:
+    def run(self, work: Callable[[CountExecutor], Any]) -> Any:
         async def opened(url: str) -> Any:
-            hook = Hook(
+            hook = WebhookExecutorConfig(
                 workload="chat", url=f"{url}/scale", observe_url=f"{url}/members", timeout_s=SOON_S
             )
-            async with Webhook(hook) as executor:
+            async with WebhookExecutor(hook) as executor:
                 return await work(executor)
 
-        with serving(self.numbers.answer) as server:
+        with scripted_server(self.numbers.answer) as server:
             self.numbers.server = server
             return asyncio.run(opened(server.url))
 
@@ -286,9 +294,9 @@ class ScaleSide:
     def __init__(self) -> None:
         self.api = ScaleApi(2)
 
-    def run(self, work: Callable[[ByNumber], Any]) -> Any:
-        place = Place(namespace="game", name="chat")
-        return asyncio.run(work(KubeScale(self.api, place)))
+    def run(self, work: Callable[[CountExecutor], Any]) -> Any:
+        place = ScaleTargetRef(namespace="game", name="chat")
+        return asyncio.run(work(KubeScaleExecutor(self.api, place)))
 
     def refuse(self) -> None:
         self.api.code = 403
@@ -313,7 +321,7 @@ def side(request: pytest.FixtureRequest, tmp_path: Path) -> Side:
 
 
 def test_a_number_is_taken_and_the_same_twice_has_one_effect(side: Side) -> None:
-    async def work(executor: ByNumber) -> tuple[Observation, Observation]:
+    async def work(executor: CountExecutor) -> tuple[MemberObservation, MemberObservation]:
         before = await executor.observe()
         await executor.scale(order(3))
         between = await executor.observe()
@@ -329,9 +337,9 @@ def test_a_number_is_taken_and_the_same_twice_has_one_effect(side: Side) -> None
 def test_a_number_that_is_refused_has_no_effect(side: Side) -> None:
     side.refuse()
 
-    async def work(executor: ByNumber) -> Observation:
+    async def work(executor: CountExecutor) -> MemberObservation:
         await executor.observe()
-        with pytest.raises(NotDone):
+        with pytest.raises(ActionFailedError):
             await executor.scale(order(3))
         return await executor.observe()
 
@@ -341,9 +349,9 @@ def test_a_number_that_is_refused_has_no_effect(side: Side) -> None:
 def test_f_23_who_acts_and_does_not_answer_in_time_may_have_acted(side: Side) -> None:
     side.hang()
 
-    async def work(executor: ByNumber) -> Observation:
+    async def work(executor: CountExecutor) -> MemberObservation:
         await executor.observe()
-        with pytest.raises(OutcomeUnknown):
+        with pytest.raises(OutcomeUnknownError):
             await executor.scale(order(3))
         return await executor.observe()
 
@@ -353,7 +361,7 @@ def test_f_23_who_acts_and_does_not_answer_in_time_may_have_acted(side: Side) ->
 def test_f_10_a_webhook_that_is_called_twice_creates_once() -> None:
     side = WebhookSide()
 
-    async def work(executor: ByNumber) -> None:
+    async def work(executor: CountExecutor) -> None:
         await executor.scale(order(3, keep=(1, 2)))
         await executor.scale(order(3, keep=(1, 2)))
 
@@ -374,13 +382,15 @@ def test_a_command_finds_the_order_in_its_environment(tmp_path: Path) -> None:
 
 
 def test_a_server_that_is_not_there_was_told_nothing() -> None:
-    hook = Hook(workload="chat", url="http://127.0.0.1:9/", observe_url="http://127.0.0.1:9/")
+    hook = WebhookExecutorConfig(
+        workload="chat", url="http://127.0.0.1:9/", observe_url="http://127.0.0.1:9/"
+    )
 
     async def work() -> None:
-        async with Webhook(hook) as executor:
-            with pytest.raises(NotDone, match="cannot be reached"):
+        async with WebhookExecutor(hook) as executor:
+            with pytest.raises(ActionFailedError, match="cannot be reached"):
                 await executor.scale(order(3))
-            with pytest.raises(Unobservable):
+            with pytest.raises(ObservationError):
                 await executor.observe()
 
     asyncio.run(work())
@@ -389,10 +399,10 @@ def test_a_server_that_is_not_there_was_told_nothing() -> None:
 def test_a_scale_that_somebody_else_wrote_is_not_written_over() -> None:
     side = ScaleSide()
 
-    async def work(executor: ByNumber) -> None:
+    async def work(executor: CountExecutor) -> None:
         await executor.observe()
         side.api.version += 1
-        with pytest.raises(NotDone, match="decide again"):
+        with pytest.raises(ActionFailedError, match="decide again"):
             await executor.scale(order(3))
 
     side.run(work)
@@ -405,18 +415,18 @@ def test_a_scale_tells_pods_that_come_and_go() -> None:
     side.api.spec, side.api.status = 3, 2
     coming = side.run(lambda executor: executor.observe())
 
-    assert [each.state for each in going.members] == [NodeState.RUNNING, NodeState.STOPPING]
-    assert [each.state for each in coming.members][2:] == [NodeState.STARTING]
+    assert [each.state for each in going.members] == [InstanceState.RUNNING, InstanceState.STOPPING]
+    assert [each.state for each in coming.members][2:] == [InstanceState.STARTING]
 
 
 def test_a_member_has_its_signals_as_they_are_by_default(tmp_path: Path) -> None:
-    pool = Pool(
+    pool = ProcessExecutorConfig(
         command=("grep", "-E", "Sig(Ign|Blk)", "/proc/self/status"),
         folder=tmp_path / "state",
         log=str(tmp_path / "signals.log"),
     )
 
-    asyncio.run(Processes(pool).start(1))
+    asyncio.run(ProcessExecutor(pool).start(1))
 
     log = tmp_path / "signals.log"
     text = eventually(

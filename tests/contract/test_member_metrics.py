@@ -9,31 +9,36 @@ from typing import Final
 import pytest
 from msgspec.structs import replace
 
-from springtide.edge.machine import MachineCalendar
-from springtide.engine.replicas.queries import AGE_ROW, COUNT_ROW, ROW_LABEL, VALUE_ROW, joint_query
-from springtide.engine.replicas.setup import asking, policies
-from springtide.model.replicas.policy import Aggregation, Operator, Policy
-from tests.member_exports import LEADER, SETTINGS, Scraped
-from tests.prometheus_program import asked, real
+from springtide.edge.machine import MachineWallClock
+from springtide.replicas.engine.config import policies, query_config
+from springtide.replicas.engine.queries import AGE_ROW, COUNT_ROW, ROW_LABEL, VALUE_ROW, joint_query
+from springtide.replicas.model.policy import Aggregation, AggregationOperator, MetricPolicy
+from tests.support.harness.member_metrics import LEADER, SETTINGS, ScrapedMember
+from tests.support.harness.prometheus import real_prometheus, run_query
 
 MEMBERS: Final = 3
-SUM: Final = Aggregation(operator=Operator.SUM)
+SUM: Final = Aggregation(operator=AggregationOperator.SUM)
 ASKED: Final = replace(
     SETTINGS,
     built_in=(
-        Policy(name="hpa_rule_cpu", unit="permillage"),
-        Policy(name="hpa_rule_memory", unit="bytes"),
-        Policy(name="hpa_rule_recent_max_task_count", unit="count"),
+        MetricPolicy(name="hpa_rule_cpu", unit="permillage"),
+        MetricPolicy(name="hpa_rule_memory", unit="bytes"),
+        MetricPolicy(name="hpa_rule_recent_max_task_count", unit="count"),
     ),
-    custom=(Policy(name="rooms", aggregation=SUM), Policy(name="sent", unit="By", aggregation=SUM)),
+    custom=(
+        MetricPolicy(name="rooms", aggregation=SUM),
+        MetricPolicy(name="sent", unit="By", aggregation=SUM),
+    ),
 )
 
 pytestmark = pytest.mark.e2e
 
 
-def member(index: int) -> Scraped:
+def member(index: int) -> ScrapedMember:
     """Return one member that has used something, at the time that it really is."""
-    scraped = Scraped(replace(LEADER, name=f"chat-{index}"), ASKED, calendar=MachineCalendar())
+    scraped = ScrapedMember(
+        replace(LEADER, name=f"chat-{index}"), ASKED, calendar=MachineWallClock()
+    )
     scraped.hand.passed_s = 10
     scraped.used.processor, scraped.used.resident = 5.0, 1 << 20
     scraped.tasks.seen(4)
@@ -50,7 +55,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         pytest.skip("there is no prometheus on the path")
     folder: Path = tmp_path_factory.mktemp("prometheus")
     text = "".join(member(index).page() for index in range(MEMBERS))
-    with real(program, folder, text) as found:
+    with real_prometheus(program, folder, text) as found:
         yield found
 
 
@@ -69,7 +74,7 @@ def test_the_leader_finds_the_total_the_count_and_the_age(
 ) -> None:
     policy = next(each for each in policies(ASKED) if each.name == name)
 
-    found = asked(url, joint_query(policy, asking(ASKED)))
+    found = run_query(url, joint_query(policy, query_config(ASKED)))
 
     rows = {each.metric[ROW_LABEL]: float(each.value[1]) for each in found.elements}
     assert rows.keys() == {VALUE_ROW, COUNT_ROW, AGE_ROW}
@@ -81,7 +86,7 @@ def test_the_leader_finds_the_total_the_count_and_the_age(
 def test_replicas_and_floor_are_found_by_the_workload(url: str) -> None:
     matched = '{hpa_target_name="chat",hpa_target_kind="StatefulSet"}'
 
-    replicas = asked(url, f"max(hpa_expect_replicas{matched})").elements
-    floors = asked(url, f"max(hpa_stateful_index{matched})").elements
+    replicas = run_query(url, f"max(hpa_expect_replicas{matched})").elements
+    floors = run_query(url, f"max(hpa_stateful_index{matched})").elements
 
     assert [each.value[1] for each in (*replicas, *floors)] == ["5", "1"]

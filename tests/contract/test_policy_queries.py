@@ -6,14 +6,14 @@ import shutil
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.manifests.alerts import Scope, alerts
-from springtide.edge.machine import MachineCalendar
-from springtide.edge.prometheus import Access, Prometheus
-from springtide.engine.replicas.queries import HEARTBEAT, joint_query
-from springtide.engine.replicas.setup import asking, policies
-from springtide.engine.replicas.verdicts import Circumstance, Unknown, judge
-from tests.manifesting import settings
-from tests.prometheus_program import asked, real
+from springtide.edge.machine import MachineWallClock
+from springtide.replicas.apps.manifests.alerts import AlertScope, alerts
+from springtide.replicas.engine.config import policies, query_config
+from springtide.replicas.engine.queries import HEARTBEAT, joint_query
+from springtide.replicas.engine.validity import UnknownValue, ValidityContext, validate_result
+from springtide.replicas.prometheus import PrometheusClient, PrometheusConfig
+from tests.support.builders.replica_manifests import settings
+from tests.support.harness.prometheus import real_prometheus, run_query
 
 pytestmark = pytest.mark.e2e
 
@@ -32,7 +32,7 @@ def url(tmp_path_factory):
     program = shutil.which("prometheus")
     if program is None:
         pytest.skip("there is no prometheus on the path")
-    now = MachineCalendar().unix_s()
+    now = MachineWallClock().unix_s()
     page = [
         samples(HEARTBEAT, [now] * 3),
         samples("partial", [90] * 2),
@@ -53,7 +53,7 @@ def url(tmp_path_factory):
         page += [
             samples(name, indexes, **pods) for name in ("hpa_stateful_index", "hpa_expect_replicas")
         ]
-    with real(
+    with real_prometheus(
         program, tmp_path_factory.mktemp("prometheus"), "".join(page), honor_labels=True
     ) as found:
         yield found
@@ -65,19 +65,19 @@ def verdicts(url, configured, workload="chat"):
     (policy,) = policies(found)
 
     async def query():
-        async with Prometheus(Access(url=url, timeout_s=20.5)) as client:
+        async with PrometheusClient(PrometheusConfig(url=url, timeout_s=20.5)) as client:
             return await client.answer(
-                joint_query(policy, replace(asking(found), namespace="my-staging"))
+                joint_query(policy, replace(query_config(found), namespace="my-staging"))
             )
 
     answer = asyncio.run(query())
-    judged = judge(
+    judged = validate_result(
         policy,
         answer,
-        Circumstance(now_ms=int(MachineCalendar().unix_s() * 1000), members_expected=3),
+        ValidityContext(now_ms=int(MachineWallClock().unix_s() * 1000), members_expected=3),
     )
     return tuple(
-        each.label if isinstance(each, Unknown) else each for each in (judged.up, judged.down)
+        each.label if isinstance(each, UnknownValue) else each for each in (judged.up, judged.down)
     )
 
 
@@ -110,11 +110,13 @@ def test_fresh_members_justify_a_scale_up_while_one_is_stale(url):
     assert verdicts(url, summed("rooms"), "crashed") == (300, "stale")
 
 
-@pytest.mark.parametrize(("scope", "expected"), [(Scope(), ["crashed"]), (Scope(name="chat"), [])])
+@pytest.mark.parametrize(
+    ("scope", "expected"), [(AlertScope(), ["crashed"]), (AlertScope(name="chat"), [])]
+)
 def test_alerts_ignore_unrelated_targets_and_second_ports(url, scope, expected):
     firing = {
         alert.name.removeprefix("SpringtideReplicas"): [
-            each.metric.get("hpa_target_name") for each in asked(url, alert.expression).elements
+            each.metric.get("hpa_target_name") for each in run_query(url, alert.expression).elements
         ]
         for alert in alerts(scope)
     }

@@ -9,15 +9,24 @@ from typing import Final
 
 import pytest
 
-from springtide.apps.adapter.queries import MARK, query, query_of, steps_to_samples
-from springtide.edge.machine import MachineCalendar, MachineClock
-from springtide.edge.prometheus import Malformed, Refused, Unreachable
-from springtide.engine.metrics import Table
-from springtide.model.replicas.matcher import Matcher
-from tests.adapting import EXPECTED, E
-from tests.e2e.waiting import eventually
-from tests.promapi import PromApi, Reply, prometheus
-from tests.prometheus_program import asked, real
+from springtide.edge.machine import MachineClock, MachineWallClock
+from springtide.replicas.apps.adapter.queries import (
+    TIMESTAMP_LABEL,
+    build_table_from_vector,
+    metric_query,
+    series_query,
+)
+from springtide.replicas.engine.metrics import SampleTable
+from springtide.replicas.model.policy import LabelMatcher
+from springtide.replicas.prometheus import (
+    MalformedQueryResultError,
+    PrometheusUnreachableError,
+    QueryRejectedError,
+)
+from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
+from tests.support.harness.adapter import EXPECTED, E
+from tests.support.harness.polling import eventually
+from tests.support.harness.prometheus import real_prometheus, run_query
 
 PAGE: Final = """
 hpa_expect_replicas{k8s_namespace_name="game",hpa_target_name="chat",pod="chat-0"} 8
@@ -36,7 +45,7 @@ Start = Callable[[str], str]
 @contextmanager
 def standin(text: str) -> Iterator[str]:
     """Run the stand-in with the samples of a page."""
-    api = PromApi()
+    api = FakePrometheus()
     for line in text.strip().splitlines():
         name, _, rest = line.partition("{")
         labels, _, value = rest.partition("} ")
@@ -55,23 +64,25 @@ def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
         pytest.skip("there is no prometheus on the path")
     with ExitStack() as stack:
         yield lambda text: stack.enter_context(
-            standin(text) if request.param == "standin" else real(program or "", tmp_path, text)
+            standin(text)
+            if request.param == "standin"
+            else real_prometheus(program or "", tmp_path, text)
         )
 
 
-def table(url: str) -> Table:
+def table(url: str) -> SampleTable:
     """Return the table of what is expected."""
-    steps = steps_to_samples(
+    steps = build_table_from_vector(
         EXPECTED,
-        asked(url, query_of(EXPECTED)),
-        unix_s=MachineCalendar().unix_s(),
+        run_query(url, metric_query(EXPECTED)),
+        unix_s=MachineWallClock().unix_s(),
         seen_s=MachineClock().monotonic_s(),
     )
     while True:
         try:
             next(steps)
         except StopIteration as done:
-            made: Table = done.value
+            made: SampleTable = done.value
             return made
 
 
@@ -97,11 +108,11 @@ def test_a_metric_by_two_names_is_seen_to_have_both(start: Start) -> None:
 
 
 def test_a_query_of_one_workload_has_its_samples_alone(start: Start) -> None:
-    matchers = (Matcher(label="hpa_target_name", value="chat"),)
+    matchers = (LabelMatcher(label="hpa_target_name", value="chat"),)
 
-    found = asked(start(PAGE), query((E, f"{E}_count"), matchers)).elements
+    found = run_query(start(PAGE), series_query((E, f"{E}_count"), matchers)).elements
 
-    values = [each.value[1] for each in found if MARK not in each.metric]
+    values = [each.value[1] for each in found if TIMESTAMP_LABEL not in each.metric]
     assert sorted(values) == ["10.5", "8"]
     assert {each.metric["hpa_target_name"] for each in found} == {"chat"}
     assert len(found) == 4
@@ -110,7 +121,7 @@ def test_a_query_of_one_workload_has_its_samples_alone(start: Start) -> None:
 def test_nothing_is_nothing(start: Start) -> None:
     url = start(PAGE)
 
-    found = asked(
+    found = run_query(
         url, 'nothing{a!=""} or label_replace(timestamp(nothing{a!=""}), "b", "c", "", "")'
     )
 
@@ -120,41 +131,41 @@ def test_nothing_is_nothing(start: Start) -> None:
 @pytest.mark.parametrize(
     ("reply", "fault", "word"),
     [
-        (Reply(status=422, body=b'{"status":"error","errorType":"execution","error":"many"}'), Refused, "execution"),
-        (Reply(status=400, body=b'{"status":"error","errorType":"bad_data","error":"x"}'), Refused, "bad_data"),
-        (Reply(status=401, body=b"no"), Refused, "http_401"),
-        (Reply(status=302, body=b""), Refused, "http_302"),
-        (Reply(status=200, body=b"<html>"), Malformed, "JSON"),
-        (Reply(body=b'{"status":"success","data":{"resultType":"matrix","result":[]}}'), Malformed, "matrix"),
-        (Reply(body=b'{"status":"success"}'), Malformed, "data"),
+        (PromReply(status=422, body=b'{"status":"error","errorType":"execution","error":"many"}'), QueryRejectedError, "execution"),
+        (PromReply(status=400, body=b'{"status":"error","errorType":"bad_data","error":"x"}'), QueryRejectedError, "bad_data"),
+        (PromReply(status=401, body=b"no"), QueryRejectedError, "http_401"),
+        (PromReply(status=302, body=b""), QueryRejectedError, "http_302"),
+        (PromReply(status=200, body=b"<html>"), MalformedQueryResultError, "JSON"),
+        (PromReply(body=b'{"status":"success","data":{"resultType":"matrix","result":[]}}'), MalformedQueryResultError, "matrix"),
+        (PromReply(body=b'{"status":"success"}'), MalformedQueryResultError, "data"),
         (
-            Reply(body=b'{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"histogram":[1,{}]}]}}'),
-            Malformed,
+            PromReply(body=b'{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"histogram":[1,{}]}]}}'),
+            MalformedQueryResultError,
             "value",
         ),
     ],
 )  # fmt: skip
-def test_what_is_no_answer_is_told(reply: Reply, fault: type[Exception], word: str) -> None:
-    api = PromApi()
+def test_what_is_no_answer_is_told(reply: PromReply, fault: type[Exception], word: str) -> None:
+    api = FakePrometheus()
     api.fails_with = reply
     with prometheus(api), pytest.raises(fault) as told:
-        asked(api.url, "x")
+        run_query(api.url, "x")
 
     assert word in str(told.value)
 
 
 def test_a_scalar_is_one_value_without_labels() -> None:
-    api = PromApi()
-    api.fails_with = Reply(
+    api = FakePrometheus()
+    api.fails_with = PromReply(
         body=b'{"status":"success","data":{"resultType":"scalar","result":[1.5,"3"]}}'
     )
 
     with prometheus(api):
-        (found,) = asked(api.url, "3").elements
+        (found,) = run_query(api.url, "3").elements
 
     assert (found.metric, found.value) == ({}, (1.5, "3"))
 
 
 def test_nobody_there_is_told() -> None:
-    with pytest.raises(Unreachable):
-        asked("http://127.0.0.1:9", "x")
+    with pytest.raises(PrometheusUnreachableError):
+        run_query("http://127.0.0.1:9", "x")

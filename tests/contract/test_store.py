@@ -2,28 +2,28 @@
 
 import asyncio
 
-from springtide.edge.store import Confirmed, LockRead, MembersRead, RecordsRead, StatusRead
-from tests.contract.stores import (
+from springtide.replicas.store import Confirmed, LockRead, MembersRead, RecordsRead, StatusRead
+from tests.support.harness.stores import (
     FREE,
     LABELS,
-    Play,
-    Site,
-    following,
-    held,
+    ScenarioRunner,
+    StoreBackend,
+    acquire_lock,
     member,
     names,
+    overwrite_status,
     record,
     repeats,
     status,
-    written,
+    watching,
 )
 
 AT_ONCE_S = 1.0
 
 
-def test_who_follows_is_told_all_that_there_is_and_that_it_is_so(play: Play) -> None:
-    async def scene(site: Site) -> None:
-        async with following(site, await site.store("chat-0")) as heard:
+def test_who_follows_is_told_all_that_there_is_and_that_it_is_so(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
+        async with watching(site, await site.store("chat-0")) as heard:
             await heard.hears(Confirmed)
 
             assert heard.all(StatusRead) == [StatusRead(status=None)]
@@ -35,9 +35,9 @@ def test_who_follows_is_told_all_that_there_is_and_that_it_is_so(play: Play) -> 
     play(scene)
 
 
-def test_what_was_told_is_confirmed_again_without_being_told_again(play: Play) -> None:
-    async def scene(site: Site) -> None:
-        async with following(site, await site.store("chat-0")) as heard:
+def test_what_was_told_is_confirmed_again_without_being_told_again(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
+        async with watching(site, await site.store("chat-0")) as heard:
             await heard.hears(Confirmed)
             mark = heard.mark
             await asyncio.sleep(2.5 * site.traits.confirm_s)
@@ -48,14 +48,14 @@ def test_what_was_told_is_confirmed_again_without_being_told_again(play: Play) -
     play(scene)
 
 
-def test_nothing_is_told_twice(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_nothing_is_told_twice(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, a) as heard, following(site, b):
+        async with watching(site, a) as heard, watching(site, b):
             await b.join(member("chat-1"))
-            lock = await held(site, b)
+            lock = await acquire_lock(site, b)
             for generation in range(1, 5):
-                await written(b, lock.token, status(generation, generation))
+                await overwrite_status(b, lock.token, status(generation, generation))
             await b.put_record(2, record("chat-1"))
             await b.join(member("chat-1", labels=LABELS))
             await heard.settles(RecordsRead, lambda read: 2 in read.records)
@@ -71,10 +71,12 @@ def test_nothing_is_told_twice(play: Play) -> None:
     play(scene)
 
 
-def test_a_follower_that_is_cancelled_ends_at_once_and_tells_nothing_more(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_follower_that_is_cancelled_ends_at_once_and_tells_nothing_more(
+    play: ScenarioRunner,
+) -> None:
+    async def scene(site: StoreBackend) -> None:
         store, other = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, store) as heard:
+        async with watching(site, store) as heard:
             await heard.hears(Confirmed)
             began_s = asyncio.get_running_loop().time()
         took_s = asyncio.get_running_loop().time() - began_s
@@ -88,10 +90,10 @@ def test_a_follower_that_is_cancelled_ends_at_once_and_tells_nothing_more(play: 
     play(scene)
 
 
-def test_a_member_is_seen_by_others_with_its_labels(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_member_is_seen_by_others_with_its_labels(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, a) as heard, following(site, b):
+        async with watching(site, a) as heard, watching(site, b):
             await a.join(member("chat-0"))
             await b.join(member("chat-1", labels=LABELS, is_target=True))
             seen = await heard.settles(
@@ -107,8 +109,8 @@ def test_a_member_is_seen_by_others_with_its_labels(play: Play) -> None:
     play(scene)
 
 
-def test_all_that_a_member_says_of_itself_is_seen(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_all_that_a_member_says_of_itself_is_seen(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         said = member(
             "chat-3",
             has_ordinal=True,
@@ -120,7 +122,7 @@ def test_all_that_a_member_says_of_itself_is_seen(play: Play) -> None:
             is_ready=True,
         )
         a, b = await site.store("chat-0"), await site.store("chat-3")
-        async with following(site, a) as heard, following(site, b):
+        async with watching(site, a) as heard, watching(site, b):
             await b.join(said)
             seen = await heard.settles(MembersRead, lambda read: "chat-3" in names(read))
 
@@ -132,13 +134,13 @@ def test_all_that_a_member_says_of_itself_is_seen(play: Play) -> None:
 
 
 def test_labels_that_change_are_seen_and_those_that_do_not_are_not_written_again(
-    play: Play,
+    play: ScenarioRunner,
 ) -> None:
     """Covers R-29."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, a) as heard, following(site, b):
+        async with watching(site, a) as heard, watching(site, b):
             await b.join(member("chat-1"))
             await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
             before = await site.writes()
@@ -155,10 +157,10 @@ def test_labels_that_change_are_seen_and_those_that_do_not_are_not_written_again
     play(scene)
 
 
-def test_a_member_that_leaves_is_not_seen_any_more(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_member_that_leaves_is_not_seen_any_more(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, a) as heard, following(site, b):
+        async with watching(site, a) as heard, watching(site, b):
             await b.join(member("chat-1", is_ready=True))
             await heard.settles(MembersRead, lambda read: any(e.is_ready for e in read.members))
             await b.leave()
@@ -168,15 +170,17 @@ def test_a_member_that_leaves_is_not_seen_any_more(play: Play) -> None:
     play(scene)
 
 
-def test_a_run_of_a_member_that_leaves_late_does_not_take_the_next_one_along(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_run_of_a_member_that_leaves_late_does_not_take_the_next_one_along(
+    play: ScenarioRunner,
+) -> None:
+    async def scene(site: StoreBackend) -> None:
         watcher = await site.store("chat-0")
         old, new = await site.store("chat-1"), await site.store("chat-1")
-        async with following(site, watcher) as heard:
-            async with following(site, old):
+        async with watching(site, watcher) as heard:
+            async with watching(site, old):
                 await old.join(member("chat-1", boot="first"))
                 await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
-            async with following(site, new):
+            async with watching(site, new):
                 await new.join(member("chat-1", boot="second"))
                 await heard.settles(
                     MembersRead, lambda read: [e.boot for e in read.members if e.id] == ["second"]
@@ -190,13 +194,13 @@ def test_a_run_of_a_member_that_leaves_late_does_not_take_the_next_one_along(pla
     play(scene)
 
 
-def test_a_member_that_dies_is_gone_while_its_record_stays(play: Play) -> None:
+def test_a_member_that_dies_is_gone_while_its_record_stays(play: ScenarioRunner) -> None:
     """F-14: no lease takes the record along."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, a) as heard:
-            async with following(site, b):
+        async with watching(site, a) as heard:
+            async with watching(site, b):
                 await b.join(member("chat-1", is_ready=True))
                 await b.put_record(2, record("chat-1"))
                 await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
@@ -209,10 +213,10 @@ def test_a_member_that_dies_is_gone_while_its_record_stays(play: Play) -> None:
     play(scene)
 
 
-def test_a_member_lives_as_long_as_it_follows(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_member_lives_as_long_as_it_follows(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, a) as heard, following(site, b):
+        async with watching(site, a) as heard, watching(site, b):
             await b.join(member("chat-1"))
             await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
             mark = heard.mark

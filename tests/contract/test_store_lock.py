@@ -4,19 +4,14 @@ import asyncio
 
 import pytest
 
-from springtide.edge.store import (
-    ABSENT,
-    Conflict,
-    FenceReason,
-    LockRead,
-)
-from tests.contract.stores import FREE, Play, Site, following, held
+from springtide.replicas.store import ABSENT, FenceReason, LockRead, StoreConflictError
+from tests.support.harness.stores import FREE, ScenarioRunner, StoreBackend, acquire_lock, watching
 
 
-def test_the_lock_is_taken_once_and_its_holder_is_told(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_the_lock_is_taken_once_and_its_holder_is_told(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, b) as heard:
+        async with watching(site, b) as heard:
             taken = [
                 await each.acquire(name, ttl_ms=site.traits.lock_ttl_ms)
                 for each, name in ((a, "chat-0"), (b, "chat-1"))
@@ -30,8 +25,8 @@ def test_the_lock_is_taken_once_and_its_holder_is_told(play: Play) -> None:
     play(scene)
 
 
-def test_of_many_that_try_at_once_one_gets_the_lock(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_of_many_that_try_at_once_one_gets_the_lock(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         stores = [await site.store(f"chat-{index}") for index in range(5)]
         taken = await asyncio.gather(
             *(
@@ -45,10 +40,10 @@ def test_of_many_that_try_at_once_one_gets_the_lock(play: Play) -> None:
     play(scene)
 
 
-def test_a_lock_that_is_renewed_outlives_its_time(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_lock_that_is_renewed_outlives_its_time(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        lock = await held(site, a)
+        lock = await acquire_lock(site, a)
         ttl_s = site.traits.lock_ttl_ms / 1000
         for _ in range(6):
             await asyncio.sleep(ttl_s / 3)
@@ -59,42 +54,46 @@ def test_a_lock_that_is_renewed_outlives_its_time(play: Play) -> None:
     play(scene)
 
 
-def test_a_lock_that_is_not_renewed_runs_out_and_its_old_holder_is_told_so(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_lock_that_is_not_renewed_runs_out_and_its_old_holder_is_told_so(
+    play: ScenarioRunner,
+) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, b) as heard:
-            first = await held(site, a)
+        async with watching(site, b) as heard:
+            first = await acquire_lock(site, a)
             await heard.settles(LockRead, lambda read: read.token == first.token)
-            second = await held(site, b, "chat-1")
+            second = await acquire_lock(site, b, "chat-1")
             await heard.settles(LockRead, lambda read: read.token == second.token)
 
-            with pytest.raises(Conflict):
+            with pytest.raises(StoreConflictError):
                 await a.renew(first.token)
             assert second.token > first.token
 
     play(scene)
 
 
-def test_a_lock_that_ran_out_cannot_be_renewed_though_nobody_took_it(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_lock_that_ran_out_cannot_be_renewed_though_nobody_took_it(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, b) as heard:
-            lock = await held(site, a)
+        async with watching(site, b) as heard:
+            lock = await acquire_lock(site, a)
             await heard.settles(LockRead, lambda read: read.token == lock.token)
             await asyncio.sleep(3 * site.traits.lock_ttl_ms / 1000)
 
-            with pytest.raises(Conflict) as caught:
+            with pytest.raises(StoreConflictError) as caught:
                 await a.renew(lock.token)
             assert caught.value.reason == FenceReason.DEPOSED
 
     play(scene)
 
 
-def test_a_lock_that_is_given_back_is_free_and_later_tokens_are_larger(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_lock_that_is_given_back_is_free_and_later_tokens_are_larger(
+    play: ScenarioRunner,
+) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, b) as heard:
-            first = await held(site, a)
+        async with watching(site, b) as heard:
+            first = await acquire_lock(site, a)
             await heard.settles(LockRead, lambda read: read.token == first.token)
             await a.release(first.token)
             await heard.settles(LockRead, lambda read: read == FREE)

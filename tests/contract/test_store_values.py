@@ -4,33 +4,33 @@ import asyncio
 
 import pytest
 
-from springtide.edge.store import (
-    Away,
+from springtide.replicas.model.values import VALUE_BYTES_MAX, VALUES_MAX, ValueFolder, ValueKey
+from springtide.replicas.store import (
     Confirmed,
-    Oversized,
     Store,
-    StoreFault,
-    Unreachable,
+    StoreError,
+    StoreLimitError,
+    StoreUnavailable,
+    StoreUnreachableError,
     ValuesRead,
 )
-from springtide.model.replicas.values import VALUE_BYTES_MAX, VALUES_MAX, Folder, ValueKey
-from tests.contract.stores import Play, Site, following, repeats
+from tests.support.harness.stores import ScenarioRunner, StoreBackend, repeats, watching
 
-ROOMS = Folder(name="rooms")
-SIBLING = Folder(name="rooms2")
-ALL = Folder(name="regions", has_target=False)
+ROOMS = ValueFolder(name="rooms")
+SIBLING = ValueFolder(name="rooms2")
+ALL = ValueFolder(name="regions", has_target=False)
 LIMIT = ValueKey(ROOMS, "eu/limit")
 
 
-def texts(read: ValuesRead, folder: Folder = ROOMS) -> dict[str, str] | None:
+def texts(read: ValuesRead, folder: ValueFolder = ROOMS) -> dict[str, str] | None:
     """Return what lies in a folder, None if it is not told."""
     return read.values.get(folder)
 
 
-def test_nothing_is_told_of_values_that_nobody_looks_at(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_nothing_is_told_of_values_that_nobody_looks_at(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with following(site, a) as heard:
+        async with watching(site, a) as heard:
             await b.put_value(LIMIT, "8")
             await heard.hears(Confirmed)
 
@@ -39,13 +39,13 @@ def test_nothing_is_told_of_values_that_nobody_looks_at(play: Play) -> None:
     play(scene)
 
 
-def test_values_are_seen_by_others_with_what_was_there_before(play: Play) -> None:
+def test_values_are_seen_by_others_with_what_was_there_before(play: ScenarioRunner) -> None:
     """Covers R-51. What is returned is a revision, and later ones are larger."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
         first = await b.put_value(ValueKey(ROOMS), "whole")
-        async with following(site, a) as heard:
+        async with watching(site, a) as heard:
             await heard.hears(Confirmed)
             a.look_at({ROOMS})
             await heard.settles(ValuesRead, lambda read: texts(read) == {"": "whole"})
@@ -60,11 +60,11 @@ def test_values_are_seen_by_others_with_what_was_there_before(play: Play) -> Non
     play(scene)
 
 
-def test_a_value_that_is_deleted_is_not_there_any_more(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_value_that_is_deleted_is_not_there_any_more(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
         a.look_at({ROOMS})
-        async with following(site, a) as heard:
+        async with watching(site, a) as heard:
             await b.put_value(LIMIT, "8")
             await heard.settles(ValuesRead, lambda read: texts(read) == {"eu/limit": "8"})
             await b.put_value(LIMIT, "")
@@ -74,12 +74,12 @@ def test_a_value_that_is_deleted_is_not_there_any_more(play: Play) -> None:
     play(scene)
 
 
-def test_folders_with_longer_names_and_other_domains_are_others(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_folders_with_longer_names_and_other_domains_are_others(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         store = await site.store("chat-0")
-        other = Folder(name="rooms", domain="matches")
+        other = ValueFolder(name="rooms", domain="matches")
         store.look_at({ROOMS, SIBLING, other})
-        async with following(site, store) as heard:
+        async with watching(site, store) as heard:
             for number, folder in enumerate((ROOMS, SIBLING, other)):
                 await store.put_value(ValueKey(folder, "a"), str(number))
             told = await heard.settles(ValuesRead, lambda read: bool(texts(read, other)))
@@ -93,12 +93,12 @@ def test_folders_with_longer_names_and_other_domains_are_others(play: Play) -> N
     play(scene)
 
 
-def test_what_is_looked_at_may_become_something_else(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_what_is_looked_at_may_become_something_else(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         store = await site.store("chat-0")
         await store.put_value(LIMIT, "8")
         await store.put_value(ValueKey(SIBLING), "2")
-        async with following(site, store) as heard:
+        async with watching(site, store) as heard:
             for folders, whole in (
                 ({ROOMS}, {ROOMS: {"eu/limit": "8"}}),
                 ({ROOMS, SIBLING}, {ROOMS: {"eu/limit": "8"}, SIBLING: {"": "2"}}),
@@ -109,23 +109,23 @@ def test_what_is_looked_at_may_become_something_else(play: Play) -> None:
             mark = heard.mark
             await heard.hears(Confirmed, since=mark)
 
-            assert heard.all(Away) == []
+            assert heard.all(StoreUnavailable) == []
 
     play(scene)
 
 
-def test_values_of_all_workloads_lie_elsewhere(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_values_of_all_workloads_lie_elsewhere(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         if not site.traits.has_leases:
             pytest.skip("not applicable: a ConfigMap of values belongs to one workload")
         store = await site.store("chat-0")
-        shared = Folder(name="regions", has_target=False)
-        store.look_at({shared, Folder(name="regions")})
-        async with following(site, store) as heard:
+        shared = ValueFolder(name="regions", has_target=False)
+        store.look_at({shared, ValueFolder(name="regions")})
+        async with watching(site, store) as heard:
             await store.put_value(ValueKey(shared), "all")
             told = await heard.settles(ValuesRead, lambda read: bool(texts(read, shared)))
 
-            assert told.values == {shared: {"": "all"}, Folder(name="regions"): {}}
+            assert told.values == {shared: {"": "all"}, ValueFolder(name="regions"): {}}
 
     play(scene)
 
@@ -136,30 +136,30 @@ def test_values_of_all_workloads_lie_elsewhere(play: Play) -> None:
         (LIMIT, "x" * (VALUE_BYTES_MAX + 1)),
         (ValueKey(ROOMS, "x" * 100), "8"),
         (ValueKey(ROOMS, "../status"), "8"),
-        (ValueKey(Folder(name="a/b")), "8"),
+        (ValueKey(ValueFolder(name="a/b")), "8"),
     ],
 )
 def test_what_is_too_long_or_has_no_name_is_not_written(
-    play: Play, key: ValueKey, text: str
+    play: ScenarioRunner, key: ValueKey, text: str
 ) -> None:
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         store = await site.store("chat-0")
         before = await site.writes()
 
-        with pytest.raises(Oversized):
+        with pytest.raises(StoreLimitError):
             await store.put_value(key, text)
         assert await site.writes() == before
 
     play(scene)
 
 
-def test_a_folder_takes_so_many_values_and_no_more(play: Play) -> None:
-    async def scene(site: Site) -> None:
+def test_a_folder_takes_so_many_values_and_no_more(play: ScenarioRunner) -> None:
+    async def scene(site: StoreBackend) -> None:
         store = await site.store("chat-0")
         for number in range(VALUES_MAX):
             await store.put_value(ValueKey(ROOMS, str(number)), "1")
 
-        with pytest.raises(Oversized, match="delete one"):
+        with pytest.raises(StoreLimitError, match="delete one"):
             await store.put_value(ValueKey(ROOMS, "more"), "1")
         await store.put_value(ValueKey(ROOMS, "0"), "2")
         await store.put_value(ValueKey(ROOMS, "1"), "")
@@ -168,13 +168,13 @@ def test_a_folder_takes_so_many_values_and_no_more(play: Play) -> None:
     play(scene)
 
 
-def test_a_value_is_told_as_it_grows_and_never_goes_back(play: Play) -> None:
+def test_a_value_is_told_as_it_grows_and_never_goes_back(play: ScenarioRunner) -> None:
     """Covers R-52."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
         a.look_at({ROOMS})
-        async with following(site, a) as heard:
+        async with watching(site, a) as heard:
             revisions = [await b.put_value(LIMIT, str(number)) for number in range(1, 10)]
             await heard.settles(ValuesRead, lambda read: texts(read) == {"eu/limit": "9"})
 
@@ -185,18 +185,20 @@ def test_a_value_is_told_as_it_grows_and_never_goes_back(play: Play) -> None:
     play(scene)
 
 
-def test_who_missed_values_that_were_forgotten_meanwhile_reads_all_anew(play: Play) -> None:
+def test_who_missed_values_that_were_forgotten_meanwhile_reads_all_anew(
+    play: ScenarioRunner,
+) -> None:
     """Covers R-52. F-19."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
         a.look_at({ROOMS})
-        async with following(site, a) as heard:
+        async with watching(site, a) as heard:
             for subkey in ("gone", "kept", "grown"):
                 await b.put_value(ValueKey(ROOMS, subkey), "1")
             await heard.settles(ValuesRead, lambda read: len(texts(read) or {}) == 3)
             await site.cut("chat-0")
-            await heard.hears(Away)
+            await heard.hears(StoreUnavailable)
             mark = heard.mark
             await b.put_value(ValueKey(ROOMS, "gone"), "")
             for number in range(2, 6):
@@ -212,13 +214,13 @@ def test_who_missed_values_that_were_forgotten_meanwhile_reads_all_anew(play: Pl
     play(scene)
 
 
-def test_a_store_that_lost_everything_tells_values_as_gone(play: Play) -> None:
+def test_a_store_that_lost_everything_tells_values_as_gone(play: ScenarioRunner) -> None:
     """F-18."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         store = await site.store("chat-0")
         store.look_at({ROOMS})
-        async with following(site, store) as heard:
+        async with watching(site, store) as heard:
             await store.put_value(LIMIT, "8")
             await heard.settles(ValuesRead, lambda read: texts(read) == {"eu/limit": "8"})
             await site.wipe()
@@ -229,14 +231,14 @@ def test_a_store_that_lost_everything_tells_values_as_gone(play: Play) -> None:
     play(scene)
 
 
-def test_a_value_that_does_not_come_through_is_not_called_written(play: Play) -> None:
+def test_a_value_that_does_not_come_through_is_not_called_written(play: ScenarioRunner) -> None:
     """Covers R-51."""
 
-    async def scene(site: Site) -> None:
+    async def scene(site: StoreBackend) -> None:
         store = await site.store("chat-0")
         await site.cut("chat-0")
 
-        with pytest.raises(Unreachable):
+        with pytest.raises(StoreUnreachableError):
             await store.put_value(LIMIT, "8")
 
     play(scene)
@@ -247,7 +249,7 @@ async def _written(store: Store, key: ValueKey, text: str) -> None:
     for _ in range(50):
         try:
             await store.put_value(key, text)
-        except StoreFault:
+        except StoreError:
             await asyncio.sleep(0.2)
         else:
             return

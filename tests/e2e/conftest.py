@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.commands import Setup
-from tests.e2e.controlplane import MISSING, ControlPlane, all_programs, control_plane
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.controlplane import MISSING, ControlPlane, all_programs, control_plane
 
-Planes = Callable[[Setup], ControlPlane]
+Planes = Callable[[PlaneOptions], ControlPlane]
 
 
 @pytest.fixture(scope="session")
@@ -26,7 +26,7 @@ def planes(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     """What starts control planes that end with the module."""
     with ExitStack() as stack:
 
-        def plane(setup: Setup) -> ControlPlane:
+        def plane(setup: PlaneOptions) -> ControlPlane:
             folder = tmp_path_factory.mktemp("control-plane")
             return stack.enter_context(control_plane(programs, folder, setup))
 

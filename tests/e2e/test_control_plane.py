@@ -5,14 +5,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.e2e.commands import Setup
 from tests.e2e.conftest import Planes
-from tests.e2e.controlplane import ControlPlane
-from tests.e2e.fleets import RunningFleet, running_fleet
-from tests.e2e.objects import NODES, PODS, a_pod, phases, readiness
-from tests.e2e.waiting import eventually
-from tests.standin.bodies import FakeNode
-from tests.standin.conduct import EXIT_CODE, RUN_S, WELL, Conduct
+from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.controlplane import ControlPlane
+from tests.e2e.support.node_fleet import RunningFleet, running_fleet
+from tests.e2e.support.objects import NODES, PODS, a_pod, phases, readiness
+from tests.support.fakes.kubernetes.api_objects import FakeNode
+from tests.support.fakes.kubernetes.behavior import EXIT_CODE, HEALTHY, RUN_S, NodeBehavior
+from tests.support.harness.polling import eventually
 from tools.controlplane.build import KUBERNETES
 
 NAMES = [f"node-{number:02}" for number in range(50)]
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.timeout(240)
 @pytest.fixture(scope="module")
 def plane(planes: Planes) -> ControlPlane:
     """A whole control plane that is quick to give up on a node."""
-    return planes(Setup(has_controllers=True, grace_s=TAKEN_AFTER_S))
+    return planes(PlaneOptions(has_controllers=True, grace_s=TAKEN_AFTER_S))
 
 
 @pytest.fixture(scope="module")
@@ -98,10 +98,10 @@ def test_a_pod_that_is_deleted_goes_when_its_kubelet_lets_it(
 
 
 def test_a_silent_node_is_given_up_and_taken_back(plane: ControlPlane, nodes: RunningFleet) -> None:
-    nodes.order("node-07", Conduct(is_silent=True))
+    nodes.order("node-07", NodeBehavior(is_silent=True))
 
     given_up = eventually(lambda: readiness(plane), lambda found: found["node-07"] != "True")
-    nodes.order("node-07", WELL)
+    nodes.order("node-07", HEALTHY)
     taken_back = eventually(lambda: readiness(plane), lambda found: found["node-07"] == "True")
 
     assert given_up["node-07"] == "Unknown"

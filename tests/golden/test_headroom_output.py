@@ -6,9 +6,9 @@ from typing import Final
 import click
 import pytest
 
-from springtide.cli import headroom_chart
-from springtide.cli.headroom_answer import Question, answered
-from springtide.cli.headroom_table import Style, Times, render
+from springtide.cli.headroom import chart as headroom_chart
+from springtide.cli.headroom.run import HeadroomArgs, build_report
+from springtide.cli.headroom.table import HeadroomStyle, HeadroomTimings, render
 from springtide.cli.main import run
 from tests.golden.expected import ROOT, assert_golden, without_timings
 
@@ -48,18 +48,18 @@ def test_other_examples_print_their_recorded_answer(
 
 @pytest.mark.parametrize("width", [80, 160])
 def test_a_terminal_shows_the_recorded_answer_with_its_chart(width: int) -> None:
-    question = Question(
+    question = HeadroomArgs(
         paths=(str(EXAMPLES / "warm-group"),),
         asks_max=10,
         node_policy="binpack",
         device_policy="spread",
     )
 
-    report, _ = answered(question)
+    report, _ = build_report(question)
 
-    chart = headroom_chart.drawn(report, width=width)
-    times = Times(reading_s=0.0, answering_s=0.0)
-    text = click.unstyle(render(report, times, Style(width=width), chart=chart))
+    chart = headroom_chart.render(report, width=width)
+    times = HeadroomTimings(reading_s=0.0, answering_s=0.0)
+    text = click.unstyle(render(report, times, HeadroomStyle(width=width), chart=chart))
     assert_golden(GOLDEN / f"warm-group.{width}.txt", f"{text}\n")
     assert max(map(len, text.splitlines())) <= width
 

@@ -5,12 +5,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from springtide.apps.manifests.alerts import Scope
-from springtide.apps.manifests.rules import rule_file
-from springtide.cli import formats
 from springtide.cli.main import run
+from springtide.cli.output import formats
+from springtide.replicas.apps.manifests.alerts import AlertScope, rule_file
 from tests.golden.expected import ROOT, assert_golden
-from tests.manifesting import Json, configuration, workload
+from tests.support.builders.replica_manifests import Json, configuration, workload
 
 GOLDEN = Path(__file__).resolve().parent / "manifest"
 RULES = ROOT / "deploy" / "alerts" / "replicas.yaml"
@@ -59,6 +58,6 @@ def test_objects_are_printed_as_recorded(
 
 
 def test_the_rules_of_all_workloads_are_as_recorded() -> None:
-    text = formats.as_documents((rule_file(Scope()),), "yaml")
+    text = formats.as_documents((rule_file(AlertScope()),), "yaml")
 
     assert_golden(RULES, f"{HEADER}{text}\n")

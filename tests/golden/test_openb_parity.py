@@ -7,10 +7,17 @@ from typing import NamedTuple
 
 import pytest
 
-from springtide.engine.trace import Chance, Placed, Replay, Run, Stream, Workload
+from springtide.engine.trace import (
+    RandomStream,
+    SplitMix64,
+    TraceAssignment,
+    TraceReplay,
+    TraceRun,
+    TraceWorkload,
+)
 from springtide.engine.trace.metrics import allocation_pct
 from springtide.policies.published import PUBLISHED
-from tests.traces import openb_placements, openb_recorded
+from tests.support.builders.traces import openb_placements, openb_recorded
 
 
 class Row(NamedTuple):
@@ -37,7 +44,7 @@ ROWS = [
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.pods}-{row.policy}")
 def test_every_placement_and_every_printed_figure_is_the_published_one(row: Row) -> None:
     workload = openb_recorded(row.pods)
-    replay = Replay(workload, PUBLISHED[row.policy], rng=Chance(42, Stream.POLICY))
+    replay = TraceReplay(workload, PUBLISHED[row.policy], rng=SplitMix64(42, RandomStream.POLICY))
 
     placed = [replay.place() for _ in range(len(workload.arrivals))]
 
@@ -45,15 +52,15 @@ def test_every_placement_and_every_printed_figure_is_the_published_one(row: Row)
     assert_figures(replay.run(), row)
 
 
-def recorded_placements(workload: Workload, row: Row) -> list[Placed]:
+def recorded_placements(workload: TraceWorkload, row: Row) -> list[TraceAssignment]:
     rows = {node.name: index for index, node in enumerate(workload.nodes)}
     return [
-        Placed(-1, ()) if each is None else Placed(rows[each.node], each.gpus)
+        TraceAssignment(-1, ()) if each is None else TraceAssignment(rows[each.node], each.gpus)
         for each in openb_placements(row.pods, row.policy.replace("-", "_"))
     ]
 
 
-def assert_figures(run: Run, row: Row) -> None:
+def assert_figures(run: TraceRun, row: Row) -> None:
     idle_milli = run.capacity.gpu_milli - run.used_milli[-1]
     allocation = allocation_pct(run)[[90, 95, 100, 110, 120, 130]]
     assert tuple(allocation.round(2).tolist()) == row.allocation_pct

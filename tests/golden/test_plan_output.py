@@ -6,19 +6,19 @@ from pathlib import Path
 import click
 import pytest
 
-from springtide.apps.planner import Request
-from springtide.apps.planner import run as plan
-from springtide.cli import plan_table
+from springtide.apps.plan import PlanRequest
+from springtide.apps.plan import run as plan
 from springtide.cli.main import run
+from springtide.cli.plan import table
 from springtide.edge.files import read
 from springtide.edge.machine import SeededRng
 from springtide.wire.documents import decode
 from tests.golden.expected import ROOT, assert_golden, without_timings
-from tests.world import FixedClock
+from tests.support.fakes.clock import FixedClock
 
 EXAMPLES = ROOT / "examples"
 GOLDEN = Path(__file__).resolve().parent / "plan"
-TIMES = plan_table.Times(reading_s=0, planning_s=0)
+TIMES = table.CommandTimings(reading_s=0, planning_s=0)
 # Where the answer is no; every other example ends with 0.
 UNSATISFIED = {
     "warm-group",
@@ -69,7 +69,7 @@ def test_the_other_formats_print_their_recorded_answer(
 @pytest.mark.parametrize("example", FOLDERS)
 def test_every_example_is_planned_for_in_its_recorded_words(example: str, width: int) -> None:
     found = decode(read((str(FOLDERS[example]),), BytesIO()))
-    report = plan(found, Request(), clock=FixedClock(), rng=SeededRng(0))
+    report = plan(found, PlanRequest(), clock=FixedClock(), rng=SeededRng(0))
 
-    printed = click.unstyle(plan_table.render(report, TIMES, plan_table.Style(width=width)))
+    printed = click.unstyle(table.render(report, TIMES, table.TableStyle(width=width)))
     assert_golden(GOLDEN / f"{example}.{width}.txt", f"{printed}\n")

@@ -7,8 +7,8 @@ import click
 import pytest
 
 from springtide.cli.main import run
-from springtide.cli.replay_answer import Question, answered
-from springtide.cli.replay_table import Style, Times, render
+from springtide.cli.replay.run import ReplayArgs, build_report
+from springtide.cli.replay.table import ReplayStyle, ReplayTimings, render
 from tests.golden.expected import ROOT, assert_golden, without_timings
 
 EXAMPLES: Final = ROOT / "examples"
@@ -57,11 +57,11 @@ def test_other_examples_print_their_recorded_answer(
 def test_a_terminal_shows_the_recorded_answer(
     example: str, policy: str, against: str, width: int
 ) -> None:
-    question = Question(paths=(str(EXAMPLES / example),), policy=policy, against=against)
+    question = ReplayArgs(paths=(str(EXAMPLES / example),), policy=policy, against=against)
 
-    report, _ = answered(question)
+    report, _ = build_report(question)
 
-    times = Times(reading_s=0.0, replaying_s=0.0)
-    text = click.unstyle(render(report, times, Style(width=width)))
+    times = ReplayTimings(reading_s=0.0, replaying_s=0.0)
+    text = click.unstyle(render(report, times, ReplayStyle(width=width)))
     assert_golden(GOLDEN / f"{example}.{width}.txt", f"{text}\n")
     assert max(map(len, text.splitlines())) <= width

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from springtide.apps.snapshot import Choices, run
+from springtide.apps.snapshot import SnapshotOptions, run
 from springtide.edge import files
 from tests.golden.expected import ROOT, assert_golden
 
@@ -17,6 +17,6 @@ GOLDEN = Path(__file__).resolve().parent / "snapshot"
 def test_a_snapshot_is_written_as_recorded(name: str, key: bytes | None) -> None:
     sources = files.read([str(EXAMPLE)], stdin=io.BytesIO())
 
-    snapshot = run(sources, Choices(key=key))
+    snapshot = run(sources, SnapshotOptions(key=key))
 
     assert_golden(GOLDEN / f"{name}.json", snapshot.data.decode())

@@ -5,19 +5,20 @@ from io import BytesIO
 import click
 import pytest
 
-from springtide.apps.why import Request, run
-from springtide.apps.why.asked import Names
-from springtide.cli import main, why_table
-from springtide.cli.plan_table import Style, Times
+from springtide.apps.why import WhyRequest, run
+from springtide.apps.why.pod_selection import PodSelection
+from springtide.cli import main
+from springtide.cli.plan.table import CommandTimings, TableStyle
+from springtide.cli.why import table as why_table
 from springtide.edge.files import read
 from springtide.wire.documents import decode
 from tests.golden.expected import ROOT, assert_golden, without_timings
 from tests.golden.test_plan_output import FOLDERS
-from tests.world import FixedClock
+from tests.support.fakes.clock import FixedClock
 
 GOLDEN = ROOT / "tests" / "golden" / "why"
 WARM = FOLDERS["warm-group"]
-TIMES = Times(reading_s=0, planning_s=0)
+TIMES = CommandTimings(reading_s=0, planning_s=0)
 
 
 def table(
@@ -25,9 +26,9 @@ def table(
 ) -> str:
     """Return the answer about an example as a terminal of a width shows it, but for colours."""
     found = decode(read((str(FOLDERS[example]),), BytesIO()))
-    request = Request(names=Names(pods=pods), tells_all_nodes=has_all_nodes)
+    request = WhyRequest(names=PodSelection(pods=pods), tells_all_nodes=has_all_nodes)
     report = run(found, request, clock=FixedClock())
-    return click.unstyle(why_table.render(report, TIMES, Style(width=width))) + "\n"
+    return click.unstyle(why_table.render(report, TIMES, TableStyle(width=width))) + "\n"
 
 
 @pytest.mark.parametrize("width", [80, 160])

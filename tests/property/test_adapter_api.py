@@ -22,7 +22,7 @@ from schemathesis.specs.openapi.checks import (
     unsupported_method,
 )
 
-from springtide.apps.adapter.endpoints import (
+from springtide.replicas.apps.adapter.endpoints import (
     CUSTOM_ENDPOINTS,
     EXTERNAL_ENDPOINTS,
     HEALTHZ,
@@ -30,8 +30,16 @@ from springtide.apps.adapter.endpoints import (
     openapi,
 )
 from springtide.wire.openapi import Endpoint
-from tests.adapting import FRONT, Authority, E, S, Standing, adapting, value_path
-from tests.promapi import PromApi, prometheus
+from tests.support.fakes.prometheus_api import FakePrometheus, prometheus
+from tests.support.harness.adapter import (
+    FRONT,
+    E,
+    FakeAuthApi,
+    RunningAdapter,
+    S,
+    running_adapter,
+    value_path,
+)
 
 EXAMPLES = 20
 SECONDS_MAX = 10.0
@@ -52,19 +60,19 @@ class Served:
         self.front = folder / "front.pem"
         self.authority_file = folder / "serving-ca.pem"
         self._folder = folder
-        self._authority = Authority()
+        self._authority = FakeAuthApi()
         self._authority.scale("chat", replicas=1, running=1)
         self._loop = asyncio.new_event_loop()
         self._ready, self._end = threading.Event(), asyncio.Event()
-        self.standing: Standing | None = None
+        self.standing: RunningAdapter | None = None
 
-    def run(self, api: PromApi) -> None:
+    def run(self, api: FakePrometheus) -> None:
         """Run it until it is ended."""
         self._loop.run_until_complete(self._run(api))
         self._loop.close()
 
-    async def _run(self, api: PromApi) -> None:
-        async with adapting(
+    async def _run(self, api: FakePrometheus) -> None:
+        async with running_adapter(
             self._folder, self._authority, api, serves_custom_metrics=True
         ) as found:
             pair = self._authority.front_ca.issue_cert("front.test", common_name=FRONT)

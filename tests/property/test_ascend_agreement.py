@@ -8,20 +8,20 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from springtide.engine.devices.score import ScoreWeights
 from springtide.engine.devices.standard_request import ChipRequest, ChipRequests
-from springtide.engine.placement.score import Weights
-from springtide.model.device import Allocation, Device, Inventory, Share
+from springtide.model.device import Allocation, Device, DeviceShare, Inventory
 from springtide.model.device_columns import DeviceColumns
-from springtide.model.refusal import Refusal
-from springtide.vendors.ascend import FAMILY, AscendAsk
-from springtide.vendors.ascend.ask import needs_pairs
+from springtide.model.rejection import Rejection
+from springtide.vendors.ascend import FAMILY, AscendPodRequest
 from springtide.vendors.ascend.config import DEFAULT_CHIPS
-from tests.reference import ascend as reference
+from springtide.vendors.ascend.request import needs_pairs
+from tests.support.reference import ascend as reference
 
 CHIPS = {chip.word: chip for chip in DEFAULT_CHIPS}
 WORDS = ("Ascend910B4", "Ascend910C", "Ascend310P")
 POLICIES = ("spread", "binpack", "mutex", "binpack,mutex")
-Made = tuple[Inventory, list[Share]]
+Made = tuple[Inventory, list[DeviceShare]]
 
 ids = st.none() | st.lists(st.sampled_from("abcdef"), min_size=1, max_size=3).map(tuple)
 
@@ -45,16 +45,16 @@ def containers(draw: st.DrawFn) -> ChipRequests | None:
 
 
 @st.composite
-def asks(draw: st.DrawFn) -> AscendAsk:
+def asks(draw: st.DrawFn) -> AscendPodRequest:
     wanted = draw(st.lists(containers(), min_size=1, max_size=3).filter(any))
     init_count = draw(st.integers(0, len(wanted)))
-    return AscendAsk(
+    return AscendPodRequest(
         requests=tuple(wanted),
         init_count=init_count,
         sidecars=tuple(at for at in range(init_count) if wanted[at] and draw(st.booleans())),
         node_policy=draw(st.sampled_from(["binpack", "spread"])),
         device_policy=draw(st.sampled_from(POLICIES)),
-        weights=draw(st.sampled_from([Weights(), Weights(memory=3)])),
+        weights=draw(st.sampled_from([ScoreWeights(), ScoreWeights(memory=3)])),
         numa_bind=draw(st.booleans()),
         is_soft=draw(st.integers(0, 3)) == 0,
     )
@@ -88,8 +88,8 @@ def nodes(draw: st.DrawFn) -> Made:
 
 
 @st.composite
-def shares(draw: st.DrawFn, position: int) -> Share:
-    return Share(
+def shares(draw: st.DrawFn, position: int) -> DeviceShare:
+    return DeviceShare(
         position=position,
         slots=draw(st.sampled_from([0, 1, 3])),
         memory_mib=draw(st.sampled_from([0, 8192, 32768])),
@@ -106,7 +106,7 @@ def columns_of(made: list[Made]) -> DeviceColumns:
 
 
 @given(st.lists(nodes(), min_size=1, max_size=4), asks())
-def test_vector_and_exact_verdicts_agree(made: list[Made], ask: AscendAsk) -> None:
+def test_vector_and_exact_verdicts_agree(made: list[Made], ask: AscendPodRequest) -> None:
     columns = columns_of(made)
 
     verdicts = FAMILY.evaluate(ask, columns, np.arange(len(made)))
@@ -122,14 +122,14 @@ def test_vector_and_exact_verdicts_agree(made: list[Made], ask: AscendAsk) -> No
             assert FAMILY.refusal(ask, verdicts.codes[row]) == answer
 
 
-def scores(ask: AscendAsk, columns: DeviceColumns, rows: list[int]) -> list[float]:
+def scores(ask: AscendPodRequest, columns: DeviceColumns, rows: list[int]) -> list[float]:
     loads = columns.load.take(rows)
     found: list[float] = FAMILY.scores(ask, columns, np.array(rows), loads=loads).tolist()
     return found
 
 
 @given(nodes(), asks())
-def test_a_row_is_judged_alike_alone_and_among_others(made: Made, ask: AscendAsk) -> None:
+def test_a_row_is_judged_alike_alone_and_among_others(made: Made, ask: AscendPodRequest) -> None:
     columns = columns_of([made, made, made])
 
     alone = FAMILY.evaluate(ask, columns, np.array([1]))
@@ -141,14 +141,14 @@ def test_a_row_is_judged_alike_alone_and_among_others(made: Made, ask: AscendAsk
 
 
 @given(nodes(), asks())
-def test_placements_equal_a_naive_reference(made: Made, ask: AscendAsk) -> None:
+def test_placements_equal_a_naive_reference(made: Made, ask: AscendPodRequest) -> None:
     view = columns_of([made]).view(0)
     assert view is not None
 
     expected = reference.verdict(ask, view)
 
     answer = FAMILY.place(ask, view)
-    if isinstance(answer, Refusal):
+    if isinstance(answer, Rejection):
         assert answer.text == expected
         return
     given_to = [
@@ -159,12 +159,12 @@ def test_placements_equal_a_naive_reference(made: Made, ask: AscendAsk) -> None:
 
 
 @given(nodes(), asks())
-def test_a_placement_takes_no_more_than_is_there(made: Made, ask: AscendAsk) -> None:
+def test_a_placement_takes_no_more_than_is_there(made: Made, ask: AscendPodRequest) -> None:
     view = columns_of([made]).view(0)
     assert view is not None
     answer = FAMILY.place(ask, view)
 
-    if isinstance(answer, Refusal):
+    if isinstance(answer, Rejection):
         assert answer.reasons
         return
     after = view.plus(FAMILY.shares(answer, view.inventory))
@@ -174,7 +174,9 @@ def test_a_placement_takes_no_more_than_is_there(made: Made, ask: AscendAsk) -> 
 
 
 @given(nodes(), asks())
-def test_chips_that_form_modules_are_given_in_whole_modules(made: Made, ask: AscendAsk) -> None:
+def test_chips_that_form_modules_are_given_in_whole_modules(
+    made: Made, ask: AscendPodRequest
+) -> None:
     view = columns_of([made]).view(0)
     assert view is not None
     index_of = {device.id: device.index for device in view.inventory.devices}
@@ -194,7 +196,9 @@ def test_chips_that_form_modules_are_given_in_whole_modules(made: Made, ask: Asc
 
 @settings(max_examples=300)
 @given(nodes(), asks())
-def test_columns_are_filled_as_by_one_pod_after_the_other(made: Made, ask: AscendAsk) -> None:
+def test_columns_are_filled_as_by_one_pod_after_the_other(
+    made: Made, ask: AscendPodRequest
+) -> None:
     columns = columns_of([made])
     view = columns.view(0)
     assert view is not None

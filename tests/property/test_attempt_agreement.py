@@ -8,21 +8,21 @@ from msgspec.structs import replace
 
 from springtide.base.selectors import label_selector
 from springtide.base.taints import Taint
-from springtide.engine.attempt import Attempt, Setting, attempt
-from springtide.engine.framework.ask import ask_of
-from springtide.engine.framework.framework import Framework
-from springtide.engine.framework.nominated import Nominations, Nominee
-from springtide.engine.placement.classes import standing_holding
-from springtide.engine.preemption import Evictable, Residents
+from springtide.engine.placement.classes import bound_holding
+from springtide.engine.scheduler.attempt import AttemptContext, SchedulingAttempt, try_schedule
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.engine.scheduler.framework.nominated import NominatedPod, NominatedPods
+from springtide.engine.scheduler.framework.pod_info import build_pod_info
+from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.ledger import Ledger
-from springtide.model.neighbours import AffinityTerm, Neighbours, SpreadConstraint
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, HostPort, Pod, PodSpec
-from springtide.model.presence import standing
-from tests.builders import resources
-from tests.reference import attempt as reference
+from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints, SpreadConstraint
+from springtide.model.pod_label_index import to_indexed_pod
+from tests.support.builders.records import resources
+from tests.support.reference import attempt as reference
 
 NAMES = [f"n{index}" for index in range(4)]
 PRIORITIES = st.sampled_from([0, 0, 10, 100, 1000])
@@ -30,8 +30,8 @@ APPS = st.sampled_from(["a", "b"])
 KEYS = st.sampled_from(["zone", HOSTNAME_LABEL])
 SELECTORS = st.builds(lambda app: label_selector({"app": app}), APPS)
 TERMS = st.builds(AffinityTerm, topology_key=KEYS, selector=SELECTORS)
-OWN = st.just(Neighbours()) | st.builds(
-    Neighbours,
+OWN = st.just(InterPodConstraints()) | st.builds(
+    InterPodConstraints,
     affinity=st.lists(TERMS, max_size=1).map(tuple),
     anti_affinity=st.lists(TERMS, max_size=1).map(tuple),
     spread=st.lists(
@@ -61,7 +61,7 @@ BUDGETS = st.builds(
 
 
 @st.composite
-def specs(draw: st.DrawFn, neighbours: st.SearchStrategy[Neighbours]) -> PodSpec:
+def specs(draw: st.DrawFn, neighbours: st.SearchStrategy[InterPodConstraints]) -> PodSpec:
     """Draw what a pod asks."""
     return PodSpec(
         containers=(draw(CONTAINERS),), priority=draw(PRIORITIES), neighbours=draw(neighbours)
@@ -69,7 +69,7 @@ def specs(draw: st.DrawFn, neighbours: st.SearchStrategy[Neighbours]) -> PodSpec
 
 
 @st.composite
-def pods(draw: st.DrawFn, name: str, neighbours: st.SearchStrategy[Neighbours]) -> Pod:
+def pods(draw: st.DrawFn, name: str, neighbours: st.SearchStrategy[InterPodConstraints]) -> Pod:
     """Draw a pod."""
     return Pod(
         namespace="default",
@@ -82,11 +82,11 @@ def pods(draw: st.DrawFn, name: str, neighbours: st.SearchStrategy[Neighbours]) 
 
 
 @st.composite
-def clusters(draw: st.DrawFn) -> reference.Cluster:
+def clusters(draw: st.DrawFn) -> reference.AttemptInput:
     """Draw a few full nodes."""
     nodes = [_node(draw, name) for name in NAMES[: draw(st.integers(1, 3))]]
     places = st.sampled_from(nodes).map(lambda node: node.name)
-    alone = st.just(Neighbours())
+    alone = st.just(InterPodConstraints())
     running = [
         replace(
             draw(pods(f"p{index}", alone)),
@@ -100,7 +100,9 @@ def clusters(draw: st.DrawFn) -> reference.Cluster:
         for index in range(draw(st.integers(0, 2)))
     ]
     budgets = draw(st.lists(BUDGETS, max_size=2, unique_by=lambda budget: budget.key))
-    return reference.Cluster(nodes=nodes, running=running, nominated=nominated, budgets=budgets)
+    return reference.AttemptInput(
+        nodes=nodes, running=running, nominated=nominated, budgets=budgets
+    )
 
 
 def _node(draw: st.DrawFn, name: str) -> Node:
@@ -129,31 +131,31 @@ def pending(draw: st.DrawFn) -> Pod:
     )
 
 
-def made(pod: Pod, cluster: reference.Cluster) -> tuple[Attempt, Ledger]:
+def made(pod: Pod, cluster: reference.AttemptInput) -> tuple[SchedulingAttempt, Ledger]:
     """Return our attempt, and the ledger that it was made on."""
     ledger = Ledger()
     for node in cluster.nodes:
         ledger.add_node(node)
     for each in cluster.running:
         row = ledger.rows[each.node_name]
-        ledger.hold(standing_holding(each, row, presence=standing(each)))
-    setting = Setting(
+        ledger.hold(bound_holding(each, row, presence=to_indexed_pod(each)))
+    setting = AttemptContext(
         overlay=Overlay(ledger),
         framework=Framework(cluster.config),
-        nominations=Nominations(_nominees(cluster.nominated, ledger)),
-        evictable=Evictable(
-            residents=Residents((ledger.rows[each.node_name], each) for each in cluster.running),
+        nominations=NominatedPods(_nominees(cluster.nominated, ledger)),
+        evictable=EvictablePods(
+            residents=PodsByNode((ledger.rows[each.node_name], each) for each in cluster.running),
             budgets=tuple(cluster.budgets),
         ),
     )
-    return attempt(pod, ask_of(pod, with_identity=True), setting), ledger
+    return try_schedule(pod, build_pod_info(pod, with_identity=True), setting), ledger
 
 
-def _nominees(waiting: Sequence[Pod], ledger: Ledger) -> list[Nominee]:
+def _nominees(waiting: Sequence[Pod], ledger: Ledger) -> list[NominatedPod]:
     return [
-        Nominee(
+        NominatedPod(
             each,
-            standing_holding(each, ledger.rows[each.nominated_node], presence=standing(each)),
+            bound_holding(each, ledger.rows[each.nominated_node], presence=to_indexed_pod(each)),
         )
         for each in waiting
     ]
@@ -161,7 +163,7 @@ def _nominees(waiting: Sequence[Pod], ledger: Ledger) -> list[Nominee]:
 
 @settings(max_examples=150)
 @given(clusters(), pending())
-def test_an_attempt_says_what_the_plain_one_says(cluster: reference.Cluster, pod: Pod) -> None:
+def test_an_attempt_says_what_the_plain_one_says(cluster: reference.AttemptInput, pod: Pod) -> None:
     expected = reference.statuses(pod, cluster)
 
     ours, ledger = made(pod, cluster)

@@ -11,20 +11,25 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from springtide.engine.framework.ask import ask_of
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.framework.rule import Ready, Rule, Skipped, selection
-from springtide.engine.placement.classes import Classifier, PodClass, standing_holding
-from springtide.engine.placement.placing import holding
+from springtide.engine.placement.classes import PodClass, PodClassifier, bound_holding
+from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.table import FITS
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.engine.scheduler.framework.interface import (
+    FilterPlugin,
+    PreFilterSkip,
+    PreFilterSuccess,
+    select_rows,
+)
+from springtide.engine.scheduler.framework.pod_info import build_pod_info
 from springtide.model.ledger import Ledger
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.presence import standing
-from tests.reference import framework as reference
-from tests.worlds import KEYS, NAMESPACES, World, world
+from springtide.model.pod_label_index import to_indexed_pod
+from tests.property.random_clusters import KEYS, NAMESPACES, RandomCluster, random_cluster
+from tests.support.reference import framework as reference
 
 RULES = (
     "NodeName",
@@ -47,11 +52,11 @@ NODES, RUNNING = 300, 3000
 class Twin:
     """One cluster twice: as an overlay with its tables, and as plain lists with their history."""
 
-    def __init__(self, drawn: World) -> None:
+    def __init__(self, drawn: RandomCluster) -> None:
         self.storage = drawn.storage
         self.overlay = Overlay(ledger_of(drawn.nodes, drawn.running))
-        self.tables = Tables(self.overlay.ledger, Framework(CONFIG, drawn.storage), {})
-        self.classify = Classifier({}, keys=KEYS).classify
+        self.tables = ClassTables(self.overlay.ledger, Framework(CONFIG, drawn.storage), {})
+        self.classify = PodClassifier({}, keys=KEYS).classify
         self._states: list[tuple[list[Node], dict[str, Pod]]] = [
             (list(drawn.nodes), {each.uid: each for each in drawn.running})
         ]
@@ -93,7 +98,7 @@ class Twin:
         pod_class = self.classify(pod)
         found = self.tables.first_fit(pod_class, self.tables.candidates(pod_class))
         if found is not None and pod.uid not in self.running:
-            self.overlay.hold(holding(pod.uid, pod_class, found))
+            self.overlay.hold(holding_of(pod.uid, pod_class, found))
             self.running[pod.uid] = replace(pod, node_name=self.nodes[found.row].name)
 
     def release(self, uid: str) -> None:
@@ -117,11 +122,11 @@ class Twin:
             pod, self.nodes, running, CONFIG, namespaces=NAMESPACES, storage=self.storage
         )
 
-    def told_of_all(self, drawn: World) -> list[dict[str, reference.Status | None]]:
+    def told_of_all(self, drawn: RandomCluster) -> list[dict[str, reference.Status | None]]:
         """Return what the tables say of every node to every kind of pod."""
         return [self.told(pod) for pod in drawn.pending]
 
-    def expected_of_all(self, drawn: World) -> list[dict[str, reference.Status | None]]:
+    def expected_of_all(self, drawn: RandomCluster) -> list[dict[str, reference.Status | None]]:
         """Return what the plain rules say of every node to every kind of pod."""
         return [self.expected(pod) for pod in drawn.pending]
 
@@ -136,14 +141,18 @@ def ledger_of(nodes: Sequence[Node], running: Sequence[Pod]) -> Ledger:
     for node in nodes:
         ledger.add_node(node)
     rows = [(each, ledger.rows[each.node_name]) for each in running]
-    ledger.hold_all([standing_holding(pod, row, presence=standing(pod, KEYS)) for pod, row in rows])
+    ledger.hold_all(
+        [bound_holding(pod, row, presence=to_indexed_pod(pod, KEYS)) for pod, row in rows]
+    )
     return ledger
 
 
 STEPS = ("fork", "revert", "commit", "add", "like", "place", "place", "place", "release")
 
 
-def happen(twin: Twin, drawn: World, rng: random.Random, steps: Sequence[str] = STEPS) -> None:
+def happen(
+    twin: Twin, drawn: RandomCluster, rng: random.Random, steps: Sequence[str] = STEPS
+) -> None:
     """Let one of these things happen in the cluster."""
     match rng.choice(steps):
         case "fork":
@@ -167,7 +176,7 @@ def happen(twin: Twin, drawn: World, rng: random.Random, steps: Sequence[str] = 
 
 @pytest.mark.parametrize("seed", range(4))
 def test_tables_say_after_every_step_what_the_plain_rules_say(seed: int) -> None:
-    drawn, rng = world(seed, nodes=NODES, running=RUNNING), random.Random(seed)
+    drawn, rng = random_cluster(seed, nodes=NODES, running=RUNNING), random.Random(seed)
     twin = Twin(drawn)
     asked = rng.sample(drawn.pending, 6)
 
@@ -180,7 +189,7 @@ def test_tables_say_after_every_step_what_the_plain_rules_say(seed: int) -> None
 
 
 def test_every_class_is_followed_through_forks_and_reverts() -> None:
-    drawn, rng = world(9, nodes=120, running=600), random.Random(9)
+    drawn, rng = random_cluster(9, nodes=120, running=600), random.Random(9)
     twin = Twin(drawn)
     before = twin.told_of_all(drawn)
     twin.fork()
@@ -203,7 +212,7 @@ def test_every_class_is_followed_through_forks_and_reverts() -> None:
 
 @pytest.mark.parametrize("seed", range(10, 13))
 def test_each_rule_alone_says_what_the_plain_one_says(seed: int) -> None:
-    drawn = world(seed, nodes=NODES, running=RUNNING)
+    drawn = random_cluster(seed, nodes=NODES, running=RUNNING)
     ledger = ledger_of(drawn.nodes, drawn.running)
     rules = {rule.name: rule for rule in Framework(CONFIG, drawn.storage).rules}
 
@@ -216,14 +225,14 @@ def test_each_rule_alone_says_what_the_plain_one_says(seed: int) -> None:
         assert ours == expected
 
 
-def said(rule: Rule, pod: Pod, ledger: Ledger) -> Iterator[reference.Status | None]:
+def said(rule: FilterPlugin, pod: Pod, ledger: Ledger) -> Iterator[reference.Status | None]:
     """Yield what a rule says alone, row by row."""
-    prepared = rule.prepare(ask_of(pod, with_identity=True), ledger)
-    if isinstance(prepared, Skipped):
+    prepared = rule.prepare(build_pod_info(pod, with_identity=True), ledger)
+    if isinstance(prepared, PreFilterSkip):
         yield from [None] * ledger.count
         return
-    assert isinstance(prepared, Ready)
-    outcome = prepared.check.evaluate(ledger, selection(np.arange(ledger.count)))
+    assert isinstance(prepared, PreFilterSuccess)
+    outcome = prepared.check.evaluate(ledger, select_rows(np.arange(ledger.count)))
     for row in range(ledger.count):
         if outcome is None or not outcome.refused[row]:
             yield None

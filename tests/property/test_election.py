@@ -13,24 +13,24 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from springtide.engine.election import (
-    Command,
-    Election,
-    Event,
-    Finished,
+    CandidateState,
+    ElectionCommand,
+    ElectionConfig,
+    ElectionEvent,
+    ElectionFinished,
+    ElectionStopped,
+    ElectionTick,
     LeaseRead,
+    LeaseRequestFailed,
     LeaseSeen,
-    LeaseUnknown,
     LeaseWritten,
-    Led,
-    Lost,
     ReadLease,
-    Standing,
-    Stopped,
-    Tick,
-    WakeAt,
+    ScheduleTick,
+    StartedLeading,
+    StoppedLeading,
     WriteLease,
 )
-from springtide.engine.election.standing import step
+from springtide.engine.election.candidate import step
 from springtide.model.lease import Lease
 
 HEALTHY_S = 60.0
@@ -104,14 +104,14 @@ class Candidate:
     """A process: its state, and a shell that performs what it asks."""
 
     def __init__(self, world: World, identity: str, offset_s: float) -> None:
-        self.election = Election(namespace="n", name="office", identity=identity)
-        self.state = Standing()
+        self.election = ElectionConfig(namespace="n", name="office", identity=identity)
+        self.state = CandidateState()
         self.is_running = True
         self.is_finished = False
-        self.told: list[Led | Lost] = []
+        self.told: list[StartedLeading | StoppedLeading] = []
         self._world = world
         self._offset_s = offset_s
-        world.at(0.0, lambda: self.hear(Tick(self.now_s)))
+        world.at(0.0, lambda: self.hear(ElectionTick(self.now_s)))
 
     @property
     def now_s(self) -> float:
@@ -123,37 +123,37 @@ class Candidate:
         """Return whether we would act as the leader now."""
         return self.is_running and self.state.is_leading(self.election, self.now_s)
 
-    def hear(self, event: Event) -> None:
+    def hear(self, event: ElectionEvent) -> None:
         """Fold an event, and perform what follows."""
         if self.is_running:
             self.state, commands = step(self.election, self.state, event)
             for command in commands:
                 self._perform(command)
 
-    def _perform(self, command: Command) -> None:
+    def _perform(self, command: ElectionCommand) -> None:
         match command:
             case ReadLease(within_s):
                 self._ask(within_s, lambda: LeaseRead(self._world.read(), 0.0))
             case WriteLease(lease=lease, within_s=within_s):
                 self._ask(within_s, lambda: self._write(lease))
-            case WakeAt(at_s):
+            case ScheduleTick(at_s):
                 at_s -= self._offset_s
-                self._world.at(at_s, lambda: self.hear(Tick(self.now_s)))
-            case Led() | Lost():
-                assert type(command) is not type(self.told[-1] if self.told else Lost(""))
+                self._world.at(at_s, lambda: self.hear(ElectionTick(self.now_s)))
+            case StartedLeading() | StoppedLeading():
+                assert type(command) is not type(self.told[-1] if self.told else StoppedLeading(""))
                 self.told.append(command)
-            case Finished():
+            case ElectionFinished():
                 self.is_finished = True
 
-    def _write(self, lease: Lease) -> Event:
+    def _write(self, lease: Lease) -> ElectionEvent:
         written = self._world.write(lease)
-        return LeaseWritten(written, 0.0) if written else LeaseUnknown(0.0)
+        return LeaseWritten(written, 0.0) if written else LeaseRequestFailed(0.0)
 
-    def _ask(self, within_s: float, serve: Callable[[], Event]) -> None:
+    def _ask(self, within_s: float, serve: Callable[[], ElectionEvent]) -> None:
         """Send a request that may get lost on its way there or back, or be late."""
         answered: list[bool] = []
 
-        def answer(event: Event) -> None:
+        def answer(event: ElectionEvent) -> None:
             if not answered:
                 answered.append(True)
                 self.hear(msgspec.structs.replace(event, now_s=self.now_s))
@@ -164,7 +164,7 @@ class Candidate:
                 world.at(world.now_s + world.delay_s(), lambda: answer(event))
 
         world = self._world
-        world.at(world.now_s + within_s, lambda: answer(LeaseUnknown(0.0)))
+        world.at(world.now_s + within_s, lambda: answer(LeaseRequestFailed(0.0)))
         if not world.is_lost():
             world.at(world.now_s + world.delay_s(), arrive)
 
@@ -191,7 +191,7 @@ def happen(world: World, what: str, who: int) -> None:
     candidate = world.candidates[who % len(world.candidates)]
     match what:
         case "stop":
-            candidate.hear(Stopped(candidate.now_s))
+            candidate.hear(ElectionStopped(candidate.now_s))
         case "kill":
             candidate.is_running = False
         case "delete":
@@ -229,7 +229,7 @@ def test_a_leader_that_ends_is_followed_at_once() -> None:
     first = next(each for each in world.candidates if each.is_leading)
     second = next(each for each in world.candidates if each is not first)
 
-    first.hear(Stopped(first.now_s))
+    first.hear(ElectionStopped(first.now_s))
     was_leading = first.is_leading
     world.run(4.0)
 
@@ -251,4 +251,4 @@ def test_a_leader_that_dies_is_followed_when_its_lease_has_run_out() -> None:
 
     assert not is_too_early
     assert second.is_leading
-    assert second.told == [Led(1)]
+    assert second.told == [StartedLeading(1)]

@@ -7,12 +7,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.engine.capacity.estimate import Estimate
-from springtide.engine.simulation.templates import Template
+from springtide.engine.scaleup.estimator import NodeEstimate
+from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from tests.builders import card, cards, mig_card, node, pod, replicas, term
-from tests.estimates import estimated, in_batches, template
+from tests.support.builders.records import card, cards, mig_card, node, pod, replicas, term
+from tests.support.harness.estimator import in_batches, run_estimate, template
 
 # True of every node: it makes the pod's rules look at names without refusing anyone.
 ANYWHERE = term("kubernetes.io/hostname", "NotIn", "nobody")
@@ -50,7 +50,7 @@ PODS: st.SearchStrategy[Pod] = st.one_of(
 
 
 @st.composite
-def situations(draw: st.DrawFn) -> tuple[Template, list[tuple[Pod, ...]]]:
+def situations(draw: st.DrawFn) -> tuple[NodeTemplate, list[tuple[Pod, ...]]]:
     """Draw a template, perhaps with pods of its own, and batches for its nodes."""
     own = [
         replace(each, name=f"own-{index}", uid=f"own-{index}")
@@ -74,7 +74,7 @@ def told_apart(items: Sequence[Sequence[Pod]]) -> list[tuple[Pod, ...]]:
     ]
 
 
-def names(answer: Estimate) -> tuple[object, ...]:
+def names(answer: NodeEstimate) -> tuple[object, ...]:
     """Return all of an answer that does not show the pods' specs."""
     return (
         [(each.name, [pod.name for pod in each.pods]) for each in answer.nodes],
@@ -88,12 +88,15 @@ def names(answer: Estimate) -> tuple[object, ...]:
 @settings(max_examples=150)
 @given(situations(), st.integers(0, 6), st.integers(0, 3), st.integers(0, 3))
 def test_packing_equals_placing_one_by_one(
-    situation: tuple[Template, list[tuple[Pod, ...]]], nodes_max: int, existing: int, settled: int
+    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]],
+    nodes_max: int,
+    existing: int,
+    settled: int,
 ) -> None:
     asked, items = situation
 
-    packed = estimated(asked, items, nodes_max=nodes_max, existing=existing, settled=settled)
-    stepped = estimated(
+    packed = run_estimate(asked, items, nodes_max=nodes_max, existing=existing, settled=settled)
+    stepped = run_estimate(
         asked, told_apart(items), nodes_max=nodes_max, existing=existing, settled=settled
     )
 
@@ -103,11 +106,11 @@ def test_packing_equals_placing_one_by_one(
 @settings(max_examples=60)
 @given(situation=situations(), nodes_max=st.integers(0, 6), fastpath=st.booleans())
 def test_every_pod_is_either_placed_once_or_left(
-    situation: tuple[Template, list[tuple[Pod, ...]]], nodes_max: int, *, fastpath: bool
+    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]], nodes_max: int, *, fastpath: bool
 ) -> None:
     asked, items = situation
 
-    answer = estimated(asked, items, nodes_max=nodes_max, fastpath=fastpath)
+    answer = run_estimate(asked, items, nodes_max=nodes_max, fastpath=fastpath)
 
     everyone = sorted(each.uid for pods in items for each in pods)
     assert sorted(each.uid for each in (*answer.placed, *answer.left)) == everyone
@@ -120,17 +123,19 @@ def test_every_pod_is_either_placed_once_or_left(
 @settings(max_examples=60)
 @given(situation=situations(), fastpath=st.booleans())
 def test_the_same_question_gets_the_same_answer(
-    situation: tuple[Template, list[tuple[Pod, ...]]], *, fastpath: bool
+    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]], *, fastpath: bool
 ) -> None:
     asked, items = situation
 
-    assert estimated(asked, items, fastpath=fastpath) == estimated(asked, items, fastpath=fastpath)
+    assert run_estimate(asked, items, fastpath=fastpath) == run_estimate(
+        asked, items, fastpath=fastpath
+    )
 
 
 @settings(max_examples=60)
 @given(situations(), st.randoms(use_true_random=False))
 def test_mixing_the_replicas_of_workloads_changes_no_count(
-    situation: tuple[Template, list[tuple[Pod, ...]]], chance: Random
+    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]], chance: Random
 ) -> None:
     asked, items = situation
     ordered = in_batches([each for pods in items for each in pods])
@@ -138,8 +143,8 @@ def test_mixing_the_replicas_of_workloads_changes_no_count(
     firsts, others = [pods[0] for pods in ordered], [each for pods in ordered for each in pods[1:]]
     chance.shuffle(others)
 
-    mixed = estimated(asked, in_batches([*firsts, *others]))
-    plain = estimated(asked, ordered)
+    mixed = run_estimate(asked, in_batches([*firsts, *others]))
+    plain = run_estimate(asked, ordered)
 
     assert mixed.node_count == plain.node_count
     assert len(mixed.placed) == len(plain.placed)

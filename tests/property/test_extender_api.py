@@ -26,7 +26,12 @@ from schemathesis.specs.openapi.checks import (
 
 from springtide.apps.extender.endpoints import ENDPOINTS, WHY
 from springtide.wire.openapi import Endpoint
-from tests.running import Standing, Unwilling, World, running
+from tests.support.harness.extender import (
+    FailingCluster,
+    FakeCluster,
+    RunningExtender,
+    running_extender,
+)
 
 EXAMPLES = 50
 FEW_EXAMPLES = 5
@@ -47,12 +52,12 @@ class Served:
     """An extender that runs in a thread, and calls to it."""
 
     def __init__(self) -> None:
-        self.world = World()
+        self.world = FakeCluster()
         self.world.add_node("a")
         self.url = ""
         self._loop = asyncio.new_event_loop()
         self._ready, self._end = threading.Event(), asyncio.Event()
-        self._standing: Standing | None = None
+        self._standing: RunningExtender | None = None
 
     def run(self) -> None:
         """Run it until it is ended."""
@@ -60,7 +65,7 @@ class Served:
         self._loop.close()
 
     async def _run(self) -> None:
-        async with running(Unwilling(self.world.store)) as standing:
+        async with running_extender(FailingCluster(self.world.store)) as standing:
             self._standing = standing
             self.url = f"http://{standing.calls.host}:{standing.calls.port}"
             self._ready.set()
@@ -86,7 +91,7 @@ class Served:
         return bool(answer["NodeNames"] == ["a"])
 
     @property
-    def standing(self) -> Standing:
+    def standing(self) -> RunningExtender:
         """Return what runs."""
         assert self._standing is not None
         return self._standing

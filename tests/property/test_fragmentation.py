@@ -6,20 +6,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.family import DeviceFamily
-from springtide.engine.placement.placing import Placement, holding
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.policy import PolicyTable
-from springtide.engine.placement.tables import Tables
-from springtide.model.device import Inventory, Share
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.model.device import DeviceShare, Inventory
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.overlay import Overlay
-from springtide.policies.fragmentation import NAME, Fragmentation
+from springtide.policies.fragmentation import NAME, FragmentationPolicy
 from springtide.vendors.ascend import Ascend
 from springtide.vendors.nvidia import Nvidia
-from tests.builders import card, mig_card, node, pod
-from tests.reference.fragmentation import Definition, shapes_of
+from tests.support.builders.records import card, mig_card, node, pod
+from tests.support.reference.fragmentation import ReferencePolicy, shapes_of
 
 FAMILIES: Mapping[str, DeviceFamily] = {
     "NVIDIA": Nvidia(node_policy=NAME, device_policy=NAME),
@@ -49,7 +49,7 @@ ALIKE = 8
 """So many pods like it are seen for each that is placed, for there to be shapes soon."""
 H100 = {"nvidia.com/use-gputype": "H100"}
 CLASSES: Sequence[PodClass] = [
-    Classifier(FAMILIES).classify(each)
+    PodClassifier(FAMILIES).classify(each)
     for each in (
         pod(cpu=2),
         pod(gpu=1, gpumem=3000),
@@ -79,14 +79,14 @@ def started() -> Overlay:
     return overlay
 
 
-def tables_by(policy: Fragmentation, ledger: Ledger) -> Tables:
+def tables_by(policy: FragmentationPolicy, ledger: Ledger) -> ClassTables:
     framework = Framework(FrameworkConfig(ignored_resources=MANAGED))
-    return Tables(
+    return ClassTables(
         ledger, framework, FAMILIES, policies=PolicyTable({NAME: policy}, by_default=NAME)
     )
 
 
-def scores(tables: Tables, pod_class: PodClass) -> dict[int, float]:
+def scores(tables: ClassTables, pod_class: PodClass) -> dict[int, float]:
     rows = tables.candidates(pod_class).tolist()
     return {row: float(tables.table(pod_class).rank[row]) for row in rows}
 
@@ -96,7 +96,7 @@ def scores(tables: Tables, pod_class: PodClass) -> dict[int, float]:
 def test_tables_score_and_rank_as_defined_after_any_changes(
     steps: list[tuple[str, int]], looked_at: list[int]
 ) -> None:
-    overlay, policy = started(), Fragmentation(FAMILIES)
+    overlay, policy = started(), FragmentationPolicy(FAMILIES)
     ledger, seen = overlay.ledger, list[PodClass]()
     tables = tables_by(policy, ledger)
 
@@ -107,8 +107,8 @@ def test_tables_score_and_rank_as_defined_after_any_changes(
         if number % 7 == 0:
             tables.candidates(CLASSES[looked_at[0]])
 
-    defined = Definition(FAMILIES, shapes_of(seen))
-    afresh = Fragmentation(FAMILIES)
+    defined = ReferencePolicy(FAMILIES, shapes_of(seen))
+    afresh = FragmentationPolicy(FAMILIES)
     for each in seen:
         afresh.see(each)
     for pod_class in (CLASSES[index] for index in looked_at):
@@ -129,8 +129,8 @@ def perform(
     which: int,
     *,
     overlay: Overlay,
-    tables: Tables,
-    policy: Fragmentation,
+    tables: ClassTables,
+    policy: FragmentationPolicy,
     seen: list[PodClass],
     uid: str,
 ) -> None:
@@ -145,11 +145,11 @@ def perform(
             if len(rows):
                 placed = tables.place(pod_class, int(rows[len(uid) % len(rows)]))
                 if isinstance(placed, Placement):
-                    overlay.hold(holding(uid, pod_class, placed))
+                    overlay.hold(holding_of(uid, pod_class, placed))
         case "leave" if ledger.holdings:
             overlay.release(sorted(ledger.holdings)[which % len(ledger.holdings)])
         case "break":
-            share = Share(position=0, slots=0, is_opaque=True)
+            share = DeviceShare(position=0, slots=0, is_opaque=True)
             overlay.hold(Holding(uid=uid, row=which, shares=(("NVIDIA", (share,)),)))
         case "fork":
             overlay.fork()

@@ -7,24 +7,24 @@ from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
 from springtide.base import quantity
-from springtide.base.names import PODS
+from springtide.base.resource_names import PODS
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm
 from springtide.base.taints import Taint, Toleration
-from springtide.engine.framework.ask import ask_of
-from springtide.engine.framework.framework import (
+from springtide.engine.scheduler.framework.framework import (
     PASSES,
+    FilterResults,
     Framework,
     FrameworkConfig,
-    PreparedAsk,
-    Verdicts,
+    PreFilterState,
 )
-from springtide.engine.framework.requests import held_requests, pod_host_ports
+from springtide.engine.scheduler.framework.pod_info import build_pod_info
+from springtide.engine.scheduler.framework.requests import held_requests, pod_host_ports
 from springtide.model.columns import Rows
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Container, HostPort, Pod, PodSpec
 from springtide.model.resources import Resources
-from tests.reference import framework as reference
+from tests.support.reference import framework as reference
 
 FEW = 25
 """Examples of the laws that follow where the first one holds."""
@@ -163,7 +163,7 @@ def ledger_of(nodes: Sequence[Node], running: Sequence[Pod]) -> Ledger:
 
 
 def statuses(
-    framework: Framework, prepared: PreparedAsk, verdicts: Verdicts
+    framework: Framework, prepared: PreFilterState, verdicts: FilterResults
 ) -> list[reference.Status | None]:
     """Return what the verdicts say, row by row."""
     found: list[reference.Status | None] = []
@@ -189,7 +189,7 @@ def test_columns_agree_with_one_node_at_a_time(
     framework, ledger = Framework(config), ledger_of(nodes, running)
     expected = reference.verdicts(pending, nodes, running, config)
 
-    prepared = framework.prepare(ask_of(pending), ledger)
+    prepared = framework.prepare(build_pod_info(pending), ledger)
     verdicts = framework.evaluate(prepared, ledger, np.arange(ledger.count))
 
     ours = dict(zip(ledger.names, statuses(framework, prepared, verdicts), strict=True))
@@ -207,7 +207,7 @@ def test_some_rows_are_told_what_all_rows_are_told(
     data: st.DataObject,
 ) -> None:
     framework, ledger = Framework(config), ledger_of(*cluster)
-    prepared = framework.prepare(ask_of(pending), ledger)
+    prepared = framework.prepare(build_pod_info(pending), ledger)
     every_row = np.arange(ledger.count)
     some: Rows = np.array(data.draw(st.lists(st.sampled_from(every_row.tolist()))), np.intp)
     of_all = statuses(framework, prepared, framework.evaluate(prepared, ledger, every_row))
@@ -228,7 +228,7 @@ def test_judging_usage_anew_is_enough_after_a_placement(
 ) -> None:
     nodes, running = cluster
     framework, ledger = Framework(config), ledger_of(nodes, running)
-    prepared = framework.prepare(ask_of(pending), ledger)
+    prepared = framework.prepare(build_pod_info(pending), ledger)
     rows = np.arange(ledger.count)
     before = framework.evaluate(prepared, ledger, rows)
     row = data.draw(st.sampled_from(rows.tolist()))
@@ -255,7 +255,7 @@ def test_a_prepared_ask_judges_nodes_that_came_later(
     later: tuple[list[Node], list[Pod]],
 ) -> None:
     framework, ledger = Framework(config), ledger_of(*cluster)
-    prepared = framework.prepare(ask_of(pending), ledger)
+    prepared = framework.prepare(build_pod_info(pending), ledger)
     framework.evaluate(prepared, ledger, np.arange(ledger.count))
     for node in later[0]:
         ledger.add_node(node, name=f"later-{node.name}")
@@ -264,5 +264,5 @@ def test_a_prepared_ask_judges_nodes_that_came_later(
     ours = statuses(framework, prepared, framework.evaluate(prepared, ledger, rows))
 
     fresh = Framework(config)
-    again = fresh.prepare(ask_of(pending), ledger)
+    again = fresh.prepare(build_pod_info(pending), ledger)
     assert ours == statuses(fresh, again, fresh.evaluate(again, ledger, rows))

@@ -7,21 +7,21 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.engine.capacity.plan import plan
-from springtide.engine.capacity.scene import Bounds, Manner
-from springtide.engine.capacity.situation import Plan, Situation, SizedGroup
-from springtide.engine.framework.ask import keys_read
-from springtide.engine.gang.ground import StandingNodes
 from springtide.engine.gang.shortfall import shortfall
-from springtide.engine.placement.classes import Classifier
-from springtide.model.gang import Gang, Member, Task
+from springtide.engine.gang.target import ExistingNodes
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
+from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
+from springtide.engine.scaleup.planner import plan
+from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.model.gang import Gang, GangMember, GangTask
 from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.policies.expanders import LeastWaste
-from tests.estimates import FAMILIES, HandClock, tables_of
-from tests.ledgers import content
+from springtide.policies.expanders import LeastWasteExpander
 from tests.property.test_plan import MANNERS, PODS, groups, ledgers
+from tests.support.builders.ledgers import content
+from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of
 
 TASKS = ("a", "b")
 
@@ -44,14 +44,14 @@ def gang(draw: st.DrawFn, name: str) -> Gang:
     first, other = draw(PODS), draw(PODS)
     kinds = draw(st.lists(st.sampled_from([first, first, other]), min_size=1, max_size=6))
     members = tuple(
-        Member(
+        GangMember(
             replace(each, name=f"{name}-{index}", uid=f"{name}-{index}"),
             draw(st.sampled_from(TASKS)),
         )
         for index, each in enumerate(kinds)
     )
     minimum = draw(st.integers(1, len(members) + 1))
-    tasks = draw(st.sampled_from([(), (), (Task(name="a", minimum=1),)]))
+    tasks = draw(st.sampled_from([(), (), (GangTask(name="a", minimum=1),)]))
     return Gang(
         api="test",
         namespace="default",
@@ -68,25 +68,27 @@ def planned(
     given_groups: Sequence[SizedGroup],
     pending: Sequence[Pod],
     gangs: Sequence[Gang],
-    manner: Manner | None = None,
-) -> Plan:
+    manner: ScaleUpOptions | None = None,
+) -> ScaleUpPlan:
     """Return the plan."""
     return plan(
-        Situation(
+        PlanInput(
             tables=tables_of(ledger),
-            classifier=Classifier(FAMILIES, keys=keys_read(each.spec for each in pending)),
+            classifier=PodClassifier(
+                FAMILIES, keys=referenced_label_keys(each.spec for each in pending)
+            ),
             pending=pending,
             gangs=gangs,
             groups=given_groups,
-            clock=HandClock(),
-            bounds=Bounds(nodes_per_step_max=3),
-            manner=manner or Manner(),
+            clock=ManualClock(),
+            bounds=ScaleUpLimits(nodes_per_step_max=3),
+            manner=manner or ScaleUpOptions(),
         ),
-        (LeastWaste(),),
+        (LeastWasteExpander(),),
     )
 
 
-def running(answer: Plan) -> set[str]:
+def running(answer: ScaleUpPlan) -> set[str]:
     """Return the uids of all pods that have a place under the plan."""
     new = (each.uid for step in answer.steps for node in step.nodes for each in node.pods)
     return {*(each.uid for each, _ in answer.fitting), *new}
@@ -98,7 +100,7 @@ def test_a_gang_is_never_planned_in_part(
     ledger: Ledger,
     given_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: Manner,
+    manner: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
     before = content(ledger)
@@ -126,7 +128,7 @@ def test_every_pod_is_accounted_for(
     ledger: Ledger,
     given_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: Manner,
+    manner: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
 
@@ -138,7 +140,7 @@ def test_every_pod_is_accounted_for(
     assert Counter(everyone) == Counter(each.uid for each in pending)
 
 
-def without_gangs(answer: Plan) -> Plan:
+def without_gangs(answer: ScaleUpPlan) -> ScaleUpPlan:
     """Return the plan without what it says of gangs."""
     return replace(answer, gangs=())
 
@@ -149,7 +151,7 @@ def test_gangs_that_all_fit_change_nothing(
     ledger: Ledger,
     given_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: Manner,
+    manner: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
     alone = planned(ledger, given_groups, pending, (), manner)
@@ -173,7 +175,7 @@ def test_a_gang_that_cannot_fit_is_as_if_it_were_not_there(
     ledger: Ledger,
     given_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: Manner,
+    manner: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
     hopeless = [replace(each, minimum=99) for each in gangs]
@@ -192,8 +194,10 @@ def test_a_gang_that_cannot_fit_is_as_if_it_were_not_there(
 def test_a_shortfall_leaves_nothing_behind(ledger: Ledger, gang: Gang) -> None:
     before = content(ledger)
     overlay = Overlay(ledger)
-    classifier = Classifier(FAMILIES, keys=keys_read(each.spec for each in gang.pods))
-    ground = StandingNodes(tables_of(ledger), overlay, classifier)
+    classifier = PodClassifier(
+        FAMILIES, keys=referenced_label_keys(each.spec for each in gang.pods)
+    )
+    ground = ExistingNodes(tables_of(ledger), overlay, classifier)
 
     found = shortfall(gang, ground)
 

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from springtide.model.device import Device
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from tests.builders import card, cards, mig_card, node, pod
-from tests.estimates import tables_of
-from tests.headrooms import ledger_of, one_by_one, room_of, told
-from tests.ledgers import content
+from tests.support.builders.ledgers import content
+from tests.support.builders.records import card, cards, mig_card, node, pod
+from tests.support.harness.estimator import tables_of
+from tests.support.harness.headroom import counts_and_rejections, headroom_of, ledger_of, one_by_one
 
 NODES: st.SearchStrategy[Node] = st.builds(
     node,
@@ -103,9 +103,9 @@ def test_headroom_equals_placing_one_by_one(
     ledger = ledger_of(nodes, running)
     before = content(ledger)
 
-    answer = room_of(asked, ledger)
+    answer = headroom_of(asked, ledger)
 
-    assert told(answer) == one_by_one(asked, tables_of(ledger))
+    assert counts_and_rejections(answer) == one_by_one(asked, tables_of(ledger))
     assert content(ledger) == before
     assert not answer.is_cut
 
@@ -156,6 +156,6 @@ def test_devices_are_filled_as_by_one_after_the_other(
 ) -> None:
     ledger = ledger_of(nodes, running)
 
-    answer = room_of(asked, ledger)
+    answer = headroom_of(asked, ledger)
 
-    assert told(answer) == one_by_one(asked, tables_of(ledger))
+    assert counts_and_rejections(answer) == one_by_one(asked, tables_of(ledger))

@@ -14,25 +14,31 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from springtide.edge.cluster import (
-    EVERYWHERE,
+    ALL_OBJECTS,
     PODS,
     Added,
-    Change,
     Deleted,
+    InformerEvent,
     Interrupted,
-    Kind,
     Resumed,
-    Scope,
     Skipped,
     Synced,
+    TypedResource,
     Updated,
+    WatchScope,
 )
-from springtide.edge.kube import KubeCluster, Waiting
+from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.machine import SeededRng
-from springtide.wire.errors import MalformedObject
-from tests.kubeapi import Direct, KubeApi, Reply, status
-from tests.objectstore import Entry, Object, ObjectStore, Refused, matches
-from tests.virtual import LoopClock, run
+from springtide.wire.errors import MalformedObjectError
+from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, status
+from tests.support.fakes.object_store import (
+    ApiStatusError,
+    Object,
+    ObjectChange,
+    ObjectStore,
+    matches,
+)
+from tests.support.fakes.virtual_time import LoopClock, run
 
 PLACE: Final = ("", "pods")
 PATH: Final = "/api/v1/pods"
@@ -40,15 +46,15 @@ NAMES: Final = ("a", "b", "c", "d", "e")
 LONG_S: Final = 3600.0
 View: TypeAlias = dict[str, tuple[str, str]]
 
-GONE: Final = Refused(410, "Expired", "too old")
+GONE: Final = ApiStatusError(410, "Expired", "too old")
 FAULTS: Final = (
     status(GONE),
-    status(Refused(500, "InternalError", "no leader")),
-    status(Refused(429, "TooManyRequests", "busy"), retry_after="7"),
-    status(Refused(403, "Forbidden", "not yours")),
-    Reply(cuts=True),
-    Reply(hangs=True),
-    Reply(status=200, body=b"<html>"),
+    status(ApiStatusError(500, "InternalError", "no leader")),
+    status(ApiStatusError(429, "TooManyRequests", "busy"), retry_after="7"),
+    status(ApiStatusError(403, "Forbidden", "not yours")),
+    ApiReply(cuts=True),
+    ApiReply(hangs=True),
+    ApiReply(status=200, body=b"<html>"),
 )
 
 
@@ -66,7 +72,7 @@ def versions(data: msgspec.Raw) -> tuple[str, str]:
     """Return uid and version of an object that can be read."""
     metadata = msgspec.json.decode(data, type=_Pod).metadata
     if "bad" in metadata.labels:
-        raise MalformedObject("metadata.labels", "it is bad.")
+        raise MalformedObjectError("metadata.labels", "it is bad.")
     return metadata.uid, metadata.resource_version
 
 
@@ -76,7 +82,7 @@ class Server:
     def __init__(self) -> None:
         self.store = ObjectStore()
         self.api = KubeApi(self.store, page_objects=2)
-        self.history: list[Entry] = []
+        self.history: list[ObjectChange] = []
         self.store.heard.append(self.history.append)
 
     def put(self, name: str, label: str) -> None:
@@ -122,7 +128,7 @@ class Applied:
         self._labels = labels
         self._is_interrupted = False
 
-    def apply(self, change: Change[tuple[str, str]]) -> None:
+    def apply(self, change: InformerEvent[tuple[str, str]]) -> None:
         """Apply one change."""
         match change:
             case Added():
@@ -207,13 +213,15 @@ STEPS = st.lists(
 
 
 async def told(
-    server: Server, steps: Sequence[tuple[float, Step]], *, scope: Scope, pace_s: float
+    server: Server, steps: Sequence[tuple[float, Step]], *, scope: WatchScope, pace_s: float
 ) -> Applied:
     """Let it all happen, and return what was told by a long time after."""
-    inbox: asyncio.Queue[Change[tuple[str, str]]] = asyncio.Queue(2)
-    waiting = Waiting(clock=LoopClock(), rng=SeededRng(1), pause=asyncio.sleep)
-    cluster = KubeCluster(Direct(server.api, latency_s=0.3), waiting=waiting)
-    following = asyncio.create_task(cluster.follow(Kind(PODS, versions), inbox.put, scope=scope))
+    inbox: asyncio.Queue[InformerEvent[tuple[str, str]]] = asyncio.Queue(2)
+    waiting = InformerTiming(clock=LoopClock(), rng=SeededRng(1), pause=asyncio.sleep)
+    cluster = KubeCluster(DirectTransport(server.api, latency_s=0.3), waiting=waiting)
+    following = asyncio.create_task(
+        cluster.follow(TypedResource(PODS, versions), inbox.put, scope=scope)
+    )
     applied = Applied(server, scope.labels)
 
     async def apply() -> None:
@@ -233,9 +241,13 @@ async def told(
     return applied
 
 
-@given(STEPS, st.sampled_from((EVERYWHERE, Scope(labels="good=yes"))), st.sampled_from((0.0, 0.2)))
+@given(
+    STEPS,
+    st.sampled_from((ALL_OBJECTS, WatchScope(labels="good=yes"))),
+    st.sampled_from((0.0, 0.2)),
+)
 def test_the_view_follows_the_server_through_everything(
-    steps: list[tuple[float, Step]], scope: Scope, pace_s: float
+    steps: list[tuple[float, Step]], scope: WatchScope, pace_s: float
 ) -> None:
     server = Server()
 

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from springtide.model.ledger import Holding, Ledger
-from tests.ledgers import NODES, content, holdings_on, inventories_of
+from tests.support.builders.ledgers import NODES, content, holdings_on, inventories_of
 
 HOLDINGS = st.lists(st.integers(0, 5), min_size=1, max_size=12).flatmap(
     lambda kinds: st.tuples(

@@ -9,21 +9,21 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from springtide.engine.placement.score import Weights
+from springtide.engine.devices.score import ScoreWeights
 from springtide.model.device import (
     Allocation,
     Device,
+    DeviceShare,
     DeviceView,
     Inventory,
     MigPlacement,
-    Share,
 )
 from springtide.model.device_columns import DeviceColumns
-from springtide.model.refusal import Refusal
-from springtide.vendors.nvidia import FAMILY, NvidiaAsk
-from springtide.vendors.nvidia.ask import Allowance, Request
-from tests.reference import nvidia as reference
-from tests.unit.vendors.nvidia.building import A100_PROFILES
+from springtide.model.rejection import Rejection
+from springtide.vendors.nvidia import FAMILY, NvidiaPodRequest
+from springtide.vendors.nvidia.request import GpuAllowance, GpuRequest
+from tests.support.builders.nvidia import A100_PROFILES
+from tests.support.reference import nvidia as reference
 
 POLICIES = (
     "spread",
@@ -36,7 +36,7 @@ POLICIES = (
 )
 
 requests = st.builds(
-    Request,
+    GpuRequest,
     count=st.integers(1, 4),
     memory_mib=st.sampled_from([0, 1000, 5000, 20000, 50000]),
     memory_pct=st.sampled_from([10, 50, 100]),
@@ -45,24 +45,24 @@ requests = st.builds(
 
 
 ALLOWANCES = st.builds(
-    Allowance,
+    GpuAllowance,
     memory_mib=st.sampled_from([None, None, -1, 0, 1000, 5000, 10000, 24576, 45000, 90000]),
     cores=st.sampled_from([None, None, -1, 0, 20, 60, 100, 160, 240]),
 )
 
 
 @st.composite
-def asks(draw: st.DrawFn) -> NvidiaAsk:
+def asks(draw: st.DrawFn) -> NvidiaPodRequest:
     containers = draw(st.lists(st.none() | requests, min_size=1, max_size=4).filter(any))
     ids = st.none() | st.lists(st.sampled_from("abcdef"), min_size=1, max_size=3).map(tuple)
     init_count = draw(st.integers(0, len(containers)))
-    return NvidiaAsk(
+    return NvidiaPodRequest(
         requests=tuple(containers),
         init_count=init_count,
         sidecars=tuple(at for at in range(init_count) if containers[at] and draw(st.booleans())),
         node_policy="binpack",
         device_policy=draw(st.sampled_from(POLICIES)),
-        weights=draw(st.sampled_from([Weights(), Weights(memory=3)])),
+        weights=draw(st.sampled_from([ScoreWeights(), ScoreWeights(memory=3)])),
         use_types=draw(st.sampled_from([None, None, ("A10",), ("T4",)])),
         avoid_types=draw(st.sampled_from([None, None, ("T4",)])),
         use_ids=draw(st.none() | ids),
@@ -93,9 +93,9 @@ def devices(draw: st.DrawFn, index: int) -> Device:
 
 
 @st.composite
-def shares(draw: st.DrawFn, position: int) -> Share:
+def shares(draw: st.DrawFn, position: int) -> DeviceShare:
     placements = st.builds(MigPlacement, start=st.integers(0, 6), size=st.integers(1, 2))
-    return Share(
+    return DeviceShare(
         position=position,
         slots=draw(st.sampled_from([0, 1, 2, 9])),
         memory_mib=draw(st.sampled_from([0, 1000, 8000, 20000])),
@@ -106,14 +106,14 @@ def shares(draw: st.DrawFn, position: int) -> Share:
 
 
 @st.composite
-def nodes(draw: st.DrawFn) -> tuple[Inventory, list[Share]]:
+def nodes(draw: st.DrawFn) -> tuple[Inventory, list[DeviceShare]]:
     count = draw(st.integers(1, 6))
     registered = tuple(draw(devices(index)) for index in range(count))
     held = [draw(shares(position)) for position in range(count) if draw(st.booleans())]
     return Inventory("NVIDIA", registered), held
 
 
-def columns_of(made: list[tuple[Inventory, list[Share]]]) -> DeviceColumns:
+def columns_of(made: list[tuple[Inventory, list[DeviceShare]]]) -> DeviceColumns:
     columns = DeviceColumns("NVIDIA", len(made))
     for row, (inventory, held) in enumerate(made):
         columns.set_row(row, inventory)
@@ -123,7 +123,7 @@ def columns_of(made: list[tuple[Inventory, list[Share]]]) -> DeviceColumns:
 
 @given(st.lists(nodes(), min_size=1, max_size=4), asks())
 def test_vector_and_exact_verdicts_agree(
-    made: list[tuple[Inventory, list[Share]]], ask: NvidiaAsk
+    made: list[tuple[Inventory, list[DeviceShare]]], ask: NvidiaPodRequest
 ) -> None:
     columns = columns_of(made)
 
@@ -142,7 +142,7 @@ def test_vector_and_exact_verdicts_agree(
 
 @given(nodes(), asks())
 def test_a_row_is_judged_alike_alone_and_among_others(
-    made: tuple[Inventory, list[Share]], ask: NvidiaAsk
+    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
 ) -> None:
     columns = columns_of([made, made, made])
 
@@ -155,7 +155,7 @@ def test_a_row_is_judged_alike_alone_and_among_others(
 
 @given(st.lists(nodes(), min_size=1, max_size=4), asks())
 def test_columns_and_placements_equal_a_naive_reference(
-    made: list[tuple[Inventory, list[Share]]], ask: NvidiaAsk
+    made: list[tuple[Inventory, list[DeviceShare]]], ask: NvidiaPodRequest
 ) -> None:
     assume("topology-aware" not in ask.device_policy)
     columns = columns_of(made)
@@ -167,7 +167,7 @@ def test_columns_and_placements_equal_a_naive_reference(
         assert view is not None
         expected = reference.verdict(ask, view)
         answer = FAMILY.place(ask, view)
-        if isinstance(answer, Refusal):
+        if isinstance(answer, Rejection):
             assert answer.text == expected
         else:
             given_to = [
@@ -190,13 +190,13 @@ def spare(view: DeviceView) -> list[tuple[int, int]]:
 
 @given(nodes(), asks())
 def test_a_placement_takes_no_more_than_is_there(
-    made: tuple[Inventory, list[Share]], ask: NvidiaAsk
+    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
 ) -> None:
     view = columns_of([made]).view(0)
     assert view is not None
     answer = FAMILY.place(ask, view)
 
-    if isinstance(answer, Refusal):
+    if isinstance(answer, Rejection):
         assert answer.reasons
         return
     free = spare(view)
@@ -210,7 +210,7 @@ def test_a_placement_takes_no_more_than_is_there(
 
 @given(nodes(), asks())
 def test_every_container_gets_as_many_cards_as_it_asks_for(
-    made: tuple[Inventory, list[Share]], ask: NvidiaAsk
+    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
 ) -> None:
     view = columns_of([made]).view(0)
     assert view is not None
@@ -223,7 +223,7 @@ def test_every_container_gets_as_many_cards_as_it_asks_for(
 
 @given(nodes(), asks())
 def test_mig_instances_of_app_containers_never_overlap(
-    made: tuple[Inventory, list[Share]], ask: NvidiaAsk
+    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
 ) -> None:
     inventory, _ = made
     view = columns_of([(inventory, [])]).view(0)

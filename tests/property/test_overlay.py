@@ -9,7 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.overlay import Overlay
-from tests.ledgers import NODES, content, holdings, inventories_of
+from tests.support.builders.ledgers import NODES, content, holdings, inventories_of
 
 KINDS = st.integers(0, len(NODES) - 1)
 NOTHING = -1

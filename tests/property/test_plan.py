@@ -7,31 +7,31 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.engine.capacity.plan import plan
-from springtide.engine.capacity.quotas import Quota
-from springtide.engine.capacity.quotas import content as counted
-from springtide.engine.capacity.scene import Bounds, Manner
-from springtide.engine.capacity.similarity import Similarity
-from springtide.engine.capacity.situation import Plan, Situation, SizedGroup
-from springtide.engine.framework.ask import keys_read
-from springtide.engine.placement.classes import Classifier, standing_holding
-from springtide.engine.simulation.templates import Template
-from springtide.model.group import NodeGroup
+from springtide.engine.placement.classes import PodClassifier, bound_holding
+from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
+from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
+from springtide.engine.scaleup.planner import plan
+from springtide.engine.scaleup.quotas import CapacityQuota
+from springtide.engine.scaleup.quotas import node_counts as counted
+from springtide.engine.scaleup.similarity import GroupSimilarity
+from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.ledger import Ledger
+from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
-from springtide.policies.expanders import LeastWaste
-from tests.builders import card, cards, mig_card, node, pod, replicas, spread, term
-from tests.estimates import FAMILIES, HandClock, tables_of, template
-from tests.ledgers import NODES, content, holdings, inventories_of
+from springtide.model.rejection import Rejection
+from springtide.policies.expanders import LeastWasteExpander
+from tests.support.builders.ledgers import NODES, content, holdings, inventories_of
+from tests.support.builders.records import card, cards, mig_card, node, pod, replicas, spread, term
+from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
 
-TEMPLATES: Sequence[Template | Refusal] = (
+TEMPLATES: Sequence[NodeTemplate | Rejection] = (
     template(node(cpu=2)),
     template(node(cpu=16, labels={"pool": "big"}), pods=[pod("agent", cpu="500m", ports=[81])]),
     template(node(cpu=8), devices=cards(2)),
     template(node(cpu=8), devices=[card(memory=50000)]),
     template(node(cpu=8, pods=5), devices=[mig_card(), mig_card("GPU-1")]),
-    Refusal(rule="template", reasons=("no template: nobody knows",), is_unresolvable=True),
+    Rejection(rule="template", reasons=("no template: nobody knows",), is_unresolvable=True),
 )
 PODS: st.SearchStrategy[Pod] = st.builds(
     pod,
@@ -71,7 +71,7 @@ def groups(draw: st.DrawFn) -> list[SizedGroup]:
             is_zero_or_max=draw(st.sampled_from([False, False, False, True])),
         )
         of = given_template
-        if isinstance(of, Template):
+        if isinstance(of, NodeTemplate):
             of = replace(of, group=group, node=replace(of.node, name=f"template-{group.name}"))
         size = draw(st.integers(0, group.max_size))
         found.append(SizedGroup(group=group, size=size, template=of))
@@ -90,8 +90,8 @@ PENDING = st.lists(PODS, max_size=5).flatmap(
 
 
 MANNERS = st.builds(
-    Manner,
-    similarity=st.sampled_from([None, Similarity(free_difference_max=0.4)]),
+    ScaleUpOptions,
+    similarity=st.sampled_from([None, GroupSimilarity(free_difference_max=0.4)]),
     raises_to_minimum=st.booleans(),
 )
 
@@ -100,30 +100,32 @@ def planned(
     ledger: Ledger,
     given_groups: Sequence[SizedGroup],
     pending: Sequence[Pod],
-    manner: Manner | None = None,
+    manner: ScaleUpOptions | None = None,
     *,
     cores_max: int = 0,
-) -> Plan:
+) -> ScaleUpPlan:
     """Return the plan."""
-    quotas = (Quota(limits=(("cpu", cores_max),)),) if cores_max else ()
+    quotas = (CapacityQuota(limits=(("cpu", cores_max),)),) if cores_max else ()
     return plan(
-        Situation(
+        PlanInput(
             tables=tables_of(ledger),
-            classifier=Classifier(FAMILIES, keys=keys_read(each.spec for each in pending)),
+            classifier=PodClassifier(
+                FAMILIES, keys=referenced_label_keys(each.spec for each in pending)
+            ),
             pending=pending,
             groups=given_groups,
-            clock=HandClock(),
-            bounds=Bounds(nodes_per_step_max=3, quotas=quotas),
-            manner=manner or Manner(),
+            clock=ManualClock(),
+            bounds=ScaleUpLimits(nodes_per_step_max=3, quotas=quotas),
+            manner=manner or ScaleUpOptions(),
         ),
-        (LeastWaste(),),
+        (LeastWasteExpander(),),
     )
 
 
 @settings(max_examples=60)
 @given(ledgers(), groups(), PENDING, MANNERS)
 def test_a_plan_changes_nothing(
-    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: Manner
+    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
 ) -> None:
     before = content(ledger)
 
@@ -136,7 +138,7 @@ def test_a_plan_changes_nothing(
 @settings(max_examples=60)
 @given(ledgers(), groups(), PENDING, MANNERS)
 def test_every_pod_and_every_new_node_is_accounted_for(
-    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: Manner
+    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
 ) -> None:
     answer = planned(ledger, given_groups, pending, manner)
 
@@ -155,7 +157,7 @@ def test_every_pod_and_every_new_node_is_accounted_for(
         elif manner.similarity is None:
             # Beside a group of all or none, only one below its minimum has nodes that no pod needs.
             assert after == before + grown[name] or after == item.group.min_size
-        if manner.raises_to_minimum and isinstance(item.template, Template):
+        if manner.raises_to_minimum and isinstance(item.template, NodeTemplate):
             assert after >= item.group.min_size
 
 
@@ -165,7 +167,7 @@ def test_a_plan_stays_within_the_limits_of_the_cluster(
     ledger: Ledger,
     given_groups: list[SizedGroup],
     pending: list[Pod],
-    manner: Manner,
+    manner: ScaleUpOptions,
     cores_max: int,
 ) -> None:
     templates = {item.group.name: item.template for item in given_groups}
@@ -176,7 +178,7 @@ def test_a_plan_stays_within_the_limits_of_the_cluster(
     grown = 0
     for step in answer.steps:
         of = templates[step.group.name]
-        assert isinstance(of, Template)
+        assert isinstance(of, NodeTemplate)
         grown += (step.size_after - step.size_before) * counted(of.node)["cpu"]
     assert grown == 0 or cores + grown <= cores_max
 
@@ -184,7 +186,7 @@ def test_a_plan_stays_within_the_limits_of_the_cluster(
 @settings(max_examples=60)
 @given(ledgers(), groups(), PENDING, MANNERS)
 def test_what_is_planned_for_a_new_node_fits_it(
-    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: Manner
+    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
 ) -> None:
     templates = {item.group.name: item.template for item in given_groups}
 
@@ -192,7 +194,7 @@ def test_what_is_planned_for_a_new_node_fits_it(
 
     for step in answer.steps:
         of = templates[step.group.name]
-        assert isinstance(of, Template)
+        assert isinstance(of, NodeTemplate)
         for new in step.nodes:
             # One after the other, as they were placed.
             pods = [replace(each, spec=replace(each.spec, priority=0)) for each in new.pods]
@@ -202,12 +204,12 @@ def test_what_is_planned_for_a_new_node_fits_it(
             ]
 
 
-def alone(of: Template, name: str) -> Ledger:
+def alone(of: NodeTemplate, name: str) -> Ledger:
     """Return a cluster of one new node with the pods that it starts with."""
     ledger = Ledger()
     row = ledger.add_node(of.node, dict(of.inventories), name=name)
     for each in of.pods:
-        ledger.hold(standing_holding(each, row))
+        ledger.hold(bound_holding(each, row))
     return ledger
 
 
@@ -223,7 +225,7 @@ ZONES = ("a", "b", "c")
     MANNERS,
 )
 def test_pods_are_never_planned_more_unevenly_than_they_say(
-    cores: list[int], grown_zones: list[str], count: int, skew: int, manner: Manner
+    cores: list[int], grown_zones: list[str], count: int, skew: int, manner: ScaleUpOptions
 ) -> None:
     # Every zone has a node already, so that no new one appears and makes the others uneven.
     ledger = Ledger()

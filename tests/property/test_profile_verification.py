@@ -7,21 +7,21 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from springtide.base.taints import Taint
-from springtide.engine.profiles.events import own_taint
-from springtide.engine.profiles.verification import Verification
-from springtide.model.profile import MISMATCH_TAINT
-from tests.profiles import CARDS, POOL
-from tests.verifying import NOW_S, World, a_node, cards
+from springtide.engine.profiles.commands import own_taint
+from springtide.engine.profiles.verification import ProfileVerifier
+from springtide.model.device_profile import MISMATCH_TAINT
+from tests.support.builders.profiles import CARDS, POOL
+from tests.support.harness.profile_verifier import NOW_S, ProfileCluster, a_node, cards
 
 THEIRS = Taint(key=MISMATCH_TAINT, effect="NoExecute", value="a10")
-Act = Callable[[World], object]
+Act = Callable[[ProfileCluster], object]
 
 NAMES = st.sampled_from(["n1", "n2", "n3"])
 PROFILES = st.sampled_from(["a10", "b10"])
 
 
 def put(name: str, count: int, text: str, is_ready: bool, is_selected: bool) -> Act:  # noqa: FBT001
-    def act(world: World) -> None:
+    def act(world: ProfileCluster) -> None:
         known = world.nodes.get(name)
         taints = (THEIRS,) if known is None else known.taints
         world.put(
@@ -51,7 +51,7 @@ def withdraw(name: str) -> Act:
     return lambda world: world.withdraw(name) if name in world.profiles else None
 
 
-def settle(world: World) -> None:
+def settle(world: ProfileCluster) -> None:
     world.settle()
 
 
@@ -71,12 +71,12 @@ ACTS = st.one_of(
 @settings(deadline=None)
 @given(st.lists(ACTS, max_size=12))
 def test_who_starts_anew_finds_everything_as_it_should_be(acts: list[Act]) -> None:
-    world = World()
+    world = ProfileCluster()
     for act in acts:
         act(world)
     world.settle()
 
-    anew: Verification = world.another()
+    anew: ProfileVerifier = world.another()
 
     assert anew.tick(now_s=NOW_S + 200) == ()
     assert all(THEIRS in each.taints for each in world.nodes.values())
@@ -85,7 +85,7 @@ def test_who_starts_anew_finds_everything_as_it_should_be(acts: list[Act]) -> No
 @settings(deadline=None)
 @given(st.lists(ACTS, max_size=12))
 def test_a_node_is_kept_from_pods_only_while_a_profile_says_so(acts: list[Act]) -> None:
-    world = World()
+    world = ProfileCluster()
     for act in acts:
         act(world)
     world.settle()

@@ -9,9 +9,9 @@ from springtide.base.quantity import (
     INT64_MAX,
     INT64_MIN,
     NANO,
-    Format,
-    MalformedQuantity,
+    MalformedQuantityError,
     Quantity,
+    QuantityFormat,
     compare,
     from_json_text,
     parse,
@@ -105,7 +105,7 @@ def test_adding_and_subtracting_undo_each_other(left: str, right: str) -> None:
 
 @given(st.lists(TEXTS, max_size=6))
 def test_the_scale_of_sums_stays_whole(texts: list[str]) -> None:
-    total = Quantity(nano=0, format=Format.DECIMAL_SI)
+    total = Quantity(nano=0, format=QuantityFormat.DECIMAL_SI)
 
     for text in texts:
         total = total.add(parse(text))
@@ -118,7 +118,7 @@ def test_any_text_is_read_or_called_malformed(text: str) -> None:
     for read in (parse, from_json_text):
         try:
             found = read(text)
-        except MalformedQuantity:
+        except MalformedQuantityError:
             event("malformed")
         else:
             assert found.canonical()

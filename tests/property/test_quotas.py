@@ -6,25 +6,24 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.engine.capacity.batches import batches
-from springtide.engine.capacity.estimate import estimate
-from springtide.engine.capacity.schedulable import fill
-from springtide.engine.capacity.start import begin
-from springtide.engine.headroom.room import room
-from springtide.engine.headroom.stepping import stepped
-from springtide.engine.headroom.walking import Walks
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.placing import Placement, holding
-from springtide.engine.placement.tables import Tables
+from springtide.engine.headroom.compute import compute_headroom, sequential_headroom
+from springtide.engine.headroom.exact import ExactHeadroom
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.batches import batch_pods
+from springtide.engine.scaleup.estimation_context import prepare_estimate
+from springtide.engine.scaleup.estimator import estimate
 from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.quotas import Limits, Quotas
-from tests.builders import card, cards, mig_card, node, pod
-from tests.estimates import FAMILIES, limiter, tables_of, template
-from tests.ledgers import content
+from springtide.model.quotas import NamespaceLimits, QuotaTracker
 from tests.property.test_tables import seen
-from tests.quotas import GPUCORES, GPUMEM
+from tests.support.builders.ledgers import content
+from tests.support.builders.records import card, cards, mig_card, node, pod
+from tests.support.harness.estimator import FAMILIES, limiter, tables_of, template
+from tests.support.harness.quotas import GPUCORES, GPUMEM
 
 NODES = (node("single"), node("wide"), node("mig"))
 DEVICES = ((card(),), cards(5), (mig_card(), card("GPU-1")))
@@ -62,11 +61,11 @@ def wanted(drawn: tuple[str, int], number: int = 0) -> Pod:
 class World:
     """A ledger with quotas, its overlay and its tables."""
 
-    def __init__(self, limits: Limits) -> None:
+    def __init__(self, limits: NamespaceLimits) -> None:
         self.overlay = Overlay(Ledger())
         self.ledger = self.overlay.ledger
-        self.ledger.quotas = Quotas(limits)
-        self.classifier = Classifier(FAMILIES, quotas=self.ledger.quotas)
+        self.ledger.quotas = QuotaTracker(limits)
+        self.classifier = PodClassifier(FAMILIES, quotas=self.ledger.quotas)
         self.tables = tables_of(self.ledger)
         self.placed = 0
 
@@ -94,7 +93,7 @@ class World:
         if placement is None:
             return False
         self.placed += 1
-        self.overlay.hold(holding(f"{who.uid}-{self.placed}", pod_class, placement))
+        self.overlay.hold(holding_of(f"{who.uid}-{self.placed}", pod_class, placement))
         return True
 
     def classes(self) -> list[PodClass]:
@@ -115,7 +114,7 @@ def exceeded(ledger: Ledger) -> list[tuple[str, str]]:
 @settings(max_examples=60)
 @given(LIMITS, STEPS, st.data())
 def test_following_what_others_hold_equals_starting_anew(
-    limits: Limits, steps: list[str], data: st.DataObject
+    limits: NamespaceLimits, steps: list[str], data: st.DataObject
 ) -> None:
     world = World(limits)
     classes = world.classes()
@@ -135,7 +134,7 @@ def test_following_what_others_hold_equals_starting_anew(
 @settings(max_examples=60)
 @given(LIMITS, STEPS, st.data())
 def test_taking_changes_back_takes_their_use_back(
-    limits: Limits, steps: list[str], data: st.DataObject
+    limits: NamespaceLimits, steps: list[str], data: st.DataObject
 ) -> None:
     world = World(limits)
     for step in steps:
@@ -151,7 +150,9 @@ def test_taking_changes_back_takes_their_use_back(
 
 @settings(max_examples=60)
 @given(LIMITS, st.lists(PODS, max_size=20))
-def test_no_limit_is_exceeded_by_placing(limits: Limits, drawn: list[tuple[str, int]]) -> None:
+def test_no_limit_is_exceeded_by_placing(
+    limits: NamespaceLimits, drawn: list[tuple[str, int]]
+) -> None:
     world = World(limits)
     # Instances of MIG cards may be larger than what was weighed.
     for kind in (0, 1, 1):
@@ -167,7 +168,7 @@ def test_no_limit_is_exceeded_by_placing(limits: Limits, drawn: list[tuple[str, 
 @settings(max_examples=60)
 @given(LIMITS, st.lists(PODS, max_size=20))
 def test_only_what_a_quota_bounds_differs_from_a_cluster_without(
-    limits: Limits, drawn: list[tuple[str, int]]
+    limits: NamespaceLimits, drawn: list[tuple[str, int]]
 ) -> None:
     bound, free = World(limits), World({})
     for world in (bound, free):
@@ -188,31 +189,31 @@ def test_only_what_a_quota_bounds_differs_from_a_cluster_without(
                 world.place(who)
 
 
-def tables_with(limits: Limits) -> tuple[Tables, Overlay, Classifier]:
+def tables_with(limits: NamespaceLimits) -> tuple[ClassTables, Overlay, PodClassifier]:
     overlay = Overlay(Ledger())
-    overlay.ledger.quotas = Quotas(limits)
+    overlay.ledger.quotas = QuotaTracker(limits)
     overlay.add_node(node("old", cpu="100m", pods=0))
-    classifier = Classifier(FAMILIES, quotas=overlay.ledger.quotas)
+    classifier = PodClassifier(FAMILIES, quotas=overlay.ledger.quotas)
     return tables_of(overlay.ledger), overlay, classifier
 
 
 @settings(max_examples=60)
 @given(LIMITS, st.lists(PODS, min_size=1, max_size=12), st.integers(0, 1))
 def test_an_estimate_takes_what_quotas_leave(
-    limits: Limits, drawn: list[tuple[str, int]], kind: int
+    limits: NamespaceLimits, drawn: list[tuple[str, int]], kind: int
 ) -> None:
     tables, overlay, classifier = tables_with(limits)
     pods = [wanted(each, number) for number, each in enumerate(drawn)]
-    found = batches(pods, classifier)
+    found = batch_pods(pods, classifier)
     asked = template(NODES[kind], devices=DEVICES[kind])
-    start = begin(asked, tables, overlay, [each.pod_class for each in found])
+    start = prepare_estimate(asked, tables, overlay, [each.pod_class for each in found])
     helped = [each for each in found if start.verdicts[each.pod_class] is None]
 
     with overlay.trial():
         answer = estimate(helped, start, limiter())
     with overlay.trial():
         rows = [start.add(f"new-{number}") for number in range(len(pods))]
-        filled = fill(answer.placed, tables, overlay, classifier, first_row=rows[0])
+        filled = fill_nodes(answer.placed, tables, overlay, classifier, first_row=rows[0])
 
         assert not filled.left
         assert not exceeded(overlay.ledger)
@@ -220,7 +221,7 @@ def test_an_estimate_takes_what_quotas_leave(
 
 
 def _more(
-    left: Sequence[Pod], tables: Tables, rows: list[int], classifier: Classifier
+    left: Sequence[Pod], tables: ClassTables, rows: list[int], classifier: PodClassifier
 ) -> list[str]:
     """Return the pods left over that an empty new node would take all the same."""
     return [
@@ -233,14 +234,14 @@ def _more(
 @settings(max_examples=60)
 @given(LIMITS, STEPS, PODS, st.data())
 def test_room_is_what_placing_one_by_one_finds(
-    limits: Limits, steps: list[str], drawn: tuple[str, int], data: st.DataObject
+    limits: NamespaceLimits, steps: list[str], drawn: tuple[str, int], data: st.DataObject
 ) -> None:
     world = World(limits)
     for step in steps:
         world.perform(step, data)
     pod_class = world.classifier.classify(wanted(drawn))
 
-    found = room(pod_class, world.tables, world.overlay, Walks(world.tables))
-    plain = stepped(pod_class, world.tables, world.overlay)
+    found = compute_headroom(pod_class, world.tables, world.overlay, ExactHeadroom(world.tables))
+    plain = sequential_headroom(pod_class, world.tables, world.overlay)
 
     assert found.counts.sum() == plain.counts.sum()

@@ -7,23 +7,23 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.apps.planner.families import families, policy_table
-from springtide.apps.replay import Request, run
-from springtide.apps.replay.policies import policies
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.family import DeviceFamily
-from springtide.engine.placement.tables import Tables
-from springtide.engine.replay import Turn, arrivals, placed_in_turn, turns
+from springtide.apps.replay import ReplayRequest, run
+from springtide.apps.replay.policies import parse_policy_pair
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.replay import TimelineEvent, arrivals_only, build_timeline, replay_pods
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.device import Device, Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
-from springtide.wire.documents import Input
-from tests.builders import card, node, pod
-from tests.replays import VGPU_NODE
-from tests.world import FixedClock
+from springtide.model.rejection import Rejection
+from springtide.state.registry import build_families, policy_table
+from springtide.wire.documents import DecodedInput
+from tests.support.builders.records import card, node, pod
+from tests.support.fakes.clock import FixedClock
+from tests.support.harness.replay import VGPU_NODE
 
 NAMES = (
     "binpack/spread",
@@ -97,13 +97,15 @@ def _ledger(nodes: Sequence[Node], known: dict[str, DeviceFamily]) -> Ledger:
     return ledger
 
 
-def _stage(nodes: Sequence[Node], name: str) -> tuple[Tables, Classifier]:
-    own = policies(name)
-    known = families(None, own)
+def _stage(nodes: Sequence[Node], name: str) -> tuple[ClassTables, PodClassifier]:
+    own = parse_policy_pair(name)
+    known = build_families(None, own)
     ignored = frozenset(name for family in known.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=ignored))
     table = policy_table(known, own)
-    return Tables(_ledger(nodes, known), framework, known, policies=table), Classifier(known)
+    return ClassTables(_ledger(nodes, known), framework, known, policies=table), PodClassifier(
+        known
+    )
 
 
 def _beyond(ledger: Ledger) -> Iterator[str]:
@@ -114,9 +116,9 @@ def _beyond(ledger: Ledger) -> Iterator[str]:
             yield f"{columns.family} cores"
 
 
-def _order(stays: Sequence[tuple[int, int | None]], count: int) -> tuple[Turn, ...]:
+def _order(stays: Sequence[tuple[int, int | None]], count: int) -> tuple[TimelineEvent, ...]:
     came = sorted(at for at, _ in stays[:count])
-    return turns(came, [went for _, went in stays[:count]])
+    return build_timeline(came, [went for _, went in stays[:count]])
 
 
 @settings(max_examples=60, deadline=None)
@@ -127,13 +129,13 @@ def test_every_placement_stands_in_the_ledger_and_nothing_is_given_twice(
     tables, classifier = _stage(nodes, name)
     coming = [replace(each, node_name="") for each in pods]
 
-    for answer in placed_in_turn(coming, _order(stays, len(pods)), classifier, tables):
+    for answer in replay_pods(coming, _order(stays, len(pods)), classifier, tables):
         tables.ledger.check()
         assert list(_beyond(tables.ledger)) == []
         if answer.placement is None:
-            fresh = Tables(tables.ledger, tables.framework, tables.families)
+            fresh = ClassTables(tables.ledger, tables.framework, tables.families)
             rows = range(tables.ledger.count)
-            assert all(isinstance(fresh.place(answer.pod_class, row), Refusal) for row in rows)
+            assert all(isinstance(fresh.place(answer.pod_class, row), Rejection) for row in rows)
 
 
 @settings(max_examples=40, deadline=None)
@@ -144,7 +146,7 @@ def test_the_same_pods_under_the_same_policy_go_the_same_way(
     coming = [replace(each, node_name="") for each in pods]
 
     runs = [
-        [each.placement for each in placed_in_turn(coming, arrivals(len(coming)), *stage[::-1])]
+        [each.placement for each in replay_pods(coming, arrivals_only(len(coming)), *stage[::-1])]
         for stage in (_stage(nodes, name), _stage(nodes, name))
     ]
 
@@ -161,10 +163,10 @@ def test_the_same_pods_under_the_same_policy_go_the_same_way(
 def test_the_order_of_the_input_changes_nothing(
     nodes: list[Node], pods: list[Pod], names: tuple[str, str], seed: int
 ) -> None:
-    request = Request(policy=names[0], against=names[1])
+    request = ReplayRequest(policy=names[0], against=names[1])
     rng = random.Random(seed)
-    found = Input(nodes=tuple(nodes), pods=tuple(pods))
-    shuffled = Input(
+    found = DecodedInput(nodes=tuple(nodes), pods=tuple(pods))
+    shuffled = DecodedInput(
         nodes=tuple(rng.sample(nodes, len(nodes))), pods=tuple(rng.sample(pods, len(pods)))
     )
 
@@ -180,9 +182,9 @@ def test_the_order_of_the_input_changes_nothing(
 def test_the_numbers_of_a_report_add_up(
     nodes: list[Node], pods: list[Pod], names: tuple[str, str]
 ) -> None:
-    found = Input(nodes=tuple(nodes), pods=tuple(pods))
+    found = DecodedInput(nodes=tuple(nodes), pods=tuple(pods))
 
-    report = run(found, Request(policy=names[0], against=names[1]), clock=FixedClock())
+    report = run(found, ReplayRequest(policy=names[0], against=names[1]), clock=FixedClock())
 
     changes = report.changes
     counts = (changes.placed, changes.refused, changes.node, changes.devices)

@@ -6,17 +6,23 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from springtide.apps.planner.families import Policies, families
 from springtide.apps.replay.trace import as_input
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.tables import Tables
-from springtide.engine.replay import Shape, arrivals, fragments, placed_in_turn, shapes
-from springtide.engine.trace.fragmentation import Fragmentation
-from springtide.engine.trace.typical import TypicalPod
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.replay import (
+    WeightedShape,
+    arrivals_only,
+    measure_fragmentation,
+    replay_pods,
+    typical_shapes,
+)
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.engine.trace.fragmentation import FragmentationMeasure
+from springtide.engine.trace.typical_pods import TypicalPod
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.trace import TraceNode, TracePod
+from springtide.state.registry import PlacementPolicies, build_families
 
 MODELS = ("T4", "P100")
 # Memory plays no part in the published measure.
@@ -57,7 +63,7 @@ def test_what_is_of_no_use_is_what_the_published_measure_calls_a_fragment(
     nodes: list[TraceNode], pods: list[TracePod]
 ) -> None:
     found = as_input(nodes, pods)
-    known = families(None, Policies())
+    known = build_families(None, PlacementPolicies())
     ledger = Ledger()
     for each in found.nodes:
         inventories = {name: family.inventory(each) for name, family in known.items()}
@@ -65,24 +71,27 @@ def test_what_is_of_no_use_is_what_the_published_measure_calls_a_fragment(
             each, {name: own for name, own in inventories.items() if isinstance(own, Inventory)}
         )
     ignored = frozenset(name for family in known.values() for name in family.resource_names())
-    tables = Tables(ledger, Framework(FrameworkConfig(ignored_resources=ignored)), known)
-    classifier = Classifier(known)
-    assert list(placed_in_turn(found.pods, arrivals(len(pods)), classifier, tables))
-    typical = shapes(found.pods, classifier)
+    tables = ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=ignored)), known)
+    classifier = PodClassifier(known)
+    assert list(replay_pods(found.pods, arrivals_only(len(pods)), classifier, tables))
+    typical = typical_shapes(found.pods, classifier)
 
-    (answer,) = fragments(typical, classifier, tables)
+    (answer,) = measure_fragmentation(typical, classifier, tables)
 
     expected = published(nodes, pods, typical, ledger)
     assert answer.unusable_mib == pytest.approx(expected)
 
 
 def published(
-    nodes: Sequence[TraceNode], pods: Sequence[TracePod], typical: Sequence[Shape], ledger: Ledger
+    nodes: Sequence[TraceNode],
+    pods: Sequence[TracePod],
+    typical: Sequence[WeightedShape],
+    ledger: Ledger,
 ) -> float:
     """Return the published measure for these shapes on the ledger as it is."""
     by_name = {pod.name: pod for pod in pods}
     total = sum(shape.count for shape in typical)
-    measure = Fragmentation(
+    measure = FragmentationMeasure(
         [
             TypicalPod(
                 cpu_milli=pod.cpu_milli,

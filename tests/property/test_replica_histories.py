@@ -7,30 +7,29 @@ from typing import NamedTuple
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from springtide.edge.store.fencing import Offer, Stored, refusal
-from springtide.engine.replicas.deciding import Deciding, EvaluationDue, Rulebook
-from springtide.engine.replicas.deciding import step as decision_step
-from springtide.engine.replicas.gates import LabelRules, Plan
-from springtide.engine.replicas.label_messages import (
-    Check,
+from springtide.replicas.engine.decision import DecisionConfig, DecisionState, EvaluationDue
+from springtide.replicas.engine.decision import step as decision_step
+from springtide.replicas.engine.gates import LabelPlan, LabelRules
+from springtide.replicas.engine.label_messages import (
+    CheckResult,
+    ChecksPolled,
     Event,
-    Looked,
     ShutdownPlanned,
     StatusKnown,
     StatusLost,
-    StopAsked,
+    StopRequested,
 )
-from springtide.engine.replicas.labels import Labels
-from springtide.engine.replicas.labels import step as label_step
-from springtide.engine.replicas.protection import (
+from springtide.replicas.engine.labels import LabelState
+from springtide.replicas.engine.labels import step as label_step
+from springtide.replicas.engine.protection import (
+    BecameReady,
     DrainedFully,
     MembersSeen,
-    Protection,
-    Served,
+    ProtectionState,
     floor,
 )
-from springtide.engine.replicas.protection import step as protection_step
-from springtide.engine.replicas.round_messages import (
+from springtide.replicas.engine.protection import step as protection_step
+from springtide.replicas.engine.round_messages import (
     Decided,
     NotWritten,
     PutStatus,
@@ -38,21 +37,22 @@ from springtide.engine.replicas.round_messages import (
     StatusSeen,
     Written,
 )
-from springtide.engine.replicas.rounds import Course, Rounds
-from springtide.engine.replicas.rounds import step as round_step
-from springtide.engine.replicas.verdicts import Judged, Unknown, UnknownReason
-from springtide.engine.replicas.windows import Windows
-from springtide.model.replicas.member import Record
-from springtide.model.replicas.policy import Policy
-from springtide.model.replicas.rules import Limits, Schedule
-from springtide.model.replicas.status import Status
+from springtide.replicas.engine.rounds import RoundConfig, RoundState
+from springtide.replicas.engine.rounds import step as round_step
+from springtide.replicas.engine.stabilization import StabilizationWindows
+from springtide.replicas.engine.validity import PolicyValues, UnknownReason, UnknownValue
+from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
+from springtide.replicas.model.member import ProtectionRecord
+from springtide.replicas.model.policy import MetricPolicy
+from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.store.fencing import StatusWrite, StoredStatus, check_fence
 
 MEMBERS = 4
-SECONDS = Schedule(start_delay_ms=3_000, period_ms=3_000, scaling_delay_ms=3_000)
+SECONDS = RoundSchedule(start_delay_ms=3_000, period_ms=3_000, scaling_delay_ms=3_000)
 RULES = LabelRules(schedule=SECONDS, init_wait_ms=2_000)
-COURSE = Course(schedule=SECONDS, limits=Limits(replicas_max=8), cancel_after_ms=2_000)
+COURSE = RoundConfig(schedule=SECONDS, limits=ReplicaLimits(replicas_max=8), cancel_after_ms=2_000)
 
-CHECKS = st.sampled_from(list(Check))
+CHECKS = st.sampled_from(list(CheckResult))
 
 
 class Step(NamedTuple):
@@ -61,8 +61,8 @@ class Step(NamedTuple):
     kind: str
     number: int
     gap_ms: int
-    ready: Check
-    stateful: Check
+    ready: CheckResult
+    stateful: CheckResult
 
 
 STEPS = st.lists(
@@ -82,7 +82,7 @@ def event_of(step: Step, *, now_ms: int, generation: int) -> Event:
     """Return the event of a step."""
     match step.kind:
         case "status":
-            status = Status(
+            status = ScalingStatus(
                 current=MEMBERS,
                 expect=step.number,
                 start_ms=now_ms + 3_000,
@@ -94,11 +94,13 @@ def event_of(step: Step, *, now_ms: int, generation: int) -> Event:
         case "lost":
             return StatusLost(cause="store")
         case "stop":
-            return StopAsked(now_ms=now_ms, cause="preStop", is_ahead=True)
+            return StopRequested(now_ms=now_ms, cause="preStop", is_ahead=True)
         case "shutdown":
             return ShutdownPlanned(at_ms=now_ms + 1_000, cause="operator")
         case _:
-            return Looked(now_ms=now_ms, cause="tick", ready=step.ready, stateful=step.stateful)
+            return ChecksPolled(
+                now_ms=now_ms, cause="tick", ready=step.ready, stateful=step.stateful
+            )
 
 
 @given(STEPS, st.integers(1, MEMBERS))
@@ -106,7 +108,7 @@ def test_no_member_that_may_hold_state_stops_serving_and_target_goes_first(
     steps: list[Step], index: int
 ) -> None:
     """Covers R-22, R-48 in part."""
-    state, now_ms = Labels(plan=Plan(booted_ms=0, index=index)), 0
+    state, now_ms = LabelState(plan=LabelPlan(booted_ms=0, index=index)), 0
 
     for turn, step in enumerate(steps):
         now_ms += step.gap_ms
@@ -114,8 +116,8 @@ def test_no_member_that_may_hold_state_stops_serving_and_target_goes_first(
         before, (state, _) = state, label_step(RULES, state, event)
 
         if before.is_ready and not state.is_ready:
-            assert isinstance(event, Looked)
-            assert event.stateful in {Check.NO, Check.ABSENT}
+            assert isinstance(event, ChecksPolled)
+            assert event.stateful in {CheckResult.NO, CheckResult.ABSENT}
             assert not before.is_target
         if state.is_ready and not before.is_ready:
             assert before.is_target
@@ -127,8 +129,8 @@ def test_the_target_is_never_empty_while_the_first_member_lives(
     steps: list[Step],
 ) -> None:
     members = {
-        index: Labels(
-            plan=Plan(booted_ms=0, index=index), is_target=True, is_ready=True, protected=index
+        index: LabelState(
+            plan=LabelPlan(booted_ms=0, index=index), is_target=True, is_ready=True, protected=index
         )
         for index in range(1, MEMBERS + 1)
     }
@@ -163,9 +165,9 @@ class Fleet:
         self.now_ms = 0
         self.revision = 0
         self.writes = 0
-        self.status: Status | None = None
-        self.lives: list[list[Status]] = [[]]
-        self.leaders = [Rounds(), Rounds()]
+        self.status: ScalingStatus | None = None
+        self.lives: list[list[ScalingStatus]] = [[]]
+        self.leaders = [RoundState(), RoundState()]
         self.pending: list[PutStatus | None] = [None, None]
 
     def decide(self, at: int, replicas: int, *, is_unknown: bool) -> None:
@@ -213,8 +215,11 @@ class Fleet:
         self.read(1)
 
     def _take(self, put: PutStatus) -> bool:
-        stored = Stored(token=1, revision=self.revision, status=self.status)
-        if refusal(stored, Offer(token=1, revision=put.revision, status=put.status)) is not None:
+        stored = StoredStatus(token=1, revision=self.revision, status=self.status)
+        if (
+            check_fence(stored, StatusWrite(token=1, revision=put.revision, status=put.status))
+            is not None
+        ):
             return False
         self.writes += 1
         self.revision, self.status = self.writes, put.status
@@ -250,24 +255,24 @@ def test_generations_only_grow_and_each_new_number_has_its_own(
 
 
 WINDOW_MS = 60_000
-BOOK = Rulebook(
+BOOK = DecisionConfig(
     policies=(
-        Policy(name="a", up_per_replica=1, down_per_replica=1),
-        Policy(name="b", down_per_replica=1),
+        MetricPolicy(name="a", up_per_replica=1, down_per_replica=1),
+        MetricPolicy(name="b", down_per_replica=1),
     ),
-    course=Course(limits=Limits(replicas_max=30)),
+    course=RoundConfig(limits=ReplicaLimits(replicas_max=30)),
 )
-VERDICTS = st.integers(1, 30) | st.just(Unknown(UnknownReason.STALE, "It is old."))
+VERDICTS = st.integers(1, 30) | st.just(UnknownValue(UnknownReason.STALE, "It is old."))
 
 
 @settings(max_examples=200)
 @given(st.lists(st.tuples(VERDICTS, VERDICTS, st.integers(1, 90_000)), max_size=25))
 def test_nobody_shrinks_within_a_window_of_anything_unknown(
-    answers: list[tuple[int | Unknown, int | Unknown, int]],
+    answers: list[tuple[int | UnknownValue, int | UnknownValue, int]],
 ) -> None:
     """Covers R-12 in part, R-46 in part."""
-    first = Status(current=9, expect=9, start_ms=0, end_ms=0, scaling_ms=0, generation=1)
-    state = Deciding(windows=Windows(up_ms=0, down_ms=WINDOW_MS))
+    first = ScalingStatus(current=9, expect=9, start_ms=0, end_ms=0, scaling_ms=0, generation=1)
+    state = DecisionState(windows=StabilizationWindows(up_ms=0, down_ms=WINDOW_MS))
     seen = StatusSeen(status=first, revision=1, now_ms=0, cause="watch")
     state, _ = decision_step(BOOK, state, seen)
     now_ms, expect, unknown_ms, revision = 0, 9, -WINDOW_MS, 1
@@ -279,7 +284,7 @@ def test_nobody_shrinks_within_a_window_of_anything_unknown(
             judged=judged, observed=9, now_ms=now_ms, steady_ms=now_ms, cause="pull"
         )
         state, commands = decision_step(BOOK, state, due)
-        if isinstance(a, Unknown) or isinstance(b, Unknown):
+        if isinstance(a, UnknownValue) or isinstance(b, UnknownValue):
             unknown_ms = now_ms
         for put in [each for each in commands if isinstance(each, PutStatus)]:
             revision += 1
@@ -289,9 +294,9 @@ def test_nobody_shrinks_within_a_window_of_anything_unknown(
             expect = put.status.expect
 
 
-def _both(verdict: int | Unknown) -> Judged:
+def _both(verdict: int | UnknownValue) -> PolicyValues:
     found = Decimal(verdict) if isinstance(verdict, int) else verdict
-    return Judged(up=found, down=found)
+    return PolicyValues(up=found, down=found)
 
 
 @given(
@@ -302,14 +307,16 @@ def _both(verdict: int | Unknown) -> Judged:
 )
 def test_only_a_drain_lowers_the_floor(steps: list[tuple[str, int]]) -> None:
     """Covers R-58 in part."""
-    state, runs = Protection(), dict.fromkeys(range(1, MEMBERS + 1), 0)
+    state, runs = ProtectionState(), dict.fromkeys(range(1, MEMBERS + 1), 0)
     holding: set[int] = set()
 
     for kind, index in steps:
         boot = f"{index}/{runs[index]}"
-        record = Record(member=f"chat-{index - 1}", boot=boot, at_ms=0)
+        record = ProtectionRecord(member=f"chat-{index - 1}", boot=boot, at_ms=0)
         if kind == "serve":
-            state, _ = protection_step(state, Served(index=index, record=record, cause="label"))
+            state, _ = protection_step(
+                state, BecameReady(index=index, record=record, cause="label")
+            )
             holding.add(index)
         elif kind == "crash":
             runs[index] += 1

@@ -5,27 +5,27 @@ from decimal import Decimal
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.replicas.deciding import Deciding, EvaluationDue, Rulebook, step
-from springtide.engine.replicas.recovery import (
-    Checking,
-    Recovery,
-    Source,
-    SourceAway,
-    SourceBack,
-    Surveyed,
+from springtide.replicas.engine.decision import DecisionConfig, DecisionState, EvaluationDue, step
+from springtide.replicas.engine.recovery import (
+    DistributionSeen,
+    OutageSource,
+    RecoveryConfig,
+    RecoveryState,
+    SourceAvailable,
+    SourceUnavailable,
 )
-from springtide.engine.replicas.recovery import step as recovery_step
-from springtide.engine.replicas.round_messages import PutStatus, StatusSeen, Written
-from springtide.engine.replicas.rounds import Course
-from springtide.engine.replicas.verdicts import Judged
-from springtide.engine.replicas.windows import Windows
-from springtide.model.replicas.knobs import LEGACY, SAFE, Knobs
-from springtide.model.replicas.policy import Policy
-from springtide.model.replicas.rules import Limits
-from springtide.model.replicas.status import Status
+from springtide.replicas.engine.recovery import step as recovery_step
+from springtide.replicas.engine.round_messages import PutStatus, StatusSeen, Written
+from springtide.replicas.engine.rounds import RoundConfig
+from springtide.replicas.engine.stabilization import StabilizationWindows
+from springtide.replicas.engine.validity import PolicyValues
+from springtide.replicas.model.behavior import LEGACY, SAFE, ScalingBehavior
+from springtide.replicas.model.limits import ReplicaLimits
+from springtide.replicas.model.policy import MetricPolicy
+from springtide.replicas.model.status import ScalingStatus
 
-LOAD = Policy(name="load", up_per_replica=1, down_per_replica=1)
-TEN = Status(current=10, expect=10, start_ms=0, end_ms=0, scaling_ms=0, generation=1)
+LOAD = MetricPolicy(name="load", up_per_replica=1, down_per_replica=1)
+TEN = ScalingStatus(current=10, expect=10, start_ms=0, end_ms=0, scaling_ms=0, generation=1)
 DUES = st.lists(
     st.tuples(st.integers(1, 20), st.booleans(), st.integers(1, 90_000)), min_size=1, max_size=25
 )
@@ -39,18 +39,18 @@ NEWS = st.lists(
 
 @given(DUES, st.sampled_from([SAFE, LEGACY]))
 def test_nobody_shrinks_while_anything_holds(
-    dues: list[tuple[int, bool, int]], knobs: Knobs
+    dues: list[tuple[int, bool, int]], knobs: ScalingBehavior
 ) -> None:
     """Covers R-50 in part."""
-    course = Course(limits=Limits(replicas_max=20), knobs=knobs)
-    book = Rulebook(policies=(LOAD,), course=course)
-    state = Deciding(windows=Windows(down_ms=WINDOW_MS))
+    course = RoundConfig(limits=ReplicaLimits(replicas_max=20), knobs=knobs)
+    book = DecisionConfig(policies=(LOAD,), course=course)
+    state = DecisionState(windows=StabilizationWindows(down_ms=WINDOW_MS))
     state, _ = step(book, state, StatusSeen(status=TEN, revision=1, now_ms=0, cause="watch"))
     expect, now_ms, revision = 10, 0, 1
     for load, is_held, gap_ms in dues:
         now_ms += gap_ms
         due = EvaluationDue(
-            judged={"load": Judged(up=Decimal(load), down=Decimal(load))},
+            judged={"load": PolicyValues(up=Decimal(load), down=Decimal(load))},
             observed=expect,
             now_ms=now_ms,
             steady_ms=now_ms,
@@ -71,7 +71,7 @@ def test_an_outage_is_over_only_after_a_window_in_which_all_agreed(
     news: list[tuple[str, int]],
 ) -> None:
     """Covers R-50 in part."""
-    checking, state, now_ms = Checking(window_down_ms=WINDOW_MS), Recovery(), 0
+    checking, state, now_ms = RecoveryConfig(window_down_ms=WINDOW_MS), RecoveryState(), 0
     away_ms: int | None = None
     calm_ms: int | None = None
     for kind, gap_ms in news:
@@ -79,15 +79,15 @@ def test_an_outage_is_over_only_after_a_window_in_which_all_agreed(
         was_held = bool(state.holds)
         match kind:
             case "away":
-                event: SourceAway | SourceBack | Surveyed = SourceAway(
-                    source=Source.STORE, steady_ms=now_ms, cause="store"
+                event: SourceUnavailable | SourceAvailable | DistributionSeen = SourceUnavailable(
+                    source=OutageSource.STORE, steady_ms=now_ms, cause="store"
                 )
                 away_ms = now_ms if away_ms is None else away_ms
             case "back":
-                event = SourceBack(source=Source.STORE, steady_ms=now_ms, cause="store")
+                event = SourceAvailable(source=OutageSource.STORE, steady_ms=now_ms, cause="store")
             case _:
                 members = frozenset(range(1, 11 if kind == "equal" else 10))
-                event = Surveyed(
+                event = DistributionSeen(
                     status=TEN,
                     members=members,
                     owners=members,

@@ -3,24 +3,24 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.replicas.leadership import (
+from springtide.replicas.engine.leadership import (
     Command,
+    EligibilitySeen,
     Event,
-    Leadership,
+    LeadershipState,
+    LeadershipTiming,
     LockSeen,
     NotWon,
     Pulled,
     ReleaseLock,
     Renewed,
-    StandingSeen,
-    Terms,
     Tick,
     TryLock,
     Won,
     step,
 )
 
-TERMS = Terms(ttl_ms=15_000, safety_ms=5_000, pull_interval_ms=3_000)
+TERMS = LeadershipTiming(ttl_ms=15_000, safety_ms=5_000, pull_interval_ms=3_000)
 MEMBERS = 3
 STEPS = st.lists(
     st.tuples(
@@ -37,7 +37,7 @@ class Fleet:
 
     def __init__(self) -> None:
         self.now_ms = 0
-        self.members = [Leadership() for _ in range(MEMBERS)]
+        self.members = [LeadershipState() for _ in range(MEMBERS)]
         self.holder: int | None = None
         self.token = 0
         self.ends_ms = 0
@@ -93,7 +93,7 @@ def test_no_two_members_lead_at_one_time(steps: list[tuple[str, int, int]]) -> N
                 fleet.tell(at, Pulled(now_ms=now_ms, cause="pull"))
             case _:
                 is_eligible = kind == "start"
-                standing = StandingSeen(
+                standing = EligibilitySeen(
                     is_eligible=is_eligible, place=at, now_ms=now_ms, cause="members"
                 )
                 fleet.tell(at, standing)

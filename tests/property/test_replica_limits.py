@@ -5,12 +5,16 @@ from decimal import Decimal
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.replicas.combination import Reading, combine
-from springtide.engine.replicas.policy_limits import Moment, PolicyWindows, limited
-from springtide.model.replicas.policy import Policy
+from springtide.replicas.engine.policy_limits import (
+    PolicyLimitInput,
+    PolicyWindows,
+    apply_policy_limits,
+)
+from springtide.replicas.engine.suggestions import PolicyReading, combine
+from springtide.replicas.model.policy import MetricPolicy
 
 POLICIES = st.builds(
-    Policy,
+    MetricPolicy,
     name=st.just("rooms"),
     step_up_max=st.integers(0, 5),
     step_down_max=st.integers(0, 5),
@@ -26,23 +30,23 @@ TURNS = st.lists(
 
 @given(POLICIES, TURNS)
 def test_a_policy_s_own_limits_hold_back_and_never_turn_a_wish_around(
-    policy: Policy, turns: list[tuple[int | None, int, int]]
+    policy: MetricPolicy, turns: list[tuple[int | None, int, int]]
 ) -> None:
     """Covers R-14."""
     windows, steady_ms = PolicyWindows(), 0
     for wish, expect, gap_ms in turns:
         steady_ms += gap_ms
         total = None if wish is None else Decimal(wish)
-        metric = Reading(
+        metric = PolicyReading(
             policy="rooms",
             up_total=total,
             down_total=total,
             up_per_replica=1,
             down_per_replica=1,
         )
-        moment = Moment(expect=expect, current=expect, steady_ms=steady_ms)
+        moment = PolicyLimitInput(expect=expect, current=expect, steady_ms=steady_ms)
 
-        found = limited([policy], [metric], windows=windows, moment=moment)
+        found = apply_policy_limits([policy], [metric], windows=windows, moment=moment)
 
         windows, free = found.windows, combine([metric])
         assert (found.suggestion.up is None) == (free.up is None)

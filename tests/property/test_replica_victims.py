@@ -10,34 +10,34 @@ from typing import Final, NamedTuple
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from springtide.engine.replicas.allocation import allocate
-from springtide.engine.replicas.gates import LabelRules, Plan
-from springtide.engine.replicas.label_messages import Check, Looked, StatusKnown
-from springtide.engine.replicas.labels import Labels
-from springtide.engine.replicas.labels import step as label_step
-from springtide.engine.replicas.phases import exported
-from springtide.engine.replicas.round_messages import Decided, PutStatus, Written
-from springtide.engine.replicas.rounds import Course, Rounds
-from springtide.engine.replicas.rounds import step as round_step
-from springtide.engine.replicas.victims import (
-    Coordination,
-    Pod,
+from springtide.replicas.engine.gates import LabelPlan, LabelRules
+from springtide.replicas.engine.label_messages import CheckResult, ChecksPolled, StatusKnown
+from springtide.replicas.engine.labels import LabelState
+from springtide.replicas.engine.labels import step as label_step
+from springtide.replicas.engine.members import allocate_index
+from springtide.replicas.engine.phases import exported_replicas
+from springtide.replicas.engine.round_messages import Decided, PutStatus, Written
+from springtide.replicas.engine.rounds import RoundConfig, RoundState
+from springtide.replicas.engine.rounds import step as round_step
+from springtide.replicas.engine.victims import (
+    DeploymentPod,
     PodsSeen,
     SetCost,
+    VictimState,
     WrongVictim,
     stateful_count,
 )
-from springtide.engine.replicas.victims import step as victim_step
-from springtide.model.replicas.knobs import Knobs
-from springtide.model.replicas.rules import Limits, Schedule
-from springtide.model.replicas.status import Status
+from springtide.replicas.engine.victims import step as victim_step
+from springtide.replicas.model.behavior import ScalingBehavior
+from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
+from springtide.replicas.model.status import ScalingStatus
 
 TURN_MS: Final = 10_000
 FIRST: Final = 4
 MOST: Final = 8
-MINUTES: Final = Schedule(start_delay_ms=60_000, period_ms=60_000, scaling_delay_ms=60_000)
-KNOBS: Final = Knobs(waits_for_drain=True)
-COURSE: Final = Course(schedule=MINUTES, limits=Limits(replicas_max=MOST), knobs=KNOBS)
+MINUTES: Final = RoundSchedule(start_delay_ms=60_000, period_ms=60_000, scaling_delay_ms=60_000)
+KNOBS: Final = ScalingBehavior(waits_for_drain=True)
+COURSE: Final = RoundConfig(schedule=MINUTES, limits=ReplicaLimits(replicas_max=MOST), knobs=KNOBS)
 RULES: Final = LabelRules(schedule=MINUTES, init_wait_ms=TURN_MS)
 
 
@@ -71,7 +71,7 @@ class Member(NamedTuple):
     """One pod as it is."""
 
     name: str
-    labels: Labels
+    labels: LabelState
     created: int
     holds_state: bool = True
     is_pod_ready: bool = True
@@ -88,16 +88,16 @@ class Fleet:
         self.deleted: list[Member] = []
         self.told: list[WrongVictim] = []
         self.members: list[Member] = []
-        self.coordination = Coordination()
+        self.coordination = VictimState()
         self.replicas = FIRST
-        first = Status(
+        first = ScalingStatus(
             current=FIRST, expect=FIRST, start_ms=0, end_ms=0, scaling_ms=0, generation=1
         )
-        self.rounds = Rounds(status=first, revision=1)
+        self.rounds = RoundState(status=first, revision=1)
         self.pending: list[int] = []
 
     @property
-    def status(self) -> Status:
+    def status(self) -> ScalingStatus:
         """What all of them follow."""
         assert self.rounds.status is not None
         return self.rounds.status
@@ -119,21 +119,21 @@ class Fleet:
         index = member.labels.plan.index
         leaves = not member.labels.is_target and (index or 0) >= turn.drained
         holds_state = member.labels.is_target or (member.holds_state and not leaves)
-        look = Looked(
+        look = ChecksPolled(
             now_ms=self.now_ms,
             cause="tick",
-            ready=Check.YES,
-            stateful=Check.YES if holds_state else Check.NO,
+            ready=CheckResult.YES,
+            stateful=CheckResult.YES if holds_state else CheckResult.NO,
         )
         labels, _ = label_step(RULES, member.labels, StatusKnown(status=self.status, cause="w"))
         labels, _ = label_step(RULES, labels, look)
         is_pod_ready = labels.is_ready or index != turn.unready
         return member._replace(labels=labels, holds_state=holds_state, is_pod_ready=is_pod_ready)
 
-    def pods(self) -> tuple[Pod, ...]:
+    def pods(self) -> tuple[DeploymentPod, ...]:
         """The pods as the leader sees them."""
         return tuple(
-            Pod(
+            DeploymentPod(
                 name=each.name,
                 index=each.labels.plan.index or 0,
                 is_target=each.labels.is_target,
@@ -180,7 +180,7 @@ class Fleet:
 
     def scale(self, late: int) -> None:
         """The autoscaler takes the larger number, of now or of some turns ago."""
-        expect = exported(self.status, self.now_ms, knobs=KNOBS)
+        expect = exported_replicas(self.status, self.now_ms, knobs=KNOBS)
         self.pending.append(max(expect, stateful_count(self.pods())))
         self.replicas = max(self.pending[-1 - late :])
 
@@ -196,8 +196,8 @@ class Fleet:
             self.created += 1
             name = f"chat-{self.created}"
             taken = {each.labels.plan.index or 0: each.name for each in self.members}
-            plan = Plan(booted_ms=self.now_ms, index=allocate(taken, name))
-            self.members.append(Member(name, Labels(plan=plan), self.created))
+            plan = LabelPlan(booted_ms=self.now_ms, index=allocate_index(taken, name))
+            self.members.append(Member(name, LabelState(plan=plan), self.created))
 
 
 def lived(turns: list[Turn], *, is_coordinated: bool = True) -> Fleet:

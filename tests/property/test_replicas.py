@@ -5,15 +5,22 @@ from decimal import Decimal
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.replicas.combination import Reading, Suggestion, chosen, combine, lifted
-from springtide.engine.replicas.evaluation import Standing, evaluate
-from springtide.engine.replicas.suggestion import suggest
-from springtide.engine.replicas.verdicts import Circumstance, Unknown, judge
-from springtide.engine.replicas.windows import Windows, calm
-from springtide.model.replicas.answer import Answered, Sample, Series
-from springtide.model.replicas.policy import Policy, Validity
-from springtide.model.replicas.rules import Limits
-from tests.reference.replicas import Metric, calmed, replicas_for, wanted
+from springtide.replicas.engine.evaluation import ReplicaCounts, evaluate
+from springtide.replicas.engine.stabilization import StabilizationWindows
+from springtide.replicas.engine.stabilization import stabilize as calm
+from springtide.replicas.engine.suggestions import (
+    PolicyReading,
+    ReplicaSuggestion,
+    choose_replicas,
+    clamp_scale_down,
+    combine,
+    suggest,
+)
+from springtide.replicas.engine.validity import UnknownValue, ValidityContext, validate_result
+from springtide.replicas.model.limits import ReplicaLimits
+from springtide.replicas.model.policy import MetricPolicy, Validity
+from springtide.replicas.model.query_result import QuerySucceeded, TimedSample, TimeSeries
+from tests.support.reference.replicas import Metric, replicas_for, stabilize, wanted
 
 TOTALS = st.decimals(0, 2000, allow_nan=False, places=3)
 KNOWN_OR_NOT = st.none() | TOTALS
@@ -24,7 +31,7 @@ METRICS = st.lists(
 )
 NUMBERS = st.integers(1, 30)
 LIMITS = st.builds(
-    Limits,
+    ReplicaLimits,
     step_up_max=st.integers(0, 4),
     step_down_max=st.integers(0, 4),
     replicas_min=st.integers(0, 5),
@@ -32,9 +39,9 @@ LIMITS = st.builds(
 )
 
 
-def reading(metric: Metric, index: int) -> Reading:
+def reading(metric: Metric, index: int) -> PolicyReading:
     """Return a metric as an evaluation takes it."""
-    return Reading(
+    return PolicyReading(
         policy=f"policy-{index}",
         up_total=metric.up_total,
         down_total=metric.down_total,
@@ -59,9 +66,11 @@ def test_large_totals_lose_nothing(total: int, per_replica: int) -> None:
 
 @given(METRICS, NUMBERS)
 def test_metrics_ask_for_what_the_reference_says(metrics: list[Metric], expect: int) -> None:
-    suggestion = lifted(combine(reading(each, index) for index, each in enumerate(metrics)))
+    suggestion = clamp_scale_down(
+        combine(reading(each, index) for index, each in enumerate(metrics))
+    )
 
-    assert chosen(suggestion, expect) == wanted(metrics, expect)
+    assert choose_replicas(suggestion, expect) == wanted(metrics, expect)
 
 
 @given(
@@ -73,7 +82,7 @@ def test_metrics_ask_for_what_the_reference_says(metrics: list[Metric], expect: 
 def test_windows_let_through_what_the_reference_says(
     gaps: list[tuple[int, int]], expect: int, up_ms: int, down_ms: int
 ) -> None:
-    windows, now_ms = Windows(up_ms=up_ms, down_ms=down_ms), 0
+    windows, now_ms = StabilizationWindows(up_ms=up_ms, down_ms=down_ms), 0
     asked: list[tuple[int, int]] = []
 
     for gap_ms, raw in gaps:
@@ -81,21 +90,25 @@ def test_windows_let_through_what_the_reference_says(
         asked.append((now_ms, raw))
         found = calm(windows, raw, now_ms=now_ms, expect=expect)
 
-        assert found.replicas == calmed(asked, expect, up_ms, down_ms)
+        assert found.replicas == stabilize(asked, expect, up_ms, down_ms)
         expect, windows = found.replicas, found.windows
 
 
 @given(st.lists(st.none() | NUMBERS, max_size=20), NUMBERS, LIMITS)
 def test_expected_replicas_never_fall_while_shrinking_is_unknown(
-    ups: list[int | None], expect: int, limits: Limits
+    ups: list[int | None], expect: int, limits: ReplicaLimits
 ) -> None:
     """Covers R-12 in part."""
-    windows = Windows(up_ms=20_000, down_ms=60_000)
+    windows = StabilizationWindows(up_ms=20_000, down_ms=60_000)
 
     for turn, up in enumerate(ups):
-        standing = Standing(expect=expect, current=expect)
+        standing = ReplicaCounts(expect=expect, current=expect)
         found = evaluate(
-            Suggestion(up, None), standing, limits=limits, windows=windows, now_ms=turn * 20_000
+            ReplicaSuggestion(up, None),
+            standing,
+            limits=limits,
+            windows=windows,
+            now_ms=turn * 20_000,
         )
 
         assert found.replicas >= min(expect, limits.most)
@@ -111,15 +124,17 @@ def test_expected_replicas_never_fall_while_shrinking_is_unknown(
 def test_only_one_fresh_whole_number_of_everybody_may_shrink(
     values: list[str], count: str | None, age: str | None, skew_ms: int
 ) -> None:
-    policy = Policy(name="cpu", validity=Validity(is_zero_unknown=True))
+    policy = MetricPolicy(name="cpu", validity=Validity(is_zero_unknown=True))
     at_ms = 1_000_000 + skew_ms
     rows = [("v", each) for each in values]
     rows += [(row, each) for row, each in (("n", count), ("age", age)) if each is not None]
-    series = tuple(Series({"hpa_q": row}, (Sample(at_ms, Decimal(each)),)) for row, each in rows)
+    series = tuple(
+        TimeSeries({"hpa_q": row}, (TimedSample(at_ms, Decimal(each)),)) for row, each in rows
+    )
 
-    down = judge(
-        policy, Answered(series=series), Circumstance(now_ms=1_000_000, members_expected=4)
+    down = validate_result(
+        policy, QuerySucceeded(series=series), ValidityContext(now_ms=1_000_000, members_expected=4)
     ).down
 
     is_fine = values == ["600"] and count == "4" and age == "5" and abs(skew_ms) <= 30_000
-    assert isinstance(down, Unknown) != is_fine
+    assert isinstance(down, UnknownValue) != is_fine

@@ -6,15 +6,20 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.guard import Change, GuardReason, Unknown, verdict
-from springtide.wire.admission import MalformedReview
-from springtide.wire.admission.scaling import read_scaling
-from springtide.wire.errors import MalformedObject
-from tests.reviews import GROUPS
+from springtide.replicas.engine.guard import (
+    GuardReason,
+    ReplicaChange,
+    UnknownFloor,
+    check_scale_down,
+)
+from springtide.replicas.wire.scale_review import read_scale_review
+from springtide.wire.admission import MalformedReviewError
+from springtide.wire.errors import MalformedObjectError
+from tests.support.builders.admission_reviews import GROUPS
 
 COUNTS = st.integers(0, 50)
 FLOORS = st.one_of(
-    COUNTS, st.builds(Unknown, reason=st.just(GuardReason.FLOOR_UNKNOWN), why=st.text())
+    COUNTS, st.builds(UnknownFloor, reason=st.just(GuardReason.FLOOR_UNKNOWN), why=st.text())
 )
 ANYTHING = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(max_size=5),
@@ -52,14 +57,14 @@ REQUESTS = st.fixed_dictionaries(
 
 @given(before=COUNTS, after=COUNTS, floor=FLOORS)
 def test_replicas_with_state_stay_and_more_are_always_let_pass(
-    before: int, after: int, floor: int | Unknown
+    before: int, after: int, floor: int | UnknownFloor
 ) -> None:
     """Covers R-57 in part."""
-    change = Change(kind="StatefulSet", namespace="a", name="b", before=before, after=after)
+    change = ReplicaChange(kind="StatefulSet", namespace="a", name="b", before=before, after=after)
 
-    found = verdict(change, floor)
+    found = check_scale_down(change, floor)
 
-    takes_away = after < before and (isinstance(floor, Unknown) or after < floor)
+    takes_away = after < before and (isinstance(floor, UnknownFloor) or after < floor)
     assert (found is not None) == takes_away
 
 
@@ -72,8 +77,8 @@ def test_a_review_is_read_or_refused(request: Any) -> None:
     }
 
     try:
-        found = read_scaling(json.dumps(document).encode())
-    except (MalformedReview, MalformedObject):
+        found = read_scale_review(json.dumps(document).encode())
+    except (MalformedReviewError, MalformedObjectError):
         return
 
     assert found.review.uid

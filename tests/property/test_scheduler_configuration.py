@@ -8,14 +8,14 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.framework.profiles import CannotSetUp, set_up
+from springtide.engine.scheduler.profiles import SchedulerSetupError, build_scheduler
 from springtide.wire.kubescheduler import (
-    CONSTRUCTION_FAULTS,
-    Complaint,
+    CONSTRUCTION_VALIDATORS,
+    SchedulerConfigError,
+    decode_without_defaults,
     from_json,
     from_text,
-    stated,
-    validation_faults,
+    validate_configuration,
 )
 
 RECORDED = Path(__file__).parents[1] / "recorded" / "kube" / "configurations.jsonl.gz"
@@ -58,9 +58,9 @@ def fault_of(text: str, *, is_file: bool = False) -> str | None:
     """Return what is said against a document, None if it is read and can be used."""
     try:
         configuration = from_text(text) if is_file else from_json(text.encode())
-        if not validation_faults(configuration):
-            set_up(configuration, CONSTRUCTION_FAULTS)
-    except (Complaint, CannotSetUp) as fault:
+        if not validate_configuration(configuration):
+            build_scheduler(configuration, CONSTRUCTION_VALIDATORS)
+    except (SchedulerConfigError, SchedulerSetupError) as fault:
         return fault.text
     return None
 
@@ -84,4 +84,6 @@ def test_any_text_is_read_or_refused(text: str) -> None:
 def test_the_order_of_fields_does_not_matter(document: Any) -> None:
     turned = json.dumps(dict(reversed(document.items())))
 
-    assert stated(turned.encode()) == stated(json.dumps(document).encode())
+    assert decode_without_defaults(turned.encode()) == decode_without_defaults(
+        json.dumps(document).encode()
+    )

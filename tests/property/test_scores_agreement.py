@@ -7,14 +7,13 @@ from hypothesis import strategies as st
 from springtide.base import quantity
 from springtide.base.selectors import LabelSelector, NodeSelectorTerm, label_selector
 from springtide.base.taints import Taint, Toleration
-from springtide.engine.placement.classes import standing_holding
-from springtide.engine.scoring.ask import score_ask_of
-from springtide.engine.scoring.config import ScoringConfig
-from springtide.engine.scoring.scoring import Scores, Scoring
+from springtide.engine.placement.classes import bound_holding
+from springtide.engine.scheduler.scoring.config import ScoringConfig
+from springtide.engine.scheduler.scoring.pod_info import build_scoring_info
+from springtide.engine.scheduler.scoring.runner import NodeScores, ScoreRunner
 from springtide.model.columns import Int64
 from springtide.model.ledger import Ledger
-from springtide.model.neighbours import AffinityTerm, Neighbours, SpreadConstraint
-from springtide.model.node import HOSTNAME_LABEL, Image, Node
+from springtide.model.node import HOSTNAME_LABEL, Node, NodeImage
 from springtide.model.overlay import Overlay
 from springtide.model.plugin_arguments import (
     CapacityRatio,
@@ -23,11 +22,12 @@ from springtide.model.plugin_arguments import (
     ShapePoint,
 )
 from springtide.model.pod import Container, Pod, PodSpec
+from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints, SpreadConstraint
+from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.preferences import Preferences, PreferredNodes, PreferredPods
-from springtide.model.presence import standing
 from springtide.model.resources import Resources
-from tests.builders import term
-from tests.reference import scores as reference
+from tests.support.builders.records import term
+from tests.support.reference import scores as reference
 
 NAMES = [f"n{index}" for index in range(5)]
 NAMESPACES = {"default": {}, "team": {"kind": "team"}}
@@ -99,7 +99,7 @@ PODS = st.builds(
         required_node_terms=st.sampled_from([None, None, (term("zone", "In", "a"),)]),
         tolerations=st.sampled_from([(), (Toleration(key="soft", operator="Exists"),)]),
         neighbours=st.builds(
-            Neighbours,
+            InterPodConstraints,
             spread=st.just(()) | st.lists(SPREADS, max_size=2).map(tuple),
             affinity=st.just(()) | st.lists(TERMS, max_size=2).map(tuple),
         ),
@@ -141,7 +141,7 @@ NODES = st.builds(
     ).map(quantities),
     st.lists(
         st.builds(
-            lambda name, size: Image((name,), size * 2**20),
+            lambda name, size: NodeImage((name,), size * 2**20),
             st.sampled_from([*IMAGE_NAMES, "app:latest"]),
             st.sampled_from([10, 300, 5000]),
         ),
@@ -222,13 +222,13 @@ def ledger_of(nodes: list[Node]) -> Ledger:
 def plain(
     pending: Pod, nodes: list[Node], running: list[Pod], fitting: list[Node], config: ScoringConfig
 ) -> dict[str, reference.Answer]:
-    world = reference.World(
+    world = reference.ScoreInput(
         pod=pending, nodes=nodes, running=running, fitting=fitting, namespaces=NAMESPACES
     )
     return reference.scores(world, config)
 
 
-def shown(scored: Scores, names: list[str]) -> dict[str, reference.Answer]:
+def shown(scored: NodeScores, names: list[str]) -> dict[str, reference.Answer]:
     assert not scored.error
     return {
         each.name: (_by_name(names, each.raw), _by_name(names, each.normalised))
@@ -251,9 +251,9 @@ def test_columns_agree_with_one_node_at_a_time(
         st.lists(st.sampled_from(nodes), min_size=1, unique_by=lambda node: node.name)
     )
     fitting.sort(key=lambda node: node.name)
-    scoring, overlay = Scoring(config), Overlay(ledger_of(nodes))
+    scoring, overlay = ScoreRunner(config), Overlay(ledger_of(nodes))
     rows = np.array([overlay.ledger.rows[node.name] for node in fitting], np.intp)
-    ask = score_ask_of(pending)
+    ask = build_scoring_info(pending)
     # Answers that were given before are kept up to date.
     asked_early = data.draw(st.integers(0, len(running)))
     for index, each in enumerate(running):
@@ -261,7 +261,7 @@ def test_columns_agree_with_one_node_at_a_time(
             scoring.score(ask, overlay.ledger, rows)
             overlay.fork()
         row = overlay.ledger.rows[each.node_name]
-        overlay.hold(standing_holding(each, row, presence=standing(each, with_leanings=True)))
+        overlay.hold(bound_holding(each, row, presence=to_indexed_pod(each, with_leanings=True)))
 
     scored = scoring.score(ask, overlay.ledger, rows)
 

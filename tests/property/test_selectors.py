@@ -6,12 +6,12 @@ from hypothesis import strategies as st
 from springtide.base.selectors import (
     LabelSelector,
     LabelSelectorRequirement,
-    MalformedSelector,
+    MalformedSelectorError,
     NodeSelectorRequirement,
     NodeSelectorTerm,
     compile_selector,
     label_selector,
-    node_selector_fault,
+    node_selector_error,
     parse_selector,
     term_matches,
 )
@@ -84,7 +84,7 @@ def test_the_canonical_form_of_an_object_reads_back_to_the_same_matches(
 def test_any_text_is_read_or_called_malformed(text: str, label_sets: list[dict[str, str]]) -> None:
     try:
         selector = parse_selector(text)
-    except MalformedSelector:
+    except MalformedSelectorError:
         event("malformed")
     else:
         again = parse_selector(str(selector))
@@ -97,7 +97,7 @@ def test_any_text_is_read_or_called_malformed(text: str, label_sets: list[dict[s
 def test_a_malformed_term_never_matches(
     term: NodeSelectorTerm, labels: dict[str, str], name: str
 ) -> None:
-    fault = node_selector_fault([term])
+    fault = node_selector_error([term])
 
     matched = term_matches(term, labels, name=name)
 

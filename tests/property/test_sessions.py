@@ -9,12 +9,20 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from springtide.apps.sessions import Reply, rules
-from springtide.engine.simulation.bounds import Bounds
-from tests.builders import card, cards, mig_card
-from tests.simulating import Caller, Json, node, pod, read, reasons, simulated
+from springtide.apps.simulation.sessions import ServiceResponse, build_context
+from springtide.engine.simulation.bounds import SimulationBounds
+from tests.support.builders.records import card, cards, mig_card
+from tests.support.harness.simulation_service import (
+    Json,
+    SessionCaller,
+    node,
+    pod,
+    read,
+    reasons,
+    simulated,
+)
 
-GIVEN = rules()
+GIVEN = build_context()
 CLIENTS = ("one", "two")
 KINDS = (cards(1), cards(2), (mig_card(),), ())
 ASKS: list[dict[str, Any]] = [
@@ -59,7 +67,7 @@ class Machine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.caller = Caller(bounds=Bounds(levels_max=LEVELS_MAX, lease_s=LEASE_S))
+        self.caller = SessionCaller(bounds=SimulationBounds(levels_max=LEVELS_MAX, lease_s=LEASE_S))
         self.models: dict[str, Model] = {}
         self.ended: set[str] = set()
         self.fresh = 0
@@ -78,7 +86,7 @@ class Machine(RuleBasedStateMachine):
             return None
         return found
 
-    def change(self, client: str, verb: str, **fields: Any) -> tuple[Model | None, Reply]:
+    def change(self, client: str, verb: str, **fields: Any) -> tuple[Model | None, ServiceResponse]:
         """Call as this client, with a new operation; an answer is remembered."""
         self.caller.client = client
         model = self.model(client)
@@ -260,7 +268,7 @@ TestSessions = Machine.TestCase
 
 
 def test_a_revert_restores_what_every_device_holds() -> None:
-    caller = Caller()
+    caller = SessionCaller()
     caller.open(node("a", *cards(2)), node("b", mig_card()), node("c", card()))
     caller.place(pod("p", gpu=1, gpumem=5000), "a")
     (lease,) = caller.service.sessions
@@ -279,7 +287,7 @@ def test_a_revert_restores_what_every_device_holds() -> None:
 
 
 def test_nothing_that_is_asked_changes_what_is_there() -> None:
-    caller = Caller()
+    caller = SessionCaller()
     caller.open(node("a", *cards(2)), node("b", mig_card()))
     caller.place(pod("p", gpu=1, gpumem=5000), "a")
     (lease,) = caller.service.sessions

@@ -7,21 +7,30 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.apps.planner.assemble import assemble
-from springtide.apps.sessions import Rules, filter_simulation, rules
-from springtide.engine.framework.framework import Framework
-from springtide.engine.placement.tables import Tables
-from springtide.engine.simulation.judge import DEVICES_ALONE
+from springtide.apps.simulation.sessions import SimulationContext, build_context, filter_simulation
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.engine.simulation.evaluator import DEVICES_ONLY
 from springtide.model.device import Device
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
+from springtide.state.assemble import assemble
 from springtide.wire.documents import decode
-from springtide.wire.k8s import Parts
+from springtide.wire.k8s import DecodeCache
 from springtide.wire.simulation import read_pod
-from springtide.wire.source import Source
-from tests.builders import card, mig_card
-from tests.simulating import PODS, Caller, Json, body, node, pod, read, simulated
+from springtide.wire.source import InputSource
+from tests.support.builders.records import card, mig_card
+from tests.support.harness.simulation_service import (
+    PODS,
+    Json,
+    SessionCaller,
+    body,
+    node,
+    pod,
+    read,
+    simulated,
+)
 
-GIVEN = rules()
+GIVEN = build_context()
 ASKS: list[dict[str, Any]] = [
     {"gpu": 1, "gpumem": 4000},
     {"gpu": 1, "gpumem": 12000, "gpucores": 60},
@@ -146,7 +155,9 @@ def said(evaluation: Json) -> dict[str, tuple[str, bool]]:
     return found
 
 
-def planned(asked: Json, nodes: list[Json], placed: list[Json], given: Rules) -> dict[str, str]:
+def planned(
+    asked: Json, nodes: list[Json], placed: list[Json], given: SimulationContext
+) -> dict[str, str]:
     """What the nodes of a plan say, on which the placed pods run."""
     running = [
         {
@@ -168,12 +179,13 @@ def planned(asked: Json, nodes: list[Json], placed: list[Json], given: Rules) ->
     ]
     objects = [*({"apiVersion": "v1", "kind": "Node", **each} for each in nodes), *running]
     listed = {"apiVersion": "v1", "kind": "List", "items": objects}
-    picture = assemble(decode([Source("in", json.dumps(listed).encode())]), given.families)
-    tables = Tables(picture.ledger, Framework(DEVICES_ALONE), given.families)
-    wanted = given.judge.class_of(read_pod(json.dumps(asked).encode(), "pod", Parts()))
+    picture = assemble(decode([InputSource("in", json.dumps(listed).encode())]), given.families)
+    tables = ClassTables(picture.ledger, Framework(DEVICES_ONLY), given.families)
+    wanted = given.judge.class_of(read_pod(json.dumps(asked).encode(), "pod", DecodeCache()))
     answers = {name: tables.place(wanted, row) for name, row in picture.ledger.rows.items()}
     return {
-        name: answer.text if isinstance(answer, Refusal) else "" for name, answer in answers.items()
+        name: answer.text if isinstance(answer, Rejection) else ""
+        for name, answer in answers.items()
     }
 
 
@@ -182,7 +194,7 @@ def test_a_session_a_call_without_state_and_a_plan_agree(
     world: tuple[list[Json], list[tuple[Json, int]]],
 ) -> None:
     nodes, asks = world
-    caller = Caller()
+    caller = SessionCaller()
     caller.open(*nodes)
     placed: list[Json] = []
 
@@ -211,10 +223,10 @@ def test_what_was_remembered_changes_no_answer(
     bodies = [body(asked, *nodes) for asked, _ in asks]
     order = [*bodies, *bodies]
     chance.shuffle(order)
-    remembering = rules()
+    remembering = build_context()
 
     for each in order:
         known = filter_simulation(each, remembering).body
 
-        assert known == filter_simulation(each, rules()).body
+        assert known == filter_simulation(each, build_context()).body
         assert read(known)["Error"] == ""

@@ -25,12 +25,18 @@ from schemathesis.specs.openapi.checks import (
     unsupported_method,
 )
 
-from springtide.apps.simulation import Access
+from springtide.apps.simulation import AccessPolicy
 from springtide.apps.simulation.endpoints import CHANGES, ENDPOINTS, EVALUATE, FILTER, GET
-from springtide.engine.simulation.bounds import Bounds
+from springtide.engine.simulation.bounds import SimulationBounds
 from springtide.wire.openapi import Endpoint
-from tests.simulating import A10, body, fitting, node, pod
-from tests.simulators import CLIENT, Papers, Simulator, limited, simulator
+from tests.support.harness.simulation_server import (
+    CLIENT,
+    RunningSimulator,
+    SimulationPki,
+    limited,
+    simulator,
+)
+from tests.support.harness.simulation_service import A10, body, fitting, node, pod
 
 EXAMPLES = 40
 SECONDS_MAX = 20.0
@@ -44,8 +50,8 @@ CHECKED = [
 ]
 REJECTED = [*CHECKED, negative_data_rejection]
 SETTINGS = limited(
-    bounds=Bounds(sessions_max=10_000, sessions_per_client_max=10_000),
-    access=Access(identities=frozenset({CLIENT}), calls_per_s=1e6, burst=1_000_000),
+    bounds=SimulationBounds(sessions_max=10_000, sessions_per_client_max=10_000),
+    access=AccessPolicy(identities=frozenset({CLIENT}), calls_per_s=1e6, burst=1_000_000),
 )
 ABOUT_SESSIONS = {GET.path, EVALUATE.path, *(each.path for each in CHANGES.values())}
 
@@ -54,13 +60,13 @@ class Served:
     """A server that runs in a thread, and calls to it."""
 
     def __init__(self, folder: Path) -> None:
-        self.papers = Papers(folder)
+        self.papers = SimulationPki(folder)
         certificate, key, authority = self.papers.written(CLIENT)
         self.cert, self.verify = (certificate, key), authority
         self._folder = folder
         self._loop = asyncio.new_event_loop()
         self._ready, self._end = threading.Event(), asyncio.Event()
-        self._running: Simulator | None = None
+        self._running: RunningSimulator | None = None
 
     def run(self) -> None:
         """Run it until it is ended."""
@@ -74,7 +80,7 @@ class Served:
             await self._end.wait()
 
     @property
-    def running(self) -> Simulator:
+    def running(self) -> RunningSimulator:
         """Return what runs."""
         assert self._ready.wait(SECONDS_MAX)
         assert self._running is not None

@@ -12,14 +12,14 @@ from msgspec.structs import replace
 
 from springtide.base.quantity import Quantity
 from springtide.base.taints import Taint, Toleration
-from springtide.engine.explain import Change, ChangeKind, Explained
-from springtide.engine.placement.admission import admitted
-from springtide.engine.placement.wishes import lowered
+from springtide.engine.devices.reducible_requests import reduce_request
+from springtide.engine.explain import ChangeKind, PodExplanation, SuggestedChange
+from springtide.engine.placement.admission import admit_pod
 from springtide.model.node import Node
 from springtide.model.pod import Container, Pod
 from springtide.vendors.nvidia import FAMILY
-from tests.builders import card, group, node, pod
-from tests.explaining import Cluster, running
+from tests.support.builders.records import card, group, node, pod
+from tests.support.harness.explain import ExplainCluster, running
 
 MEMORY_MAX = 12
 TAINTS = (Taint(key="a"), Taint(key="b", value="x"), Taint(key="c", effect="NoExecute"))
@@ -62,7 +62,7 @@ def nodes(draw: st.DrawFn) -> list[Node]:
 
 
 @st.composite
-def clusters(draw: st.DrawFn) -> Cluster:
+def clusters(draw: st.DrawFn) -> ExplainCluster:
     """Draw a cluster with pods of lower priority on some of its cards."""
     found = draw(nodes())
     placed = [
@@ -77,7 +77,7 @@ def clusters(draw: st.DrawFn) -> Cluster:
         for each in found
         for at in range(draw(st.integers(0, 3)))
     ]
-    return Cluster(found, placed)
+    return ExplainCluster(found, placed)
 
 
 def asking(*, is_plain: bool = True) -> st.SearchStrategy[Pod]:
@@ -98,7 +98,7 @@ def asking(*, is_plain: bool = True) -> st.SearchStrategy[Pod]:
 
 def _stored(who: Pod) -> Pod:
     """Return the pod as admission stores it."""
-    answer = admitted(who, {"NVIDIA": FAMILY})
+    answer = admit_pod(who, {"NVIDIA": FAMILY})
     assert isinstance(answer, Pod)
     return answer
 
@@ -108,7 +108,7 @@ def _with_second(first: Pod, second: Pod) -> Pod:
     return replace(first, spec=replace(first.spec, containers=containers))
 
 
-def stuck(cluster: Cluster, who: Pod) -> Explained:
+def stuck(cluster: ExplainCluster, who: Pod) -> PodExplanation:
     """Return the explanation of a pod that fits nowhere; others are of no interest."""
     found = cluster.explain(who)
     assert found.fits == cluster.fits(who)
@@ -116,14 +116,16 @@ def stuck(cluster: Cluster, who: Pod) -> Explained:
     return found
 
 
-def of_kind(found: Explained, kind: ChangeKind) -> list[Change]:
+def of_kind(found: PodExplanation, kind: ChangeKind) -> list[SuggestedChange]:
     """Return the changes of one kind."""
     return [change for change in found.changes if change.kind is kind]
 
 
 @settings(max_examples=150, deadline=None)
 @given(clusters(), asking() | asking(is_plain=False))
-def test_a_proposed_change_of_the_pod_makes_the_filter_pass(cluster: Cluster, who: Pod) -> None:
+def test_a_proposed_change_of_the_pod_makes_the_filter_pass(
+    cluster: ExplainCluster, who: Pod
+) -> None:
     found = stuck(cluster, who)
 
     changed = [change.pod for change in found.changes if change.pod is not None]
@@ -134,7 +136,9 @@ def test_a_proposed_change_of_the_pod_makes_the_filter_pass(cluster: Cluster, wh
 
 @settings(max_examples=150, deadline=None)
 @given(clusters(), asking())
-def test_no_larger_amount_of_devices_than_the_proposed_one_fits(cluster: Cluster, who: Pod) -> None:
+def test_no_larger_amount_of_devices_than_the_proposed_one_fits(
+    cluster: ExplainCluster, who: Pod
+) -> None:
     found = stuck(cluster, who)
     proposed = {
         each.subject: int(each.after)
@@ -144,14 +148,16 @@ def test_no_larger_amount_of_devices_than_the_proposed_one_fits(cluster: Cluster
 
     for wish in cluster.stage.families["NVIDIA"].wishes(who):
         amounts = range(wish.least, wish.asked)
-        fitting = [each for each in amounts if cluster.fits(_stored(lowered(who, wish, each)))]
+        fitting = [
+            each for each in amounts if cluster.fits(_stored(reduce_request(who, wish, each)))
+        ]
 
         assert proposed.get(wish.resource) == max(fitting, default=None)
 
 
 @settings(max_examples=100, deadline=None)
 @given(clusters(), asking())
-def test_no_more_cpu_than_the_proposed_amount_fits(cluster: Cluster, who: Pod) -> None:
+def test_no_more_cpu_than_the_proposed_amount_fits(cluster: ExplainCluster, who: Pod) -> None:
     found = stuck(cluster, who)
     proposed = [each.after for each in of_kind(found, ChangeKind.ASK_LESS) if each.subject == "cpu"]
 
@@ -175,7 +181,9 @@ def _with_cpu(who: Pod, milli: int) -> Pod:
 
 @settings(max_examples=100, deadline=None)
 @given(clusters(), asking())
-def test_no_fewer_tolerations_than_the_proposed_ones_help(cluster: Cluster, who: Pod) -> None:
+def test_no_fewer_tolerations_than_the_proposed_ones_help(
+    cluster: ExplainCluster, who: Pod
+) -> None:
     found = stuck(cluster, who)
     sizes = [int(each.size) for each in of_kind(found, ChangeKind.ADD_TOLERATION)]
 
@@ -196,7 +204,7 @@ def _tolerating(who: Pod, taints: Sequence[Taint]) -> Pod:
 @settings(max_examples=150, deadline=None)
 @given(clusters(), asking())
 def test_pods_that_would_have_to_go_make_room_and_none_of_them_could_stay(
-    cluster: Cluster, who: Pod
+    cluster: ExplainCluster, who: Pod
 ) -> None:
     found = stuck(cluster, who)
     overlay = cluster.scene.overlay
@@ -210,7 +218,7 @@ def test_pods_that_would_have_to_go_make_room_and_none_of_them_could_stay(
     assert overlay.depth == 0
 
 
-def _fits_without(cluster: Cluster, who: Pod, gone: Sequence[Pod]) -> bool:
+def _fits_without(cluster: ExplainCluster, who: Pod, gone: Sequence[Pod]) -> bool:
     overlay = cluster.scene.overlay
     with overlay.trial():
         for each in gone:
@@ -220,7 +228,7 @@ def _fits_without(cluster: Cluster, who: Pod, gone: Sequence[Pod]) -> bool:
 
 @settings(max_examples=100, deadline=None)
 @given(clusters(), asking())
-def test_the_verdicts_account_for_every_node_once(cluster: Cluster, who: Pod) -> None:
+def test_the_verdicts_account_for_every_node_once(cluster: ExplainCluster, who: Pod) -> None:
     found = cluster.explain(who)
 
     rows = sorted(row for each in found.verdicts for row in each.rows)
@@ -231,14 +239,14 @@ def test_the_verdicts_account_for_every_node_once(cluster: Cluster, who: Pod) ->
 @settings(max_examples=100, deadline=None)
 @given(clusters(), asking(), nodes())
 def test_a_change_that_counts_on_a_new_node_fits_one(
-    cluster: Cluster, who: Pod, described: list[Node]
+    cluster: ExplainCluster, who: Pod, described: list[Node]
 ) -> None:
     groups = [
         group(f"g{index}", template=replace(each, name=f"t{index}", is_unschedulable=False))
         for index, each in enumerate(described)
     ]
     there = cluster.stage.picture.ledger
-    grown = Cluster(there.nodes, groups=groups)
+    grown = ExplainCluster(there.nodes, groups=groups)
     found = stuck(grown, who)
 
     added = {f"a new node of {each.name}": each.template for each in groups}
@@ -247,5 +255,5 @@ def test_a_change_that_counts_on_a_new_node_fits_one(
     for change in on_new:
         template = added[change.node]
         assert template is not None
-        assert Cluster([template]).fits(change.pod or who)
+        assert ExplainCluster([template]).fits(change.pod or who)
     grown.stage.picture.ledger.check()

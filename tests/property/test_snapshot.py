@@ -13,15 +13,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.apps.planner import Request
-from springtide.apps.planner import run as planned
-from springtide.apps.snapshot import Choices, run
+from springtide.apps.plan import PlanRequest
+from springtide.apps.plan import run as planned
+from springtide.apps.snapshot import SnapshotOptions, run
 from springtide.edge import files
 from springtide.wire.documents import decode
-from springtide.wire.snapshot import Names, anonymised, found, trimmed
+from springtide.wire.snapshot import Pseudonyms, anonymize_objects, redact_object, select_objects
 from springtide.wire.snapshot.words import is_value
-from springtide.wire.source import Source
-from tests.world import FirstRng, FixedClock
+from springtide.wire.source import InputSource
+from tests.support.fakes.clock import FirstRng, FixedClock
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted({path.parent for path in (ROOT / "examples").rglob("groups.yaml")})
@@ -39,18 +39,18 @@ KEY = b"a key"
 FILES_ONLY = {"problems", "input"}
 
 
-def example(folder: Path) -> list[Source]:
+def example(folder: Path) -> list[InputSource]:
     return files.read([str(folder)], stdin=io.BytesIO())
 
 
-def dump(moment: str) -> list[Source]:
+def dump(moment: str) -> list[InputSource]:
     paths = [
         DUMP / f"{moment}.json.gz",
         DUMP / f"{moment}-scheduler-configuration.yaml",
         DUMP / "hami-device-config.yaml",
     ]
     document = {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": GROUPS}
-    groups = Source("groups", json.dumps(document).encode())
+    groups = InputSource("groups", json.dumps(document).encode())
     return [*files.read([str(path) for path in paths], stdin=io.BytesIO()), groups]
 
 
@@ -81,7 +81,7 @@ def claimed(model: str) -> dict[str, Any]:
     }
 
 
-def claims() -> list[Source]:
+def claims() -> list[InputSource]:
     """Return a cluster whose pods claim devices of two nodes, which suffice for some of them."""
     node: dict[str, Any] = {
         "apiVersion": "v1",
@@ -115,10 +115,10 @@ def claims() -> list[Source]:
              "spec": {"containers": [{"name": "main"}], "resourceClaims": [source]}}
         )  # fmt: skip
     document = {"apiVersion": "v1", "kind": "List", "items": objects}
-    return [Source("claims", json.dumps(document).encode())]
+    return [InputSource("claims", json.dumps(document).encode())]
 
 
-def gangs() -> list[Source]:
+def gangs() -> list[InputSource]:
     """Return a cluster with room for one of two gangs, each with its tasks and their minimums."""
     amounts = {"cpu": "4", "pods": "9"}
     objects: list[dict[str, Any]] = [
@@ -144,7 +144,7 @@ def gangs() -> list[Source]:
                      "spec": {"containers": [main]}}
                 )  # fmt: skip
     document = {"apiVersion": "v1", "kind": "List", "items": objects}
-    return [Source("gangs", json.dumps(document).encode())]
+    return [InputSource("gangs", json.dumps(document).encode())]
 
 
 INPUTS = {
@@ -156,22 +156,24 @@ INPUTS = {
 }
 
 
-def report(sources: Sequence[Source]) -> dict[str, Any]:
+def report(sources: Sequence[InputSource]) -> dict[str, Any]:
     """Return what the plan says, as a program reads it."""
-    answer = planned(decode(sources), Request(), clock=FixedClock(), rng=FirstRng())
+    answer = planned(decode(sources), PlanRequest(), clock=FixedClock(), rng=FirstRng())
     told = msgspec.to_builtins(answer)
     assert isinstance(told, dict)
     return {key: value for key, value in told.items() if key not in FILES_ONLY}
 
 
-def under_other_names(sources: Sequence[Source]) -> tuple[bytes, Names]:
-    names = Names(KEY, keeps_order=True)
-    objects = anonymised([trimmed(each) for each in found(sources).objects], names)
+def under_other_names(sources: Sequence[InputSource]) -> tuple[bytes, Pseudonyms]:
+    names = Pseudonyms(KEY, keeps_order=True)
+    objects = anonymize_objects(
+        [redact_object(each) for each in select_objects(sources).objects], names
+    )
     document = {"apiVersion": "v1", "kind": "List", "items": objects}
     return msgspec.json.encode(document), names
 
 
-def renamed(value: Any, names: Names) -> Any:
+def renamed(value: Any, names: Pseudonyms) -> Any:
     """Return a report with every old name replaced by the new one."""
     if isinstance(value, dict):
         return {key: renamed(each, names) for key, each in value.items()}
@@ -241,16 +243,16 @@ def test_one_of_the_gangs_of_these_tests_is_planned_for() -> None:
 
 @pytest.mark.parametrize("name", INPUTS)
 def test_a_snapshot_plans_like_its_input(name: str) -> None:
-    snapshot = run(INPUTS[name], Choices())
+    snapshot = run(INPUTS[name], SnapshotOptions())
 
-    assert report([Source("snapshot", snapshot.data)]) == report(INPUTS[name])
+    assert report([InputSource("snapshot", snapshot.data)]) == report(INPUTS[name])
 
 
 @pytest.mark.parametrize("name", INPUTS)
 def test_an_anonymised_snapshot_gives_the_same_answer_under_other_names(name: str) -> None:
     data, names = under_other_names(INPUTS[name])
 
-    answer = report([Source("snapshot", data)])
+    answer = report([InputSource("snapshot", data)])
 
     expected = renamed(report(INPUTS[name]), names)
     assert msgspec.json.format(msgspec.json.encode(answer)).decode() == (
@@ -262,7 +264,7 @@ def test_an_anonymised_snapshot_gives_the_same_answer_under_other_names(name: st
 def test_none_of_the_old_names_remains(name: str) -> None:
     old = {
         word
-        for each in found(INPUTS[name]).objects
+        for each in select_objects(INPUTS[name]).objects
         # Configurations name plugins and models, which are everybody's.
         if each.get("kind") not in {None, "KubeSchedulerConfiguration"}
         for word in words_of(each)
@@ -283,7 +285,7 @@ def test_the_same_key_gives_the_same_bytes_and_another_key_others() -> None:
     sources = INPUTS["after"]
 
     first, second, other = (
-        run(sources, Choices(key=key)).data for key in (KEY, KEY, b"another key")
+        run(sources, SnapshotOptions(key=key)).data for key in (KEY, KEY, b"another key")
     )
 
     assert first == second
@@ -298,7 +300,7 @@ NAMES = st.text(st.sampled_from("abcd-."), min_size=1, max_size=8).map(lambda te
 def test_different_words_get_different_names_and_equal_ones_the_same(
     words: list[str], key: bytes
 ) -> None:
-    names = Names(key)
+    names = Pseudonyms(key)
 
     given_names = {word: names.name(word) for word in words}
 
@@ -323,7 +325,7 @@ def test_selectors_match_under_other_names_what_they_matched(
         "spec": {"affinity": {"nodeAffinity": {"matchExpressions": [expression]}}},
     }
 
-    (other,) = anonymised([pod], Names(KEY))
+    (other,) = anonymize_objects([pod], Pseudonyms(KEY))
 
     (changed,) = (other["spec"]["affinity"]["nodeAffinity"]["matchExpressions"],)
     value = other["metadata"]["labels"].get(changed[0]["key"])

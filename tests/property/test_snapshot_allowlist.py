@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from springtide.cli.main import run
-from springtide.wire.snapshot import Names, anonymised
-from springtide.wire.snapshot.devices import rewritten
+from springtide.wire.snapshot import Pseudonyms, anonymize_objects
+from springtide.wire.snapshot.annotation_rules import anonymize_annotations
 from springtide.wire.snapshot.words import is_key_known
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -68,7 +68,9 @@ def test_pseudonyms_sort_like_the_names():
     namespaces = ["ai", "default", "dev", "kube-system", "ml", "team"]
     pods = [pod(f"worker-{n}", 1, namespace=namespaces[n // 2]) for n in range(12)]
 
-    changed = [each["metadata"] for each in anonymised(pods, Names(b"key", keeps_order=True))]
+    changed = [
+        each["metadata"] for each in anonymize_objects(pods, Pseudonyms(b"key", keeps_order=True))
+    ]
 
     for field in ("name", "namespace"):
         assert sorted(changed, key=lambda each, field=field: each[field]) == changed
@@ -112,7 +114,7 @@ def test_private_attributes_are_renamed_in_devices_and_expressions():
         "cel": {"expression": text},
     }
 
-    (changed,) = anonymised([{"spec": spec}], Names(b"key"))
+    (changed,) = anonymize_objects([{"spec": spec}], Pseudonyms(b"key"))
 
     ((name, value),) = changed["spec"]["devices"][0]["attributes"].items()
     assert "acme" not in json.dumps(changed)
@@ -129,7 +131,7 @@ def test_annotations_keep_what_the_device_families_read():
         "hami-vnpu-core": "true",
     }
 
-    assert rewritten(annotations, Names(b"key")) == annotations
+    assert anonymize_annotations(annotations, Pseudonyms(b"key")) == annotations
 
 
 def test_every_key_that_planning_refers_to_is_allowed():

@@ -6,18 +6,18 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from springtide.engine.framework.framework import PASSES
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import PASSES
 from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
-from springtide.model.refusal import Refusal
-from tests.builders import away, near, pod, spread, term
-from tests.estimates import FAMILIES, tables_of
-from tests.ledgers import NODES, holdings, inventories_of
+from springtide.model.rejection import Rejection
+from tests.support.builders.ledgers import NODES, holdings, inventories_of
+from tests.support.builders.records import affinity_to, anti_affinity_to, pod, spread, term
+from tests.support.harness.estimator import FAMILIES, tables_of
 
 CLASSES: Sequence[PodClass] = [
-    Classifier(FAMILIES, keys=frozenset({"app"})).classify(each)
+    PodClassifier(FAMILIES, keys=frozenset({"app"})).classify(each)
     for each in (
         pod(),
         pod(cpu="1200m"),
@@ -32,8 +32,8 @@ CLASSES: Sequence[PodClass] = [
         pod(gpu=1, annotations={"nvidia.com/nouse-gputype": "A10"}),
         pod(neighbours=spread("zone"), labels={"app": "a"}),
         pod(gpu=1, gpumem=5000, neighbours=spread("kubernetes.io/hostname"), labels={"app": "a"}),
-        pod(neighbours=near("zone", "a"), labels={"app": "a"}),
-        pod(cpu="1200m", gpu=1, neighbours=away("kubernetes.io/hostname", "a")),
+        pod(neighbours=affinity_to("zone", "a"), labels={"app": "a"}),
+        pod(cpu="1200m", gpu=1, neighbours=anti_affinity_to("kubernetes.io/hostname", "a")),
     )
 ]
 STEPS = st.lists(
@@ -65,7 +65,7 @@ def perform(step: str, overlay: Overlay, data: st.DataObject) -> None:
             pass
 
 
-def seen(tables: Tables, pod_class: PodClass) -> list[object]:
+def seen(tables: ClassTables, pod_class: PodClass) -> list[object]:
     """Return all that tables say about a class: candidates, scores, placements and refusals."""
     ledger = tables.ledger
     candidates = tables.candidates(pod_class)
@@ -102,12 +102,12 @@ def test_tables_say_what_the_rules_say_directly(steps: list[str], data: st.DataO
         for row in range(overlay.ledger.count):
             answer = tables.place(pod_class, row)
 
-            assert (answer if isinstance(answer, Refusal) else None) == direct(
+            assert (answer if isinstance(answer, Rejection) else None) == direct(
                 tables, pod_class, row
             )
 
 
-def direct(tables: Tables, pod_class: PodClass, row: int) -> Refusal | None:
+def direct(tables: ClassTables, pod_class: PodClass, row: int) -> Rejection | None:
     """Return why the row refuses, asking each rule and family for this row alone."""
     ledger, framework = tables.ledger, tables.framework
     prepared = framework.prepare(pod_class.framework, ledger)
@@ -119,10 +119,10 @@ def direct(tables: Tables, pod_class: PodClass, row: int) -> Refusal | None:
     for ask in pod_class.asks:
         view = ledger.view(row, ask.family)
         answer = (
-            Refusal(rule=ask.family, reasons=("node unregistered",), is_unresolvable=True)
+            Rejection(rule=ask.family, reasons=("node unregistered",), is_unresolvable=True)
             if view is None
             else FAMILIES[ask.family].place(ask, view)
         )
-        if isinstance(answer, Refusal):
+        if isinstance(answer, Rejection):
             return answer
     return None

@@ -7,11 +7,17 @@ from hypothesis import event, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.engine.trace import Chance, Replay, Stream, Workload, seeded
+from springtide.engine.trace import (
+    RandomStream,
+    SplitMix64,
+    TraceReplay,
+    TraceWorkload,
+    seeded_workload,
+)
 from springtide.engine.trace.state import PODS_MAX
 from springtide.model.trace import TraceNode, TracePod
 from springtide.policies.published import PUBLISHED
-from tests.reference.trace import World
+from tests.support.reference.trace import ReferenceReplay
 
 MODELS = ("A", "B")
 NODES = st.builds(
@@ -38,13 +44,13 @@ SHAPES = st.builds(
 
 
 @st.composite
-def workloads(draw: st.DrawFn) -> Workload:
+def workloads(draw: st.DrawFn) -> TraceWorkload:
     """Draw a few nodes, at least one with a GPU, and pods of a few shapes, each often."""
     gpu_node = draw(NODES.filter(lambda node: node.gpus > 0))
     nodes = [gpu_node, *draw(st.lists(NODES, max_size=5))]
     shapes = draw(st.lists(SHAPES, min_size=1, max_size=5))
     pods = draw(st.lists(st.sampled_from(shapes), min_size=1, max_size=40))
-    return seeded(
+    return seeded_workload(
         [replace(node, name=f"n{index}") for index, node in enumerate(nodes)],
         [replace(pod, name=f"p{index}") for index, pod in enumerate(pods)],
         seed=draw(st.integers(0, 9)),
@@ -55,9 +61,11 @@ def workloads(draw: st.DrawFn) -> Workload:
 @pytest.mark.parametrize("policy", sorted(PUBLISHED))
 @given(workload=workloads())
 @settings(max_examples=60)
-def test_a_replay_places_each_pod_as_the_plain_rules_do(policy: str, workload: Workload) -> None:
-    replay = Replay(workload, PUBLISHED[policy], rng=Chance(7, Stream.POLICY))
-    world = World(workload.nodes, workload.typical, Chance(7, Stream.POLICY))
+def test_a_replay_places_each_pod_as_the_plain_rules_do(
+    policy: str, workload: TraceWorkload
+) -> None:
+    replay = TraceReplay(workload, PUBLISHED[policy], rng=SplitMix64(7, RandomStream.POLICY))
+    world = ReferenceReplay(workload.nodes, workload.typical, SplitMix64(7, RandomStream.POLICY))
     frag_milli = []
 
     for index in workload.arrivals:
@@ -78,7 +86,7 @@ def test_a_replay_places_each_pod_as_the_plain_rules_do(policy: str, workload: W
     assert run.failed + int((run.nodes >= 0).sum()) == run.arrived
 
 
-def assert_invariants(replay: Replay, workload: Workload) -> None:
+def assert_invariants(replay: TraceReplay, workload: TraceWorkload) -> None:
     """No GPU below nothing or above one, no node over what it has, and sums that agree."""
     state = replay.state
     for row, node in enumerate(workload.nodes):

@@ -8,28 +8,34 @@ from hypothesis import strategies as st
 
 from springtide.base import quantity
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm, label_selector
-from springtide.engine.framework.ask import ask_of
-from springtide.engine.framework.node_volume_limits import NodeVolumeLimits
-from springtide.engine.framework.rule import Ready, Rejected, Rule, Skipped, selection
-from springtide.engine.framework.volume_binding import VolumeBinding
-from springtide.engine.framework.volume_restrictions import VolumeRestrictions
-from springtide.engine.framework.volume_zone import VolumeZone
+from springtide.engine.scheduler.framework.interface import (
+    FilterPlugin,
+    PreFilterReject,
+    PreFilterSkip,
+    PreFilterSuccess,
+    select_rows,
+)
+from springtide.engine.scheduler.framework.node_volume_limits import NodeVolumeLimits
+from springtide.engine.scheduler.framework.pod_info import build_pod_info
+from springtide.engine.scheduler.framework.volume_binding import VolumeBinding
+from springtide.engine.scheduler.framework.volume_restrictions import VolumeRestrictions
+from springtide.engine.scheduler.framework.volume_zone import VolumeZone
 from springtide.model.ledger import Ledger
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.storage import (
-    Claim,
     ClaimReference,
     CsiDriver,
     CsiNode,
     PersistentVolume,
-    Storage,
     StorageCapacity,
     StorageClass,
+    StorageObjects,
+    VolumeClaim,
 )
 from springtide.model.volumes import ClaimVolume, DiskKind, DiskVolume, Volume
-from tests.reference import volumes as reference
-from tests.unit.engine.framework.asking import ledger_of
+from tests.support.harness.filter_plugins import ledger_of
+from tests.support.reference import volumes as reference
 
 FEW = 40
 """Drawing a whole storage takes its time."""
@@ -90,10 +96,10 @@ def volumes(draw: st.DrawFn, name: str) -> PersistentVolume:
 
 
 @st.composite
-def claims(draw: st.DrawFn, name: str) -> Claim:
+def claims(draw: st.DrawFn, name: str) -> VolumeClaim:
     is_bound = draw(st.booleans())
     gold = label_selector({"tier": "gold"})
-    return Claim(
+    return VolumeClaim(
         namespace="default",
         name=name,
         uid=name,
@@ -131,7 +137,7 @@ SOON = StorageClass(name="soon", provisioner="d0", binding_mode="Immediate")
 
 
 @st.composite
-def storages(draw: st.DrawFn) -> Storage:
+def storages(draw: st.DrawFn) -> StorageObjects:
     drivers = [
         CsiDriver(name=name, reports_capacity=draw(FREE), must_be_installed=draw(FREE))
         for name in draw(st.lists(st.sampled_from(DRIVERS), unique=True))
@@ -142,7 +148,7 @@ def storages(draw: st.DrawFn) -> Storage:
         for name in draw(st.lists(st.sampled_from(NODES), unique=True))
     ]
     given_claims = CLAIMS if draw(st.integers(0, 4)) else CLAIMS[:2]
-    return Storage(
+    return StorageObjects(
         claims={f"default/{name}": draw(claims(name)) for name in given_claims},
         volumes={name: draw(volumes(name)) for name in VOLUMES},
         classes={"late": draw(LATE), "soon": SOON},
@@ -184,15 +190,15 @@ def clusters(draw: st.DrawFn) -> tuple[list[Node], list[Pod]]:
     return nodes, [pod(each, name=f"r{n}", on=draw(names)) for n, each in enumerate(used)]
 
 
-def reasons(rule: Rule, pending: Pod, ledger: Ledger) -> list[tuple[str, ...]]:
+def reasons(rule: FilterPlugin, pending: Pod, ledger: Ledger) -> list[tuple[str, ...]]:
     """Return what a rule says alone, row by row."""
-    prepared = rule.prepare(ask_of(pending), ledger)
-    if isinstance(prepared, Skipped):
+    prepared = rule.prepare(build_pod_info(pending), ledger)
+    if isinstance(prepared, PreFilterSkip):
         return [()] * ledger.count
-    if isinstance(prepared, Rejected):
+    if isinstance(prepared, PreFilterReject):
         return [prepared.refusal.reasons] * ledger.count
-    assert isinstance(prepared, Ready)
-    outcome = prepared.check.evaluate(ledger, selection(np.arange(ledger.count)))
+    assert isinstance(prepared, PreFilterSuccess)
+    outcome = prepared.check.evaluate(ledger, select_rows(np.arange(ledger.count)))
     if outcome is None:
         return [()] * ledger.count
     details = np.ones(ledger.count) if outcome.detail is None else outcome.detail
@@ -205,7 +211,7 @@ def reasons(rule: Rule, pending: Pod, ledger: Ledger) -> list[tuple[str, ...]]:
 @settings(max_examples=FEW)
 @given(clusters(), USED, storages())
 def test_columns_agree_with_one_node_at_a_time(
-    cluster: tuple[list[Node], list[Pod]], used: list[Volume], storage: Storage
+    cluster: tuple[list[Node], list[Pod]], used: list[Volume], storage: StorageObjects
 ) -> None:
     nodes, running = cluster
     pending, ledger = pod(used), ledger_of(nodes, running)
@@ -215,7 +221,7 @@ def test_columns_agree_with_one_node_at_a_time(
         [reference.binding(pending, node, storage) for node in nodes],
         [reference.zone(pending, node, storage) for node in nodes],
     ]
-    rules: list[Rule] = [
+    rules: list[FilterPlugin] = [
         VolumeRestrictions(storage),
         NodeVolumeLimits(storage),
         VolumeBinding(storage),

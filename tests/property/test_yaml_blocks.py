@@ -8,7 +8,7 @@ from pathlib import Path
 import yaml as pyyaml
 
 from springtide.wire import yaml
-from springtide.wire.errors import MalformedDocument
+from springtide.wire.errors import MalformedDocumentError
 from springtide.wire.yaml_blocks import LazyLines, to_json
 
 DUMP = Path(__file__).resolve().parents[1] / "recorded" / "cluster-dump" / "after.json.gz"
@@ -42,10 +42,12 @@ def random_text(rng):
 def outcome(data, *, is_fast):
     try:
         if is_fast:
-            found = [(json.loads(text), lines) for text, lines in to_json(data, "", yaml.Limits())]
+            found = [
+                (json.loads(text), lines) for text, lines in to_json(data, "", yaml.YamlLimits())
+            ]
         else:
-            found = [(each.value, each) for each in yaml.documents(data, "")]
-    except MalformedDocument as error:
+            found = [(each.value, each) for each in yaml.load_documents(data, "")]
+    except MalformedDocumentError as error:
         return str(error)
     return [(repr(value), lines.line, lines.line_of(("b",))) for value, lines in found]
 
@@ -62,7 +64,7 @@ def test_a_recorded_dump_takes_the_fast_path():
     dump["items"] = dump["items"][::10]
     data = pyyaml.dump(dump, Dumper=pyyaml.CSafeDumper).encode()
 
-    ((text, lines),) = to_json(data, "", yaml.Limits())
+    ((text, lines),) = to_json(data, "", yaml.YamlLimits())
 
     assert isinstance(lines, LazyLines)
-    assert json.loads(text) == yaml.documents(data, "")[0].value
+    assert json.loads(text) == yaml.load_documents(data, "")[0].value

@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from examples.rooms import showing
-from examples.rooms.crew import ROOT, Crew
-from tests.etcds import MISSING, program
+from examples.rooms.crew import ROOT, ProcessManager
+from tests.support.harness.etcd import MISSING, program
 
 RELEASE = "b7ea037"
 
@@ -33,7 +33,7 @@ def test_a_mixed_fleet_scales_out_and_in_without_losing_a_room(
 ):
     drained = set()
 
-    class MixedCrew(Crew):
+    class MixedCrew(ProcessManager):
         async def _command(self, index):
             command = await super()._command(index)
             return [*released, *command] if index % 2 == parity else command
@@ -44,10 +44,12 @@ def test_a_mixed_fleet_scales_out_and_in_without_losing_a_room(
             if process.running.returncode == 0:
                 drained.add(index)
 
-    monkeypatch.setattr(showing, "Crew", MixedCrew)
-    plan = showing.Plan(seconds=120, members=5, users=4, etcd=program(), folder=str(tmp_path))
+    monkeypatch.setattr(showing, "ProcessManager", MixedCrew)
+    plan = showing.DemoOptions(
+        seconds=120, members=5, users=4, etcd=program(), folder=str(tmp_path)
+    )
 
-    outcome = asyncio.run(showing.show(plan, print))
+    outcome = asyncio.run(showing.run_demo(plan, print))
 
     assert outcome.is_well
     assert outcome.moved > 0

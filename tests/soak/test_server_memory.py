@@ -10,11 +10,11 @@ from contextlib import ExitStack, suppress
 
 import pytest
 
-from tests.e2e.controlplane import MISSING, all_programs, control_plane
-from tests.e2e.ours import EXECUTABLE
-from tests.ports import free_port
-from tests.promapi import prometheus
-from tests.simulators import CLIENT, Papers
+from tests.e2e.support.controlplane import MISSING, all_programs, control_plane
+from tests.e2e.support.extender_process import EXECUTABLE
+from tests.support.fakes.prometheus_api import prometheus
+from tests.support.harness.ports import free_port
+from tests.support.harness.simulation_server import CLIENT, SimulationPki
 from tools.soak import resident_mib, soak
 
 CONNECTIONS = int(os.environ.get("SOAK_CONNECTIONS", "50000"))
@@ -117,7 +117,7 @@ def probe(port, count=1, tls=None):
     "name", ["extender", "simulation", "adapter", "guard", "executor", "member"]
 )
 def test_memory_is_flat_over_many_connections(name, plane, tmp_path):
-    papers, plain_port, tls_port = Papers(tmp_path), free_port(), free_port()
+    papers, plain_port, tls_port = SimulationPki(tmp_path), free_port(), free_port()
     tls = None if name in {"executor", "member"} else papers.anonymous()
 
     def memory_after(connections):

@@ -44,15 +44,15 @@ NO_BUILD: Final = (
 
 def main() -> int:
     """Builds what is not there yet, and prints the folder."""
-    folder = found()
+    folder = find_binaries()
     if folder is None:
         if shutil.which("go") is None:
             print(NO_GO, file=sys.stderr)
             return 1
-        folder = cached()
+        folder = cache_dir()
         try:
-            with one_at_a_time(folder):
-                if not has(folder):
+            with build_lock(folder):
+                if not has_binaries(folder):
                     build(folder)
         except subprocess.CalledProcessError:
             print(NO_BUILD, file=sys.stderr)
@@ -61,21 +61,21 @@ def main() -> int:
     return 0
 
 
-def found(
+def find_binaries(
     names: Sequence[str] = PROGRAMS, *, environ: Mapping[str, str] = os.environ
 ) -> Path | None:
     """The folder with these programs: the one that the environment names, else the cached one."""
     named = environ.get(VARIABLE)
-    candidates = ([Path(named)] if named else []) + [cached(environ)]
-    return next((each for each in candidates if has(each, names)), None)
+    candidates = ([Path(named)] if named else []) + [cache_dir(environ)]
+    return next((each for each in candidates if has_binaries(each, names)), None)
 
 
-def has(folder: Path, names: Sequence[str] = PROGRAMS) -> bool:
+def has_binaries(folder: Path, names: Sequence[str] = PROGRAMS) -> bool:
     """Whether all these programs are in it."""
     return all((folder / name).is_file() for name in names)
 
 
-def cached(environ: Mapping[str, str] = os.environ) -> Path:
+def cache_dir(environ: Mapping[str, str] = os.environ) -> Path:
     """Where the built programs lie."""
     home = environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     digest = hashlib.sha256()
@@ -85,7 +85,7 @@ def cached(environ: Mapping[str, str] = os.environ) -> Path:
 
 
 @contextmanager
-def one_at_a_time(folder: Path) -> Iterator[None]:
+def build_lock(folder: Path) -> Iterator[None]:
     """Lets a second build wait for the first, however the first ends."""
     folder.parent.mkdir(parents=True, exist_ok=True)
     with folder.with_name(f"{folder.name}.lock").open("w") as lock:
@@ -102,7 +102,7 @@ def build(folder: Path) -> None:
         subprocess.run(command(part), cwd=MODULE, env=environment(), check=True)
         for built, wanted in NAMES.items():
             (part / built).rename(part / wanted)
-        assert has(part)
+        assert has_binaries(part)
         part.replace(folder)
 
 

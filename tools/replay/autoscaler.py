@@ -13,28 +13,33 @@ from typing import Any, Final
 import msgspec
 from msgspec import structs
 
-from springtide.apps.planner.families import Policies
-from springtide.apps.planner.stage import Stage, build_cluster_state
-from springtide.engine.capacity.batches import Batch
-from springtide.engine.capacity.estimate import Estimate, NewNode, estimate
-from springtide.engine.capacity.limits import Limiter, Threshold, cluster_room, headroom
-from springtide.engine.capacity.packing import NOT_SIMULATED
-from springtide.engine.capacity.schedulable import fill
-from springtide.engine.capacity.start import begin
-from springtide.engine.simulation.templates import Source, Template
-from springtide.model.group import NodeGroup
+from springtide.engine.placement.schedulable import fill_nodes
+from springtide.engine.scaleup.batch_packer import NOT_SIMULATED
+from springtide.engine.scaleup.batches import PodBatch
+from springtide.engine.scaleup.estimation_context import prepare_estimate
+from springtide.engine.scaleup.estimator import NewNode, NodeEstimate, estimate
+from springtide.engine.scaleup.limits import (
+    EstimationLimiter,
+    EstimationThreshold,
+    cluster_threshold,
+    group_threshold,
+)
+from springtide.engine.templates.builder import NodeTemplate, TemplateSource
 from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.wire.documents import Input
-from springtide.wire.k8s import Parts, decode_node, decode_pod
+from springtide.state.cluster_state import ClusterState, build_cluster_state
+from springtide.state.registry import PlacementPolicies
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
 
 Case = Mapping[str, Any]
 
 _OTHERS: Final = frozenset({"volumes.persistentVolumeClaim", "volumes.disk", "resourceClaims"})
 
 
-class StandingClock:
+class FrozenClock:
     """A clock that never moves: no recorded case came near its limit of time."""
 
     def monotonic_s(self) -> float:
@@ -44,23 +49,23 @@ class StandingClock:
 
 def skip_reason(case: Case) -> str | None:
     """Return which rules the case needs that are not built yet, or None if it needs none."""
-    given, parts = case["input"], Parts()
+    given, parts = case["input"], DecodeCache()
     needed = _fields(_pods(given), parts) & _OTHERS
     return f"not built yet: {', '.join(sorted(needed))}" if needed else None
 
 
 def replay_estimate(case: Case) -> list[str]:
     """Return where our estimate differs from the recorded one."""
-    return _differences(case["result"], shown(_answer(case["input"], Parts())))
+    return _differences(case["result"], to_recorded(_answer(case["input"], DecodeCache())))
 
 
 def replay_schedulable(case: Case) -> list[str]:
     """Return where our filling of existing nodes differs from the recorded one."""
-    given, parts = case["input"], Parts()
+    given, parts = case["input"], DecodeCache()
     state = state_of(given, parts)
     overlay = Overlay(state.picture.ledger)
     with overlay.trial():
-        filled = fill(pending_of(given, parts), state.tables, overlay, state.classifier)
+        filled = fill_nodes(pending_of(given, parts), state.tables, overlay, state.classifier)
     ours = {
         "schedulable": {pod.name: node for pod, node in filled.placed},
         "remaining": [pod.name for pod in filled.left],
@@ -75,7 +80,7 @@ REPLAYS: Final[Mapping[str, Callable[[Case], list[str]]]] = {
 """By the kind of a case; other kinds cannot be replayed yet."""
 
 
-def shown(answer: Estimate) -> dict[str, Any]:
+def to_recorded(answer: NodeEstimate) -> dict[str, Any]:
     """Return an estimate in the form of a recorded result."""
     # The peer also counts nodes that were there before and took a pod.
     return {
@@ -86,15 +91,15 @@ def shown(answer: Estimate) -> dict[str, Any]:
     }
 
 
-def _answer(given: Case, parts: Parts) -> Estimate:
+def _answer(given: Case, parts: DecodeCache) -> NodeEstimate:
     template = _template(given, parts)
     state = state_of(given, parts)
     items = []
     for entry in given["pendingPods"]:
         pods = tuple(copies_of(entry["pod"], range(entry["count"]), parts))
-        items.append(Batch(state.classifier.classify(pods[0]), pods))
+        items.append(PodBatch(state.classifier.classify(pods[0]), pods))
     overlay = Overlay(state.picture.ledger)
-    start = begin(template, state.tables, overlay, [item.pod_class for item in items])
+    start = prepare_estimate(template, state.tables, overlay, [item.pod_class for item in items])
     with overlay.trial():
         return estimate(items, start, _limiter(given), fastpath=given["options"]["fastpath"])
 
@@ -105,7 +110,7 @@ def _pods(given: Case) -> list[Case]:
     return [*pods, *given.get("template", {}).get("pods", ())]
 
 
-def pending_of(given: Case, parts: Parts) -> list[Pod]:
+def pending_of(given: Case, parts: DecodeCache) -> list[Pod]:
     """Return the pending pods of a case, in order."""
     lists = [copies_of(each["pod"], range(each["count"]), parts) for each in given["pendingPods"]]
     if not given.get("interleave"):
@@ -113,30 +118,30 @@ def pending_of(given: Case, parts: Parts) -> list[Pod]:
     return [pod for turn in zip_longest(*lists) for pod in turn if pod is not None]
 
 
-def _limiter(given: Case) -> Limiter:
+def _limiter(given: Case) -> EstimationLimiter:
     options = given["options"]
     groups = [given["nodeGroup"], *given.get("similarNodeGroups", ())]
-    return Limiter(
+    return EstimationLimiter(
         (
-            Threshold(options["maxNodesPerScaleUp"]),
-            headroom([(each["maxSize"], each["targetSize"]) for each in groups]),
-            cluster_room(options["maxNodesTotal"], options["currentNodeCount"]),
+            EstimationThreshold(options["maxNodesPerScaleUp"]),
+            group_threshold([(each["maxSize"], each["targetSize"]) for each in groups]),
+            cluster_threshold(options["maxNodesTotal"], options["currentNodeCount"]),
         ),
-        StandingClock(),
+        FrozenClock(),
     )
 
 
-def _template(given: Case, parts: Parts) -> Template:
+def _template(given: Case, parts: DecodeCache) -> NodeTemplate:
     described = given["template"]
-    return Template(
+    return NodeTemplate(
         group=NodeGroup(name=given["nodeGroup"]["id"], max_size=given["nodeGroup"]["maxSize"]),
         node=node_of(described["node"], parts),
-        source=Source.INPUT,
+        source=TemplateSource.INPUT,
         pods=tuple(pod_of(each, parts) for each in described["pods"]),
     )
 
 
-def state_of(given: Case, parts: Parts) -> Stage:
+def state_of(given: Case, parts: DecodeCache) -> ClusterState:
     """Return the cluster state of a case. Use `pending_of` for the recorded order of pending pods."""
     nodes = tuple(node_of(entry["node"], parts) for entry in given["nodes"])
     # One pod of each kind tells the state which labels affinity terms and spread constraints read.
@@ -150,11 +155,12 @@ def state_of(given: Case, parts: Parts) -> Stage:
         for pod, node in zip(copies, entry["on"], strict=True):
             pods.append(structs.replace(pod, node_name=node))
     return build_cluster_state(
-        Input(nodes=nodes, pods=tuple(pods)), policies=Policies(device_model="plain")
+        DecodedInput(nodes=nodes, pods=tuple(pods)),
+        policies=PlacementPolicies(device_model="plain"),
     )
 
 
-def copies_of(raw: Case, indices: Iterable[int], parts: Parts) -> Iterator[Pod]:
+def copies_of(raw: Case, indices: Iterable[int], parts: DecodeCache) -> Iterator[Pod]:
     """Yield the pods of an entry: its pod under the names of these indices."""
     first = pod_of(raw, parts)
     for index in indices:
@@ -162,17 +168,17 @@ def copies_of(raw: Case, indices: Iterable[int], parts: Parts) -> Iterator[Pod]:
         yield structs.replace(first, name=name, uid=f"{first.namespace}/{name}")
 
 
-def pod_of(raw: Case, parts: Parts) -> Pod:
+def pod_of(raw: Case, parts: DecodeCache) -> Pod:
     """Return the model record of a pod."""
     return decode_pod(msgspec.json.encode(raw), parts)
 
 
-def node_of(raw: Case, parts: Parts) -> Node:
+def node_of(raw: Case, parts: DecodeCache) -> Node:
     """Return the model record of a node."""
     return decode_node(msgspec.json.encode(raw), parts)
 
 
-def _fields(pods: Iterable[Case], parts: Parts) -> set[str]:
+def _fields(pods: Iterable[Case], parts: DecodeCache) -> set[str]:
     return {field for raw in pods for field in pod_of(raw, parts).spec.fields}
 
 

@@ -16,50 +16,55 @@ from typing import Any, Final
 import msgspec
 from msgspec import structs
 
-from springtide.base.names import CPU, MEMORY, PODS
-from springtide.engine.capacity import events
-from springtide.engine.capacity.batches import Batch
-from springtide.engine.capacity.decision import Decision, Remaining, decide
-from springtide.engine.capacity.estimate import Estimate, estimate
-from springtide.engine.capacity.explain import LIMIT
-from springtide.engine.capacity.options import Expander, Option
-from springtide.engine.capacity.quotas import Allowance, Quota, Tracker
-from springtide.engine.capacity.scene import Bounds, Candidate, Manner, Scene, limiter
-from springtide.engine.capacity.similarity import Similarity
-from springtide.engine.capacity.start import Start, begin_all
-from springtide.engine.placement.classes import standing_amounts
-from springtide.engine.simulation.daemons import expected
-from springtide.engine.simulation.templates import Fleet, Source, Template, build, serves
+from springtide.base.resource_names import CPU, MEMORY, PODS
+from springtide.engine.placement.classes import bound_amounts
+from springtide.engine.scaleup import events
+from springtide.engine.scaleup.batches import PodBatch
+from springtide.engine.scaleup.decision import ScaleUpDecision, UnhelpedBatch, decide
+from springtide.engine.scaleup.estimation_context import EstimationContext, prepare_estimates
+from springtide.engine.scaleup.estimator import NodeEstimate, estimate
+from springtide.engine.scaleup.expander import Expander, ExpansionOption
+from springtide.engine.scaleup.inputs import (
+    CandidateGroup,
+    ScaleUpInput,
+    ScaleUpLimits,
+    ScaleUpOptions,
+    build_limiter,
+)
+from springtide.engine.scaleup.quotas import CapacityQuota, CapacityTracker, QuotaAllowance
+from springtide.engine.scaleup.similarity import GroupSimilarity
+from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.engine.templates.builder import (
+    NodeTemplate,
+    TemplateInputs,
+    TemplateSource,
+    build_template,
+    is_node_ready,
+)
+from springtide.engine.templates.daemon_sets import expected_daemon_pods
 from springtide.model.device import Inventory
-from springtide.model.group import NodeGroup, PriorityRules
 from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.model.node_group import NodeGroup, PriorityRules
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.model.workload import DaemonSet
-from springtide.policies.expanders import PriceModel, Random, chain
+from springtide.policies.expanders import PriceModel, RandomExpander, build_expanders
 from springtide.wire import priorities
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s import Parts, schema
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import DecodeCache, schema
 from springtide.wire.k8s.workloads import to_daemon_set
-from tools.replay.autoscaler import (
-    Case,
-    StandingClock,
-    node_of,
-    pending_of,
-    pod_of,
-    state_of,
-)
+from tools.replay.autoscaler import Case, FrozenClock, node_of, pending_of, pod_of, state_of
 
 CORES_MAX: Final = 320_000
 MEMORY_MAX: Final = 6_400_000 << 30
 REMEMBERED_PER_OWNER: Final = 10
-NOT_READY: Final = Refusal(rule=LIMIT, reasons=("not ready for scale-up",))
+NOT_READY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
 TIED_BY_NAME: Final = "node(s) didn't satisfy plugin(s)"
 UNREADY_MAX: Final = 3
 UNREADY_SHARE_MAX: Final = 0.45
 DELETED_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
-IN_BACKOFF: Final = Refusal(rule=LIMIT, reasons=("in backoff after failed scale-up",))
+IN_BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 
 EXISTING: Final = "existing nodes: the original counts those that took a pod as new ones"
 WHOLE: Final = "groups of all or none: the original lets them share the nodes of similar groups"
@@ -71,7 +76,7 @@ _POOL: Final = "node-pool"
 
 def replay_scale_up(case: Case) -> list[str]:
     """Return where our decision differs from the recorded one."""
-    return _differences(case["result"], _World(case["input"]))
+    return _differences(case["result"], _ScaleUpCase(case["input"]))
 
 
 def listed_difference(case: Case) -> str | None:
@@ -83,14 +88,14 @@ def listed_difference(case: Case) -> str | None:
     recorded, given = case["result"], case["input"]
     if _shares_with_whole(recorded, given):
         return WHOLE
-    if not _differences(recorded, _World(given, counts_existing=True)):
+    if not _differences(recorded, _ScaleUpCase(given, counts_existing=True)):
         return EXISTING
-    nodes = [node_of(entry["node"], Parts()) for entry in given["nodes"]]
+    nodes = [node_of(entry["node"], DecodeCache()) for entry in given["nodes"]]
     first: dict[str, Node] = {}
     for entry, each in zip(given["nodes"], nodes, strict=True):
         first.setdefault(entry.get("group", ""), each)
     first.pop("", None)
-    is_equal = not _differences(recorded, _World(given, first, counts_existing=True))
+    is_equal = not _differences(recorded, _ScaleUpCase(given, first, counts_existing=True))
     return QUOTAS if is_equal else None
 
 
@@ -99,7 +104,7 @@ def _shares_with_whole(recorded: Case, given: Case) -> bool:
     return any(whole.intersection(each.get("similarGroups", ())) for each in recorded["options"])
 
 
-def _differences(recorded: Case, world: "_World") -> list[str]:
+def _differences(recorded: Case, world: "_ScaleUpCase") -> list[str]:
     ours = world.shown(decide(world.scene(), world.chain()))
     return [
         f"{name}: recorded {_brief(recorded.get(name))}, ours {_brief(found)}"
@@ -108,28 +113,28 @@ def _differences(recorded: Case, world: "_World") -> list[str]:
     ]
 
 
-class _FirstSeen(Tracker):
+class _FirstNodeQuotaTracker(CapacityTracker):
     """Quotas as the original counts them: every node of a group is as large as the first."""
 
-    def __init__(self, quotas: Sequence[Quota], first: Mapping[str, Node]) -> None:
+    def __init__(self, quotas: Sequence[CapacityQuota], first: Mapping[str, Node]) -> None:
         super().__init__(quotas)
         self._first = first
 
-    def allowed(self, template: Template, wanted: int) -> Allowance:
+    def allowed(self, template: NodeTemplate, wanted: int) -> QuotaAllowance:
         """Return how many new nodes are allowed if they are like the group's first."""
         return super().allowed(self._as_seen(template), wanted)
 
-    def consume(self, template: Template, count: int) -> None:
+    def consume(self, template: NodeTemplate, count: int) -> None:
         """Count new nodes as if they were like the group's first."""
         super().consume(self._as_seen(template), count)
 
-    def _as_seen(self, template: Template) -> Template:
+    def _as_seen(self, template: NodeTemplate) -> NodeTemplate:
         seen = self._first.get(template.group.name, template.node)
         of = structs.replace(template.node, capacity=seen.capacity)
         return structs.replace(template, node=of)
 
 
-class _World:
+class _ScaleUpCase:
     """One case's cluster, provider and record keeper."""
 
     def __init__(
@@ -142,9 +147,9 @@ class _World:
         self._counts_existing = counts_existing
         self.given = given
         self.options = given["options"]
-        self.parts = Parts()
+        self.parts = DecodeCache()
         self.nodes: dict[str, list[Node]] = defaultdict(list)
-        self.tracker: Tracker = _FirstSeen((self._quota(),), first)
+        self.tracker: CapacityTracker = _FirstNodeQuotaTracker((self._quota(),), first)
         for entry in given["nodes"]:
             found = node_of(entry["node"], self.parts)
             self.nodes[entry.get("group", "")].append(found)
@@ -156,25 +161,25 @@ class _World:
         self.sizes = {entry["id"]: entry["targetSize"] for entry in given["nodeGroups"]}
         self.templates = {group.name: self._template(group) for group in self.groups}
         self.overlay = Overlay(self.state.picture.ledger)
-        self.starts: dict[str, Start] = {}
+        self.starts: dict[str, EstimationContext] = {}
 
     # What is given to the engine
 
-    def scene(self) -> Scene:
+    def scene(self) -> ScaleUpInput:
         """Return what is decided on."""
         waiting = list(self._batches(pending_of(self.given, self.parts)))
         tables = self.state.tables
-        known = [each for each in self.templates.values() if isinstance(each, Template)]
-        found = begin_all(known, tables, self.overlay, [each.pod_class for each in waiting])
+        known = [each for each in self.templates.values() if isinstance(each, NodeTemplate)]
+        found = prepare_estimates(known, tables, self.overlay, [each.pod_class for each in waiting])
         self.starts = {start.template.group.name: start for start in found}
-        return Scene(
+        return ScaleUpInput(
             candidates=[self._candidate(group) for group in self.groups],
             waiting=waiting,
             tracker=self.tracker,
             node_count=self._node_count,
             estimator=self.estimate,
             bounds=self._bounds,
-            manner=Manner(
+            manner=ScaleUpOptions(
                 similarity=self._similarity(),
                 is_all_or_nothing=self.options.get("allOrNothing", False),
                 asks_skipped=self.options.get("simulateSkippedNodeGroups", False),
@@ -188,19 +193,22 @@ class _World:
             per_gib_hour=self.options["podPricePerGiBHour"],
             cluster_size=self._node_count,
         )
-        names = [name for name in self.options["expander"] if name != Random.name]
-        return chain(names, prices=prices, rng=_NoChance())
+        names = [name for name in self.options["expander"] if name != RandomExpander.name]
+        return build_expanders(names, prices=prices, rng=_FirstRng())
 
     def estimate(
-        self, candidate: Candidate, batches: Sequence[Batch], similar: Sequence[Candidate]
-    ) -> Estimate:
+        self,
+        candidate: CandidateGroup,
+        batches: Sequence[PodBatch],
+        similar: Sequence[CandidateGroup],
+    ) -> NodeEstimate:
         """Return how many nodes of the group the pods need."""
-        bounded = limiter(
+        bounded = build_limiter(
             candidate,
             similar,
             bounds=self._bounds,
             node_count=self._node_count,
-            clock=StandingClock(),
+            clock=FrozenClock(),
         )
         start = self.starts[candidate.group.name]
         with self.overlay.trial():
@@ -214,21 +222,21 @@ class _World:
         return len(self.given["nodes"])
 
     @property
-    def _bounds(self) -> Bounds:
-        return Bounds(
+    def _bounds(self) -> ScaleUpLimits:
+        return ScaleUpLimits(
             nodes_per_step_max=self.options["maxNodesPerScaleUp"],
             nodes_total_max=self.options.get("maxNodesTotal", 0),
         )
 
-    def _quota(self) -> Quota:
+    def _quota(self) -> CapacityQuota:
         cores = self.options.get("maxCoresTotal") or CORES_MAX
         memory = self.options.get("maxMemoryTotalBytes") or MEMORY_MAX
-        return Quota(limits=((CPU, cores), (MEMORY, memory)))
+        return CapacityQuota(limits=((CPU, cores), (MEMORY, memory)))
 
-    def _similarity(self) -> Similarity | None:
+    def _similarity(self) -> GroupSimilarity | None:
         if not self.options["balanceSimilarNodeGroups"]:
             return None
-        return Similarity(ignored_labels=frozenset(self.options["balancingIgnoredLabels"]))
+        return GroupSimilarity(ignored_labels=frozenset(self.options["balancingIgnoredLabels"]))
 
     # Groups and templates
 
@@ -245,25 +253,27 @@ class _World:
             is_zero_or_max=entry.get("zeroOrMax", False),
         )
 
-    def _template(self, group: NodeGroup) -> Template | Refusal:
+    def _template(self, group: NodeGroup) -> NodeTemplate | Rejection:
         """Return the group's template, with the pods that the provider says a node starts with."""
-        found = build(group, self.nodes[group.name], self.fleet)
-        if isinstance(found, Refusal) or found.source is not Source.INPUT:
+        found = build_template(group, self.nodes[group.name], self.fleet)
+        if isinstance(found, Rejection) or found.source is not TemplateSource.INPUT:
             return found
         entry = next(each for each in self.given["nodeGroups"] if each["id"] == group.name)
         own = tuple(pod_of(each, self.parts) for each in entry["template"]["pods"])
-        return structs.replace(found, pods=(*own, *expected(self.fleet.daemons, found.node, own)))
+        return structs.replace(
+            found, pods=(*own, *expected_daemon_pods(self.fleet.daemons, found.node, own))
+        )
 
-    def _candidate(self, group: NodeGroup) -> Candidate:
+    def _candidate(self, group: NodeGroup) -> CandidateGroup:
         template = self.templates[group.name]
         start = self.starts.get(group.name)
-        if isinstance(template, Template):
+        if isinstance(template, NodeTemplate):
             priced = structs.replace(group, price=self._price(template))
             template = structs.replace(template, group=priced, inventories=_marked(template.node))
             group = priced
         else:
             template = NOT_READY
-        return Candidate(
+        return CandidateGroup(
             group=group,
             size=self.sizes[group.name],
             template=template,
@@ -271,17 +281,17 @@ class _World:
             closed=self._closed(group.name),
         )
 
-    def _price(self, template: Template) -> float | None:
+    def _price(self, template: NodeTemplate) -> float | None:
         """Return what the provider takes for a node: by the pool in its label."""
         pool = template.node.labels.get(_POOL)
         prices = {each["id"]: each.get("pricePerHour") for each in self.given["nodeGroups"]}
         return prices.get(pool or "")
 
-    def _closed(self, name: str) -> Refusal | None:
+    def _closed(self, name: str) -> Rejection | None:
         """Return what the record keeper says: no request is open, so the target is what is due."""
         has_failed = name in self.options.get("backedOffNodeGroups", ())
         # A back-off is kept by template, so a group without one cannot be in it.
-        if not self._is_healthy(name) or isinstance(self.templates[name], Refusal):
+        if not self._is_healthy(name) or isinstance(self.templates[name], Rejection):
             return NOT_READY
         return IN_BACKOFF if has_failed else None
 
@@ -290,13 +300,13 @@ class _World:
         if not own:
             return target == 0
         counted = [each for each in own if all(t.key != DELETED_TAINT for t in each.taints)]
-        missing = target - sum(serves(each) for each in counted)
+        missing = target - sum(is_node_ready(each) for each in counted)
         return missing <= UNREADY_MAX or missing <= UNREADY_SHARE_MAX * len(counted)
 
-    def _fleet(self) -> Fleet:
+    def _fleet(self) -> TemplateInputs:
         snapshot = self.state.picture
         residents = snapshot.evictable.residents
-        return Fleet(
+        return TemplateInputs(
             registered={},
             pods_on={name: residents.on(row) for name, row in snapshot.ledger.rows.items()},
             daemons=[_daemon_set(each, self.parts) for each in self.given.get("daemonSets") or ()],
@@ -304,7 +314,7 @@ class _World:
             families=(),
         )
 
-    def _batches(self, pods: Iterable[Pod]) -> Iterator[Batch]:
+    def _batches(self, pods: Iterable[Pod]) -> Iterator[PodBatch]:
         """Yield the pods as the original parts them: by controller, labels and spec."""
         found: list[list[Pod]] = []
         remembered: dict[str, list[list[Pod]]] = defaultdict(list)
@@ -318,11 +328,11 @@ class _World:
             if len(mine) < REMEMBERED_PER_OWNER:
                 mine.append(found[-1])
         for item in found:
-            yield Batch(self.state.classifier.classify(item[0]), tuple(item))
+            yield PodBatch(self.state.classifier.classify(item[0]), tuple(item))
 
     # What is compared
 
-    def shown(self, decision: Decision) -> dict[str, Any]:
+    def shown(self, decision: ScaleUpDecision) -> dict[str, Any]:
         """Return the decision in the form of a recorded result."""
         after = {growth.name: growth.size_after for growth in decision.growths}
         return {
@@ -351,21 +361,21 @@ class _World:
             "templates": {
                 name: _shown_template(template)
                 for name, template in self.templates.items()
-                if isinstance(template, Template)
+                if isinstance(template, NodeTemplate)
             },
         }
 
-    def _events(self, decision: Decision) -> Iterator[str]:
+    def _events(self, decision: ScaleUpDecision) -> Iterator[str]:
         """Yield what is written on pods, with how many; the original's order within is of chance."""
         if decision.growths:
             grown = sorted(decision.growths, key=lambda growth: growth.name)
-            text = events.triggered([(each, self._max_size(each.name)) for each in grown])
+            text = events.triggered_message([(each, self._max_size(each.name)) for each in grown])
             yield f"{len(decision.triggered)} x Normal {events.TRIGGERED} {text}"
             return
         counts: Counter[str] = Counter()
         for item in decision.remaining:
-            said = (_told(each) for _, each in (*item.rejected, *item.skipped))
-            counts[_in_order(events.not_triggered(said))] += len(item.batch.pods)
+            said = (_as_reported(each) for _, each in (*item.rejected, *item.skipped))
+            counts[_in_order(events.not_triggered_message(said))] += len(item.batch.pods)
         for text, count in counts.items():
             yield f"{count} x Normal {events.NOT_TRIGGERED} {text}"
 
@@ -373,7 +383,7 @@ class _World:
         return next(group.max_size for group in self.groups if group.name == name)
 
 
-class _NoChance:
+class _FirstRng:
     """A source of chance for chains that have none."""
 
     def choice_index(self, count: int) -> int:
@@ -381,7 +391,7 @@ class _NoChance:
         return 0
 
 
-def _daemon_set(raw: Case, parts: Parts) -> DaemonSet:
+def _daemon_set(raw: Case, parts: DecodeCache) -> DaemonSet:
     data = msgspec.json.encode({"kind": "DaemonSet", **raw})
     read = msgspec.json.decode(data, type=schema.DaemonSet)
     return to_daemon_set(read, parts)
@@ -395,7 +405,7 @@ def _priorities(text: str | None) -> PriorityRules:
     """Return the rules of a text; without a valid one all groups are equal."""
     try:
         return priorities.read(text or "")
-    except MalformedObject:
+    except MalformedObjectError:
         return PriorityRules(())
 
 
@@ -406,7 +416,7 @@ def _marked(of: Node) -> tuple[tuple[str, Inventory], ...]:
     return ((_ACCELERATOR, Inventory(_ACCELERATOR, ())),)
 
 
-def _option(option: Option) -> dict[str, Any]:
+def _option(option: ExpansionOption) -> dict[str, Any]:
     shown = {
         "group": option.group.name,
         "nodeCount": option.node_count,
@@ -415,7 +425,7 @@ def _option(option: Option) -> dict[str, Any]:
     return {**shown, "similarGroups": sorted(option.similar)} if option.similar else shown
 
 
-def _remaining(items: Iterable[Remaining]) -> list[dict[str, Any]]:
+def _remaining(items: Iterable[UnhelpedBatch]) -> list[dict[str, Any]]:
     merged: dict[str, dict[str, Any]] = {}
     for item in items:
         shown = {
@@ -429,11 +439,11 @@ def _remaining(items: Iterable[Remaining]) -> list[dict[str, Any]]:
     return sorted(merged.values(), key=lambda each: str(each["pods"]))
 
 
-def _reasons(refusal: Refusal) -> list[str]:
-    return sorted(_told(refusal).reasons)
+def _reasons(refusal: Rejection) -> list[str]:
+    return sorted(_as_reported(refusal).reasons)
 
 
-def _told(refusal: Refusal) -> Refusal:
+def _as_reported(refusal: Rejection) -> Rejection:
     """Return the refusal as it is told: without reason for a pod tied to another node by name."""
     reasons = tuple(each for each in refusal.reasons if not each.startswith(TIED_BY_NAME))
     return structs.replace(refusal, reasons=reasons)
@@ -445,10 +455,10 @@ def _in_order(text: str) -> str:
     return f"{start}{colon}{', '.join(sorted(listed.split(', ')))}"
 
 
-def _shown_template(template: Template) -> dict[str, Any]:
+def _shown_template(template: NodeTemplate) -> dict[str, Any]:
     requested: dict[str, int] = defaultdict(int)
     for each in template.pods:
-        for name, quantity in standing_amounts(each):
+        for name, quantity in bound_amounts(each):
             if name != PODS and quantity:
                 requested["cpuMilli" if name == CPU else name] += quantity
     return {

@@ -10,10 +10,10 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from springtide.base import quantity, taints
-from springtide.base.quantity import MalformedQuantity, Quantity
+from springtide.base.quantity import MalformedQuantityError, Quantity
 from springtide.base.selectors import (
     LabelSelectorRequirement,
-    MalformedSelector,
+    MalformedSelectorError,
     NodeSelectorRequirement,
     NodeSelectorTerm,
     Selector,
@@ -21,7 +21,7 @@ from springtide.base.selectors import (
     compile_selector,
     format_label_selector,
     label_selector,
-    node_selector_fault,
+    node_selector_error,
     parse_selector,
 )
 from springtide.base.taints import Taint, Toleration
@@ -36,7 +36,7 @@ def replay_quantity(case: Case) -> list[str]:
     expected = case["expect"]
     try:
         ours = _quantity(case)
-    except MalformedQuantity as fault:
+    except MalformedQuantityError as fault:
         return _differences({"error": expected.get("error")}, {"error": fault.reason}, prefix="")
     if "error" in expected:
         return [f"error: recorded {expected['error']!r}, ours accepts it as {ours}"]
@@ -54,7 +54,7 @@ def is_listed_difference(case: Case) -> bool:
     """
     try:
         ours = _quantity(case)
-    except MalformedQuantity as fault:
+    except MalformedQuantityError as fault:
         return "beyond what any quantity needs" in fault.reason
     quantities = {"": ours}
     if "other" in case:
@@ -162,7 +162,7 @@ def _object_differences(case: Case) -> list[str]:
 def _label_differences(case: Case, read: Callable[[], Selector]) -> list[str]:
     try:
         selector = read()
-    except MalformedSelector as fault:
+    except MalformedSelectorError as fault:
         return _differences(case["expect"], {"error": fault.reason}, prefix="")
     ours = {
         "string": str(selector),
@@ -175,7 +175,7 @@ def _label_differences(case: Case, read: Callable[[], Selector]) -> list[str]:
 
 def _node_differences(case: Case) -> list[str]:
     terms = [_term(each) for each in case["node_selector"].get("nodeSelectorTerms") or ()]
-    fault = node_selector_fault(terms)
+    fault = node_selector_error(terms)
     matches: list[dict[str, object]] = []
     for labels, name in zip(case["labels"], case["names"], strict=True):
         is_match = any_term_matches(terms, labels, name=name)

@@ -11,14 +11,19 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.engine.framework.profiles import CannotSetUp, Profile, Scheduler, set_up
-from springtide.model.scheduler import SchedulerConfiguration
+from springtide.engine.scheduler.profiles import (
+    ConfiguredScheduler,
+    EffectiveProfile,
+    SchedulerSetupError,
+    build_scheduler,
+)
+from springtide.model.scheduler_config import SchedulerConfiguration
 from springtide.wire.kubescheduler import (
-    CONSTRUCTION_FAULTS,
-    Complaint,
+    CONSTRUCTION_VALIDATORS,
+    SchedulerConfigError,
+    decode_without_defaults,
     from_text,
-    stated,
-    validation_faults,
+    validate_configuration,
 )
 
 Case = Mapping[str, Any]
@@ -42,7 +47,7 @@ def _recorded(name: str, value: Any) -> Any:
             return _SOURCE.sub("", value)
         case "defaulted" if value is not None:
             # Fields that are left out and fields that say nothing are the same.
-            return stated(msgspec.json.encode(value))
+            return decode_without_defaults(msgspec.json.encode(value))
         case "effective" if value is not None:
             return {profile: dict(points) for profile, points in value.items()}
         case _:
@@ -52,17 +57,17 @@ def _recorded(name: str, value: Any) -> Any:
 def _answer(document: str) -> dict[str, Any]:
     try:
         configuration = from_text(document)
-    except Complaint as fault:
+    except SchedulerConfigError as fault:
         return {"decode_error": fault.text}
     answer: dict[str, Any] = {"defaulted": configuration}
-    faults = [fault.text for fault in validation_faults(configuration)]
+    faults = [fault.text for fault in validate_configuration(configuration)]
     if faults:
         joined = faults[0] if len(faults) == 1 else f"[{', '.join(faults)}]"
         return answer | {"validation_error": joined, "validation_errors": faults}
     try:
         files = [file for file in _files(configuration) if not Path(file).exists()]
-        scheduler = set_up(configuration, CONSTRUCTION_FAULTS, missing_files=files)
-    except CannotSetUp as fault:
+        scheduler = build_scheduler(configuration, CONSTRUCTION_VALIDATORS, missing_files=files)
+    except SchedulerSetupError as fault:
         return answer | {"build_error": fault.text}
     return answer | _effective(scheduler)
 
@@ -74,7 +79,7 @@ def _files(configuration: SchedulerConfiguration) -> Iterator[str]:
             yield from filter(None, (tls.ca_file, tls.cert_file, tls.key_file))
 
 
-def _effective(scheduler: Scheduler) -> dict[str, Any]:
+def _effective(scheduler: ConfiguredScheduler) -> dict[str, Any]:
     found: dict[str, Any] = {
         "effective": {profile.name: _points(profile) for profile in scheduler.profiles}
     }
@@ -84,7 +89,7 @@ def _effective(scheduler: Scheduler) -> dict[str, Any]:
     return found
 
 
-def _points(profile: Profile) -> dict[str, Any]:
+def _points(profile: EffectiveProfile) -> dict[str, Any]:
     points: dict[str, Any] = {name: list(each) for name, each in profile.plugins.points.items()}
     weights = [{"name": name, "weight": weight} for name, weight in profile.plugins.weights]
     return points | {"score": weights}

@@ -22,30 +22,27 @@ from typing import Any, Final
 from msgspec import structs
 
 from springtide.base.annotations import NODE
-from springtide.base.names import is_extended_resource
-from springtide.engine.placement.admission import EXCEEDED, admitted, denial
+from springtide.base.resource_names import is_extended_resource
+from springtide.engine.devices.reasons import NODE_UNREGISTERED
+from springtide.engine.placement.admission import EXCEEDED, admit_pod, quota_denial
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.reasons import NODE_UNREGISTERED
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.device import Inventory
 from springtide.model.pod import Pod, PodSpec
-from springtide.model.refusal import Refusal
-from springtide.wire.k8s.parts import Parts
+from springtide.model.rejection import Rejection
+from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.pods import to_pod
-from tools.replay.hami_comparing import Comparison
-from tools.replay.hami_deciding import Answers, Deciding
+from tools.replay.hami_comparison import Comparison
 from tools.replay.hami_defects import allowing_defects
-from tools.replay.hami_forms import (
-    allocations_of,
-    schema_pod,
-)
-from tools.replay.hami_kinds import Json, kinds_of
+from tools.replay.hami_families import Json, recorded_families
+from tools.replay.hami_format import allocations_of, schema_pod
 from tools.replay.hami_nodes import Nodes
-from tools.replay.hami_report import DIFFERENCES, Report, Skip
-from tools.replay.hami_simulating import Simulating
+from tools.replay.hami_placement import NodePlacements, PlacementChecker
+from tools.replay.hami_report import DIFFERENCES, KnownDifferenceError, ScenarioReport
+from tools.replay.hami_simulation import SimulationChecker
 from tools.replay.hami_state import State
 
-__all__ = ["DIFFERENCES", "Report", "World", "load", "replay", "replay_scenario"]
+__all__ = ["DIFFERENCES", "PlacementReplay", "ScenarioReport", "load", "replay", "replay_scenario"]
 
 STABLE_MAX: Final = 12
 """Up to so many devices HAMi's sort is stable, as ours always is."""
@@ -56,7 +53,9 @@ def replay_scenario(scenario: Json, configs: Mapping[str, str]) -> list[str]:
     return replay(scenario, configs).differences
 
 
-def replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool = False) -> Report:
+def replay(
+    scenario: Json, configs: Mapping[str, str], *, is_strict: bool = False
+) -> ScenarioReport:
     """Replay one scenario; strictly, with HAMi's peculiarities of placement."""
     run = partial(_replay, scenario, configs)
     if is_strict:
@@ -64,12 +63,12 @@ def replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool = Fals
     return allowing_defects(run, scenario, configs.get(scenario["config"], ""))
 
 
-def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> Report:
-    report = Report()
+def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> ScenarioReport:
+    report = ScenarioReport()
     steps = scenario.get("steps", ())
     try:
-        world = World(scenario, configs, report, is_strict=is_strict)
-    except Skip as rule:
+        world = PlacementReplay(scenario, configs, report, is_strict=is_strict)
+    except KnownDifferenceError as rule:
         report.skipped[str(rule)] += max(len(steps), 1)
         return report
     for index, step in enumerate(steps):
@@ -92,7 +91,7 @@ def load(path: Path) -> list[Json]:
         return [json.loads(line) for line in lines]
 
 
-class World:
+class PlacementReplay:
     """The cluster of one scenario as we see it.
 
     `is_lost` once HAMi's state cannot be taken over after a step that was skipped.
@@ -102,7 +101,7 @@ class World:
         self,
         scenario: Json,
         configs: Mapping[str, str],
-        report: Report,
+        report: ScenarioReport,
         *,
         is_strict: bool = False,
     ) -> None:
@@ -110,13 +109,15 @@ class World:
         self.scenario = scenario
         self.is_lost = False
         flags, vendor = scenario["flags"], scenario["id"].partition("-")[0]
-        self.kinds = kinds_of(vendor, configs[scenario["config"]], flags, is_strict=is_strict)
+        self.kinds = recorded_families(
+            vendor, configs[scenario["config"]], flags, is_strict=is_strict
+        )
         self.families = {kind.family.name: kind.family for kind in self.kinds}
         self.has_others = vendor not in {name.lower() for name in self.families}
-        self.parts = Parts()
+        self.parts = DecodeCache()
         self.pods: dict[str, Pod] = {}
         self.state = State(self.families, is_strict=is_strict)
-        self.service = Simulating(self.families)
+        self.service = SimulationChecker(self.families)
         self.compare = Comparison(
             self.kinds,
             self.state,
@@ -134,7 +135,7 @@ class World:
         scenario = self.scenario
         registered = scenario.get("registered", {"result": "panic"})
         if registered.get("result") == "panic":
-            raise Skip("crash")
+            raise KnownDifferenceError("crash")
         for quota in scenario["quotas"]:
             self.state.limits.set(quota)
         self.state.sync_quotas()
@@ -149,7 +150,7 @@ class World:
         self.compare.found = []
         try:
             found = self._perform(step)
-        except Skip as rule:
+        except KnownDifferenceError as rule:
             if self.compare.found and not self._is_by_chance:
                 return self.compare.found
             self.report.skipped[str(rule)] += 1
@@ -180,7 +181,7 @@ class World:
         answers: dict[object, list[list[str]]] = {}
         for outcome in outcomes:
             if outcome["result"] == "panic":
-                raise Skip("crash")
+                raise KnownDifferenceError("crash")
             if answers and step["do"] == "schedule":
                 # Outcomes are alternatives: admission must not see the previous one's quota charge.
                 self.state.untrack(self._decoded(step["pod"]).uid)
@@ -207,18 +208,18 @@ class World:
         if pod is None:
             self.compare.expect("result", outcome["result"], "absent")
             return
-        if isinstance(pod, Refusal):
+        if isinstance(pod, Rejection):
             self.compare.expect("webhook", outcome.get("webhook", {}).get("message"), pod.text)
             return
         if step["nodes"] is None:
-            raise Skip("crash")
+            raise KnownDifferenceError("crash")
         self._schedule_pod(pod, step, outcome)
 
     def _schedule_pod(self, pod: Pod, step: Json, outcome: Json) -> None:
         self.pods[pod.key] = pod
         wanted = self.state.live.class_of(pod)
         if wanted.asks and wanted.refusal is None and outcome["result"] == "passed":
-            raise Skip("spelling")
+            raise KnownDifferenceError("spelling")
         if not wanted.asks and wanted.refusal is None:
             self.compare.expect("result", outcome["result"], "passed")
             self.state.track(pod)
@@ -239,10 +240,14 @@ class World:
             self.compare.scores(deciding, scores, outcome)
             self._compare_placement(pod, answers, step, outcome)
 
-    def _deciding(self, tables: Tables) -> Deciding:
-        return Deciding(tables, self.families, report=self.report, expect=self.compare.expect)
+    def _deciding(self, tables: ClassTables) -> PlacementChecker:
+        return PlacementChecker(
+            tables, self.families, report=self.report, expect=self.compare.expect
+        )
 
-    def _compare_placement(self, pod: Pod, answers: Answers, step: Json, outcome: Json) -> None:
+    def _compare_placement(
+        self, pod: Pod, answers: NodePlacements, step: Json, outcome: Json
+    ) -> None:
         node = outcome["node"]
         given = answers.allocations.get(node)
         if given is None:
@@ -266,7 +271,7 @@ class World:
 
     def _simulate(self, step: Json, outcome: Json) -> None:
         pod = self._pod_of(step)
-        if isinstance(pod, Refusal):
+        if isinstance(pod, Rejection):
             self.compare.expect("webhook", outcome.get("webhook", {}).get("message"), pod.text)
             return
         assert pod is not None
@@ -294,7 +299,7 @@ class World:
 
     def _compare_simulated(self, wanted: PodClass, step: Json, outcome: Json) -> None:
         templates = State(self.families, is_strict=self.state.is_strict)
-        malformed: dict[str, Refusal] = {}
+        malformed: dict[str, Rejection] = {}
         for name, kind, answer in self.nodes.templates(step["nodes"]):
             if isinstance(answer, Inventory):
                 templates.registered.setdefault(name, {})[kind.family.name] = answer
@@ -322,13 +327,13 @@ class World:
         pod = self._decoded(step["pod"])
         self.pods[pod.key] = pod
         if NODE in pod.annotations and pod.is_terminating and not pod.is_finished:
-            raise Skip("terminating")
+            raise KnownDifferenceError("terminating")
         if pod.is_init_done:
-            raise Skip("init ended")
+            raise KnownDifferenceError("init ended")
         self.state.track(pod)
         is_tracked = self.state.is_tracked(pod)
         if not outcome["tracked"] and is_tracked and len(allocations_of(pod)) > 1:
-            raise Skip("other family")
+            raise KnownDifferenceError("other family")
         self.compare.expect("tracked", outcome["tracked"], is_tracked)
 
     def _pod_status(self, step: Json, outcome: Json) -> None:
@@ -395,8 +400,8 @@ class World:
         if outcome["result"] == "denied":
             self.pods.pop(pod.key, None)
             return
-        answer = admitted(pod, self.families)
-        pod = pod if isinstance(answer, Refusal) else answer
+        answer = admit_pod(pod, self.families)
+        pod = pod if isinstance(answer, Rejection) else answer
         self.pods[pod.key] = pod
         if outcome["result"] == "placed":
             if any(
@@ -407,7 +412,7 @@ class World:
 
     # Reading
 
-    def _pod_of(self, step: Json) -> Pod | Refusal | None:
+    def _pod_of(self, step: Json) -> Pod | Rejection | None:
         if step["do"] == "retry":
             pod = self.pods.get(step["pod"])
             if pod is not None:
@@ -421,15 +426,15 @@ class World:
         message = recorded.get("message", "")
         is_own = message == EXCEEDED or any(kind.is_own_denial(message) for kind in self.kinds)
         if not recorded.get("allowed") and not is_own:
-            raise Skip("admission")
+            raise KnownDifferenceError("admission")
         if "already has different scheduler" in message:
             return pod
-        answer = admitted(pod, self.families)
-        if isinstance(answer, Refusal):
+        answer = admit_pod(pod, self.families)
+        if isinstance(answer, Rejection):
             return answer
         if recorded.get("allowed"):
             self.compare.admission(pod, answer.spec, recorded)
-        return denial(answer, self.families, quotas=self.state.ledger.quotas) or answer
+        return quota_denial(answer, self.families, quotas=self.state.ledger.quotas) or answer
 
     def _leave_out_others(self, spec: PodSpec) -> None:
         """Skip pods that ask for devices of families which are not built yet."""
@@ -441,7 +446,7 @@ class World:
         for container in (*spec.init_containers, *spec.containers):
             for name, _ in (*container.limits, *container.requests):
                 if is_extended_resource(name) and name not in ours:
-                    raise Skip("other families")
+                    raise KnownDifferenceError("other families")
 
     def _decoded(self, pod: Json) -> Pod:
         return to_pod(schema_pod(pod), self.parts)

@@ -3,11 +3,13 @@
 import json
 from collections.abc import Callable
 
-from tools.replay.hami_kinds import Json
-from tools.replay.hami_report import Report
+from tools.replay.hami_families import Json
+from tools.replay.hami_report import ScenarioReport
 
 
-def allowing_defects(replay: Callable[..., Report], scenario: Json, config: str) -> Report:
+def allowing_defects(
+    replay: Callable[..., ScenarioReport], scenario: Json, config: str
+) -> ScenarioReport:
     """Replay a scenario; if a fixed defect may explain a difference, it must pass in strict mode.
 
     The first step that differed then counts as skipped.

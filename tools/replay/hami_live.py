@@ -18,35 +18,36 @@ from msgspec import structs
 
 from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE_LOCK
 from springtide.base.quantity import parse
-from springtide.engine.live import (
-    Admitted,
+from springtide.engine.extender import (
+    AdmissionDecision,
     AnswerBind,
+    CommandFailed,
+    CommandResult,
     Commands,
+    CommandSucceeded,
     CreateBinding,
-    Done,
-    Failed,
-    Fault,
-    Filtered,
-    Live,
-    LiveSettings,
+    DeviceScheduler,
+    DeviceSchedulerSettings,
+    FailureKind,
+    FilterDecision,
     NodeRead,
-    Outcome,
     PatchNode,
     PatchPod,
     PodRead,
     ReadNode,
     ReadPod,
-    Submitted,
+    SubmittedPod,
 )
-from springtide.engine.live.commands import Command
-from springtide.model.occurrence import RecordEvent
+from springtide.engine.extender.commands import Command
+from springtide.model.event import RecordEvent
 from springtide.model.pod import Pod
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.nodes import to_node
-from springtide.wire.k8s.parts import Parts
 from springtide.wire.k8s.pods import to_pod
 from tools.replay.hami_defects import allowing_defects
-from tools.replay.hami_forms import (
+from tools.replay.hami_families import Json, recorded_families
+from tools.replay.hami_format import (
     nano,
     recorded_form,
     schema_pod,
@@ -54,56 +55,70 @@ from tools.replay.hami_forms import (
     usage_of,
     without_profiles,
 )
-from tools.replay.hami_kinds import Json, kinds_of
 from tools.replay.hami_quotas import QuotaLimits
-from tools.replay.hami_report import FIXED_DEFECTS, Difference, Report, Skip
+from tools.replay.hami_report import (
+    FIXED_DEFECTS,
+    KnownDifference,
+    KnownDifferenceError,
+    ScenarioReport,
+)
 
 STABLE_MAX: Final = 12
 NOW_S: Final = datetime(2026, 11, 30, tzinfo=UTC).timestamp()
 TIMES: Final = frozenset({"hami.io/vgpu-time", "predicate-time", BIND_TIME})
 
 DIFFERENCES: Final = (
-    Difference("crash", "HAMi crashes; we answer."),
-    Difference("simulation", "Templates are not the live scheduler's matter."),
+    KnownDifference("crash", "HAMi crashes; we answer."),
+    KnownDifference("simulation", "Templates are not the live scheduler's matter."),
     *FIXED_DEFECTS,
-    Difference("forged", "Allocations that users bring are denied."),
-    Difference("senseless quantity", "What makes no sense is denied; HAMi lets the pod pass."),
-    Difference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),
-    Difference("padding", "Every container has its entry; HAMi omits those without cards."),
-    Difference("malformed registration", "We say malformed where HAMi says unregistered."),
-    Difference("stable sort", "Above 12 devices HAMi's order of equal devices is not stable."),
-    Difference("cordon at once", "What a node annotation says counts at once, in HAMi later."),
-    Difference("other family", "What another family wrote unreadably does not hide our cards."),
-    Difference("terminating", "A pod that is being deleted holds its cards until it is gone."),
-    Difference("init ended", "Ended init containers cost nothing, after a restart either."),
-    Difference("failed bind", "A pod that waits again after a failed bind holds nothing."),
-    Difference("unreadable", "A pod whose allocation cannot be read closes its node."),
-    Difference("elsewhere", "A pod on another node than its devices' holds none of them."),
-    Difference("waits", "A bind waits for the lock of its node instead of failing at once."),
-    Difference("reserved", "A bind needs a reservation on its node; HAMi binds without one."),
-    Difference(
+    KnownDifference("forged", "Allocations that users bring are denied."),
+    KnownDifference("senseless quantity", "What makes no sense is denied; HAMi lets the pod pass."),
+    KnownDifference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),
+    KnownDifference("padding", "Every container has its entry; HAMi omits those without cards."),
+    KnownDifference("malformed registration", "We say malformed where HAMi says unregistered."),
+    KnownDifference("stable sort", "Above 12 devices HAMi's order of equal devices is not stable."),
+    KnownDifference("cordon at once", "What a node annotation says counts at once, in HAMi later."),
+    KnownDifference(
+        "other family", "What another family wrote unreadably does not hide our cards."
+    ),
+    KnownDifference("terminating", "A pod that is being deleted holds its cards until it is gone."),
+    KnownDifference("init ended", "Ended init containers cost nothing, after a restart either."),
+    KnownDifference("failed bind", "A pod that waits again after a failed bind holds nothing."),
+    KnownDifference("unreadable", "A pod whose allocation cannot be read closes its node."),
+    KnownDifference("elsewhere", "A pod on another node than its devices' holds none of them."),
+    KnownDifference("waits", "A bind waits for the lock of its node instead of failing at once."),
+    KnownDifference("reserved", "A bind needs a reservation on its node; HAMi binds without one."),
+    KnownDifference(
         "strangers", "Nobody but its owner releases a lock; HAMi does one without an owner."
     ),
-    Difference(
+    KnownDifference(
         "malformed lock", "A lock that cannot be read is removed; in HAMi some stay for ever."
     ),
-    Difference("init lock", "A pod whose init containers alone ask for cards takes the lock too."),
-    Difference("flapping", "Cards that nobody counts any more stay away; in HAMi they come back."),
-    Difference("registration at once", "What a node registers counts as soon as it is written."),
-    Difference("several families", "Clusters with families that are not built yet."),
-    Difference("after a skip", "The state differs by the rule before."),
-    Difference("handshake", "Only kinds that a node registers are asked, and none is cleaned up."),
+    KnownDifference(
+        "init lock", "A pod whose init containers alone ask for cards takes the lock too."
+    ),
+    KnownDifference(
+        "flapping", "Cards that nobody counts any more stay away; in HAMi they come back."
+    ),
+    KnownDifference(
+        "registration at once", "What a node registers counts as soon as it is written."
+    ),
+    KnownDifference("several families", "Clusters with families that are not built yet."),
+    KnownDifference("after a skip", "The state differs by the rule before."),
+    KnownDifference(
+        "handshake", "Only kinds that a node registers are asked, and none is cleaned up."
+    ),
 )
 
 
-def replay(scenario: Json, configs: Mapping[str, str]) -> Report:
+def replay(scenario: Json, configs: Mapping[str, str]) -> ScenarioReport:
     """Replay one scenario."""
     run = partial(_replay, scenario, configs)
     return allowing_defects(run, scenario, configs.get(scenario["config"], ""))
 
 
-def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> Report:
-    report = Report()
+def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> ScenarioReport:
+    report = ScenarioReport()
     registered = scenario.get("registered", {"result": "panic"})
     if registered.get("result") == "panic":
         report.skipped["crash"] += 1
@@ -111,7 +126,7 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> R
     if scenario["id"].startswith("mixed-"):
         report.skipped["several families"] += 1
         return report
-    world = World(scenario, configs, is_strict=is_strict)
+    world = SchedulerReplay(scenario, configs, is_strict=is_strict)
     for index, step in enumerate(scenario["steps"]):
         if step["do"] == "simulate":
             report.skipped["simulation"] += 1
@@ -119,9 +134,9 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> R
         left = len(scenario["steps"]) - index - 1
         try:
             found = world.perform(step)
-        except _Unequal as fault:
+        except _MismatchError as fault:
             found = [str(fault)]
-        except Skip as rule:
+        except KnownDifferenceError as rule:
             report.skipped[str(rule)] += 1
             report.skipped["after a skip"] += left
             return report
@@ -133,7 +148,7 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> R
     return report
 
 
-class World:
+class SchedulerReplay:
     """The API server of one scenario, and the live scheduler beside it."""
 
     def __init__(
@@ -142,9 +157,11 @@ class World:
         flags = scenario["flags"]
         self.scenario = scenario
         vendor = scenario["id"].partition("-")[0]
-        (self.kind,) = kinds_of(vendor, configs[scenario["config"]], flags, is_strict=is_strict)
+        (self.kind,) = recorded_families(
+            vendor, configs[scenario["config"]], flags, is_strict=is_strict
+        )
         self.family = self.kind.family
-        self.parts = Parts()
+        self.parts = DecodeCache()
         self.nodes: dict[str, dict[str, Any]] = {}
         self.versions: Counter[str] = Counter()
         self.pods: dict[str, Pod] = {}
@@ -153,9 +170,9 @@ class World:
         self.written: dict[str, str | None] = {}
         self.limits = QuotaLimits([self.family])
         self.has_cordoned = self.is_any_order = False
-        self.live = Live(
+        self.live = DeviceScheduler(
             {self.family.name: self.family},
-            LiveSettings(
+            DeviceSchedulerSettings(
                 scheduler_name=flags.get("schedulerName", "hami-scheduler"),
                 forces_default_scheduler=flags.get("forceOverwriteDefaultScheduler", True),
                 node_selector=flags.get("nodeLabelSelector") or {},
@@ -176,7 +193,7 @@ class World:
         outcomes = [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
         self.is_any_order = self.kind.groups_by_chance and len(outcomes) > 1
         if any(each["result"] == "panic" for each in outcomes):
-            raise Skip("crash")
+            raise KnownDifferenceError("crash")
         done = self._done(step)
         answers = [self._compared(step, done, each) for each in outcomes]
         differences = min(answers, key=len)
@@ -203,7 +220,7 @@ class World:
         }
         return performers[step["do"]](step)
 
-    def _retry(self, step: Json) -> Filtered | None:
+    def _retry(self, step: Json) -> FilterDecision | None:
         pod = self.pods.get(step["pod"])
         return None if pod is None else self._filter(pod, step)
 
@@ -220,7 +237,7 @@ class World:
         self.limits.delete(step["quota"])
         self._limit()
 
-    def _schedule(self, step: Json) -> Filtered | Admitted | None:
+    def _schedule(self, step: Json) -> FilterDecision | AdmissionDecision | None:
         raw = step["pod"]
         pod = to_pod(schema_pod(raw), self.parts)
         if step.get("webhook", True):
@@ -233,28 +250,32 @@ class World:
         self._see(pod)
         return self._filter(pod, step)
 
-    def _compare_webhook(self, pod: Pod, raw: Json, ours: Admitted, recorded: Json) -> None:
+    def _compare_webhook(
+        self, pod: Pod, raw: Json, ours: AdmissionDecision, recorded: Json
+    ) -> None:
         is_allowed = recorded.get("allowed", False)
         if is_allowed != ours.is_allowed:
             if "is written by the scheduler alone" in ours.message:
-                raise Skip("forged")
+                raise KnownDifferenceError("forged")
             if "which is not a whole number" in ours.message:
-                raise Skip("senseless quantity")
-            raise _Unequal(f"webhook: recorded {recorded}, ours {ours}")
+                raise KnownDifferenceError("senseless quantity")
+            raise _MismatchError(f"webhook: recorded {recorded}, ours {ours}")
         if not is_allowed:
             pairs = ((recorded.get("code"), ours.code), (recorded.get("message"), ours.message))
             if any(theirs != own for theirs, own in pairs):
-                raise _Unequal(f"webhook: recorded {recorded}, ours {ours}")
+                raise _MismatchError(f"webhook: recorded {recorded}, ours {ours}")
             return
         self._compare_changes(pod, raw, ours, recorded)
 
-    def _compare_changes(self, pod: Pod, raw: Json, ours: Admitted, recorded: Json) -> None:
+    def _compare_changes(
+        self, pod: Pod, raw: Json, ours: AdmissionDecision, recorded: Json
+    ) -> None:
         name = raw["spec"].get("schedulerName", "")
         set_to = "" if ours.scheduler_name == name else ours.scheduler_name
         if recorded.get("schedulerName", "") != set_to:
-            raise _Unequal(f"schedulerName: recorded {recorded}, ours {ours}")
+            raise _MismatchError(f"schedulerName: recorded {recorded}, ours {ours}")
         if recorded.get("runtimeClassName", "") != ours.runtime_class:
-            raise _Unequal(f"runtimeClassName: recorded {recorded}, ours {ours}")
+            raise _MismatchError(f"runtimeClassName: recorded {recorded}, ours {ours}")
         spec = ours.spec or pod.spec
         for container in (*spec.init_containers, *spec.containers):
             changed = recorded.get("containers", {}).get(container.name, {})
@@ -262,14 +283,14 @@ class World:
                 limits = {k: v for k, v in nano(dict(container.limits)).items() if v}
                 theirs = schema_quantities(changed["limits"])
                 if limits != theirs:
-                    raise _Unequal(f"limits: recorded {theirs}, ours {limits}")
+                    raise _MismatchError(f"limits: recorded {theirs}, ours {limits}")
             added = {f"{n}={v}" for c, n, v in ours.environment if c == container.name}
             if not added <= set(changed.get("env", ())):
-                raise _Unequal(f"env: recorded {changed.get('env')}, ours {added}")
+                raise _MismatchError(f"env: recorded {changed.get('env')}, ours {added}")
 
-    def _filter(self, pod: Pod, step: Json) -> Filtered:
+    def _filter(self, pod: Pod, step: Json) -> FilterDecision:
         if step["nodes"] is None:
-            raise Skip("crash")
+            raise KnownDifferenceError("crash")
         answer = self.live.filter(pod, step["nodes"], now_s=NOW_S)
         self._perform((*answer.commands, *answer.events))
         if answer.patch is not None:
@@ -288,7 +309,7 @@ class World:
         pod = self.pods.get(step["pod"])
         uid = "unknown" if pod is None else pod.uid
         if self.answers.pop(uid, None) == "" and uid in self.live.holders:
-            raise Skip("reserved")
+            raise KnownDifferenceError("reserved")
         was_reserved = uid in self.live.tracking.reservations
         self._perform(
             self.live.bind(uid=uid, namespace=namespace, name=name, node=step["node"], now_s=NOW_S)
@@ -304,7 +325,7 @@ class World:
         This is the difference "failed bind". Undoing it keeps the rest of the scenario comparable.
         """
         if pod.uid in self.live.holders:
-            raise _Unequal(f"{pod.key} holds devices after a failed bind")
+            raise _MismatchError(f"{pod.key} holds devices after a failed bind")
         self._perform(self.live.pod_gone(pod.uid, now_s=NOW_S))
         self._see(pod)
 
@@ -370,7 +391,7 @@ class World:
             if bind and outcome is not None:
                 waiting += self.live.outcome(bind, outcome, now_s=NOW_S)
 
-    def _outcome(self, command: Command) -> Outcome | None:  # noqa: PLR0911 - one each
+    def _outcome(self, command: Command) -> CommandResult | None:  # noqa: PLR0911 - one each
         match command:
             case AnswerBind():
                 self.answers[command.uid] = command.error
@@ -393,7 +414,7 @@ class World:
                 assert isinstance(command, CreateBinding), command
                 return self._create(command)
 
-    def _patch_node(self, command: PatchNode) -> Outcome:
+    def _patch_node(self, command: PatchNode) -> CommandResult:
         notes = self.nodes[command.name]["metadata"].setdefault("annotations", {})
         notes |= command.annotations
         for key, text in command.annotations.items():
@@ -403,25 +424,25 @@ class World:
         version = str(self.versions[command.name])
         if not command.bind:
             self._see_node(self.nodes[command.name])
-        return Done(version=version)
+        return CommandSucceeded(version=version)
 
-    def _patch_pod(self, command: PatchPod) -> Outcome:
+    def _patch_pod(self, command: PatchPod) -> CommandResult:
         pod = next(each for each in self.pods.values() if each.uid == command.uid)
         notes = {**pod.annotations, **command.annotations}
         kept = {key: text for key, text in notes.items() if text is not None}
         self._see(structs.replace(pod, annotations=kept))
-        return Done()
+        return CommandSucceeded()
 
-    def _read_pod(self, key: str) -> Outcome:
+    def _read_pod(self, key: str) -> CommandResult:
         pod = self.pods.get(key)
         if pod is None:
-            return Failed(fault=Fault.NOT_FOUND, message="not found")
+            return CommandFailed(fault=FailureKind.NOT_FOUND, message="not found")
         return PodRead(is_finished=pod.is_finished, node=pod.node_name)
 
-    def _create(self, command: CreateBinding) -> Outcome:
+    def _create(self, command: CreateBinding) -> CommandResult:
         if command.name.startswith("unbindable"):
-            return Failed(fault=Fault.OTHER, message="binding rejected")
-        return Done()
+            return CommandFailed(fault=FailureKind.OTHER, message="binding rejected")
+        return CommandSucceeded()
 
     # Comparing
 
@@ -437,7 +458,7 @@ class World:
         if outcome["result"] not in {"denied", "absent"}:
             pairs.append(("usage", without_profiles(outcome["usage"]), self._usage()))
             quota = self.limits.recorded_form(self.live.ledger.quotas)
-            pairs.append(("quota", _told(outcome["quota"]), _told(quota)))
+            pairs.append(("quota", _nonempty_quotas(outcome["quota"]), _nonempty_quotas(quota)))
         if "devices" in outcome:
             pairs += self._of_devices(outcome["devices"])
         if "events" in outcome:
@@ -446,7 +467,7 @@ class World:
 
     def _of_filter(self, done: Any, outcome: Json) -> list[tuple[str, object, object]]:
         pairs: list[tuple[str, object, object]] = [("result", outcome["result"], _result(done))]
-        if not isinstance(done, Filtered) or outcome["result"] != _result(done):
+        if not isinstance(done, FilterDecision) or outcome["result"] != _result(done):
             return pairs
         pairs.append(("node", outcome.get("node"), done.node))
         pairs.append(("failedNodes", outcome.get("failedNodes", {}), dict(done.refusals)))
@@ -524,13 +545,13 @@ class World:
     def _excuse(self, step: Json, done: Any, outcome: Json) -> None:
         """Raise the rule by which a step may come out differently, if there is one."""
         if self.scenario["maxDevicesPerNode"] > STABLE_MAX:
-            raise Skip("stable sort")
+            raise KnownDifferenceError("stable sort")
         rule = self._rule(step, done, outcome)
         if rule:
-            raise Skip(rule)
+            raise KnownDifferenceError(rule)
 
     def _rule(self, step: Json, done: Any, outcome: Json) -> str:
-        texts = " ".join(done.refusals.values()) if isinstance(done, Filtered) else ""
+        texts = " ".join(done.refusals.values()) if isinstance(done, FilterDecision) else ""
         for part, rule in (
             ("device registration malformed", "malformed registration"),
             ("unreadable", "unreadable"),
@@ -578,7 +599,7 @@ class World:
         return ""
 
 
-class _Unequal(Exception):
+class _MismatchError(Exception):
     """Something that has to be equal is not, before a step has come to its end."""
 
 
@@ -612,25 +633,25 @@ def _result(done: Any) -> str:
     match done:
         case None:
             return "absent"
-        case Admitted():
+        case AdmissionDecision():
             return "denied"
-        case Filtered(error=error) if error:
+        case FilterDecision(error=error) if error:
             return "error"
-        case Filtered(passes=True):
+        case FilterDecision(passes=True):
             return "passed"
-        case Filtered(node=None):
+        case FilterDecision(node=None):
             return "refused"
         case _:
             return "placed"
 
 
-def _submitted(pod: Pod, raw: Json) -> Submitted:
+def _submitted(pod: Pod, raw: Json) -> SubmittedPod:
     spec = raw["spec"]
     containers = [*spec.get("initContainers", ()), *spec.get("containers", ())]
     privileged = (
         each["name"] for each in containers if (each.get("securityContext") or {}).get("privileged")
     )
-    return Submitted(
+    return SubmittedPod(
         pod=pod,
         scheduler_name=spec.get("schedulerName", ""),
         privileged=next(privileged, ""),
@@ -662,7 +683,7 @@ def _masked(lock: str) -> str:
     return re.sub(r"^(<time>|\d[^,]*)", "<time>", lock)
 
 
-def _told(quota: Json) -> dict[str, Any]:
+def _nonempty_quotas(quota: Json) -> dict[str, Any]:
     """Return quotas without what is neither used nor limited."""
     found = {
         namespace: {

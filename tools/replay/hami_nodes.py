@@ -13,13 +13,13 @@ from msgspec import structs
 
 from springtide.model.device import Inventory
 from springtide.model.node import Node
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.nodes import to_node
-from springtide.wire.k8s.parts import Parts
-from tools.replay.hami_forms import fingerprint, recorded_form
-from tools.replay.hami_kinds import Json, Kind
-from tools.replay.hami_report import Report
+from tools.replay.hami_families import Json, RecordedFamily
+from tools.replay.hami_format import fingerprint, recorded_form
+from tools.replay.hami_report import ScenarioReport
 from tools.replay.hami_state import State
 
 Expect = Callable[[str, object, object], None]
@@ -37,7 +37,13 @@ class Nodes:
     """The nodes of one scenario."""
 
     def __init__(
-        self, kinds: Sequence[Kind], state: State, *, flags: Json, report: Report, expect: Expect
+        self,
+        kinds: Sequence[RecordedFamily],
+        state: State,
+        *,
+        flags: Json,
+        report: ScenarioReport,
+        expect: Expect,
     ) -> None:
         self.raw: dict[str, dict[str, Any]] = {}
         self._kinds = kinds
@@ -45,7 +51,7 @@ class Nodes:
         self._flags = flags
         self._report = report
         self._expect = expect
-        self._parts = Parts()
+        self._parts = DecodeCache()
 
     def add(self, node: Json) -> str:
         """Take a node and return its name."""
@@ -95,7 +101,9 @@ class Nodes:
 
     # Reading
 
-    def templates(self, nodes: Sequence[Json]) -> Iterator[tuple[str, Kind, Inventory | Refusal]]:
+    def templates(
+        self, nodes: Sequence[Json]
+    ) -> Iterator[tuple[str, RecordedFamily, Inventory | Rejection]]:
         """Yield what each of these node objects registers, family by family."""
         for node in nodes:
             for kind in self._kinds:
@@ -112,7 +120,7 @@ class Nodes:
                 self._register(name, kind, devices.get(name, {}), is_refreshed=name in refreshed)
         self._state.sync_nodes()
 
-    def _register(self, name: str, kind: Kind, held: Json, *, is_refreshed: bool) -> None:
+    def _register(self, name: str, kind: RecordedFamily, held: Json, *, is_refreshed: bool) -> None:
         node = self.raw[name]
         missing = _read(
             kind, self.read(node), [word for word in kind.registers if word not in held]
@@ -133,8 +141,8 @@ class Nodes:
     def _take(
         self,
         name: str,
-        kind: Kind,
-        answers: tuple[object, Inventory | Refusal | None],
+        kind: RecordedFamily,
+        answers: tuple[object, Inventory | Rejection | None],
         *,
         is_refreshed: bool,
     ) -> None:
@@ -152,7 +160,7 @@ class Nodes:
             ours = _form(read, kind) if isinstance(read, Inventory) else read
             self._expect(f"registration of {name}", recorded, ours)
 
-    def _is_live_matter(self, name: str, kind: Kind) -> bool:
+    def _is_live_matter(self, name: str, kind: RecordedFamily) -> bool:
         """Return whether labels, handshakes or counts decide about registration."""
         node = self.raw[name]
         allocatable = node["status"].get("allocatable", {})
@@ -167,7 +175,7 @@ class Nodes:
         return to_node(msgspec.json.decode(json.dumps(node), type=schema.Node), self._parts)
 
 
-def _read(kind: Kind, node: Node, words: Sequence[str]) -> Inventory | Refusal | None:
+def _read(kind: RecordedFamily, node: Node, words: Sequence[str]) -> Inventory | Rejection | None:
     """Return what the node registers under these words."""
     others = {key for word, (key, _) in kind.registers.items() if word not in words}
     notes: Mapping[str, str] = {
@@ -176,5 +184,5 @@ def _read(kind: Kind, node: Node, words: Sequence[str]) -> Inventory | Refusal |
     return kind.family.inventory(structs.replace(node, annotations=notes))
 
 
-def _form(inventory: Inventory, kind: Kind) -> list[dict[str, Any]]:
+def _form(inventory: Inventory, kind: RecordedFamily) -> list[dict[str, Any]]:
     return recorded_form(inventory, has_mode=kind.has_mode)

@@ -9,10 +9,10 @@ from typing import Any
 
 import msgspec
 
-from springtide.engine.placement.family import DeviceFamily
-from springtide.model.quotas import Quotas
-from springtide.wire.k8s.namespace_quotas import ResourceQuota, to_quota
-from springtide.wire.k8s.parts import Parts
+from springtide.engine.devices.family import DeviceFamily
+from springtide.model.quotas import QuotaTracker
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
 
 Json = Mapping[str, Any]
 
@@ -41,7 +41,7 @@ class QuotaLimits:
             for namespace, limits in self._limits.items()
         }
 
-    def recorded_form(self, quotas: Quotas) -> dict[str, dict[str, dict[str, int]]]:
+    def recorded_form(self, quotas: QuotaTracker) -> dict[str, dict[str, dict[str, int]]]:
         """Return limits and use as the recording writes them."""
         used = quotas.counts()
         found = {}
@@ -71,5 +71,5 @@ class QuotaLimits:
             "spec": {"hard": quota.get("hard") or {}},
         }
         read = msgspec.json.decode(msgspec.json.encode(raw), type=ResourceQuota)
-        whole = ((name, each.as_int64()) for name, each in to_quota(read, Parts()).limits)
+        whole = ((name, each.as_int64()) for name, each in to_quota(read, DecodeCache()).limits)
         return {name: limit for name, limit in whole if limit is not None and name in self._factors}

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 
-class Difference(msgspec.Struct, frozen=True):
+class KnownDifference(msgspec.Struct, frozen=True):
     """A rule by which we answer differently on purpose, or do not answer here, and why."""
 
     name: str
@@ -14,34 +14,44 @@ class Difference(msgspec.Struct, frozen=True):
 
 
 FIXED_DEFECTS: Final = (
-    Difference("native sidecars", "They add to the app containers; HAMi takes the larger."),
-    Difference("910C pairs", "Chips go in pairs only with superPod; in HAMi always."),
-    Difference("spread and NPU networks", "One network is preferred; HAMi's spread avoids it."),
+    KnownDifference("native sidecars", "They add to the app containers; HAMi takes the larger."),
+    KnownDifference("910C pairs", "Chips go in pairs only with superPod; in HAMi always."),
+    KnownDifference(
+        "spread and NPU networks", "One network is preferred; HAMi's spread avoids it."
+    ),
 )
 DIFFERENCES: Final = (
-    Difference("bind", "Node locks and bindings are a live matter."),
-    Difference("register loop", "When HAMi reads a registration again is a live matter."),
-    Difference("admission", "Whom the webhook takes over or denies is not the family's matter."),
+    KnownDifference("bind", "Node locks and bindings are a live matter."),
+    KnownDifference("register loop", "When HAMi reads a registration again is a live matter."),
+    KnownDifference(
+        "admission", "Whom the webhook takes over or denies is not the family's matter."
+    ),
     *FIXED_DEFECTS,
-    Difference("crash", "HAMi crashes; we answer."),
-    Difference("senseless quantity", "What makes no sense is refused; HAMi lets the pod pass."),
-    Difference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),
-    Difference("padding", "Every container has its entry; HAMi omits those without cards."),
-    Difference("malformed registration", "We say malformed where HAMi says unregistered."),
-    Difference("stable sort", "Above 12 devices HAMi's order of equal devices is not stable."),
-    Difference("cordon at once", "What a node annotation says counts at once, in HAMi later."),
-    Difference("other family", "What another family wrote unreadably does not hide our cards."),
-    Difference("terminating", "A pod that is being deleted holds its cards until it is gone."),
-    Difference("init ended", "Ended init containers cost nothing, after a restart either."),
-    Difference("other families", "Pods and nodes of families that are not built yet."),
-    Difference("several families on a node", "Each family scores its own devices."),
-    Difference("registered by others", "A node registers family by family; HAMi says too few."),
-    Difference("quota in a simulation", "A simulation depends on its call alone."),
-    Difference("after a skip", "HAMi's state cannot be taken over: ours has no words for it."),
+    KnownDifference("crash", "HAMi crashes; we answer."),
+    KnownDifference(
+        "senseless quantity", "What makes no sense is refused; HAMi lets the pod pass."
+    ),
+    KnownDifference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),
+    KnownDifference("padding", "Every container has its entry; HAMi omits those without cards."),
+    KnownDifference("malformed registration", "We say malformed where HAMi says unregistered."),
+    KnownDifference("stable sort", "Above 12 devices HAMi's order of equal devices is not stable."),
+    KnownDifference("cordon at once", "What a node annotation says counts at once, in HAMi later."),
+    KnownDifference(
+        "other family", "What another family wrote unreadably does not hide our cards."
+    ),
+    KnownDifference("terminating", "A pod that is being deleted holds its cards until it is gone."),
+    KnownDifference("init ended", "Ended init containers cost nothing, after a restart either."),
+    KnownDifference("other families", "Pods and nodes of families that are not built yet."),
+    KnownDifference("several families on a node", "Each family scores its own devices."),
+    KnownDifference(
+        "registered by others", "A node registers family by family; HAMi says too few."
+    ),
+    KnownDifference("quota in a simulation", "A simulation depends on its call alone."),
+    KnownDifference("after a skip", "HAMi's state cannot be taken over: ours has no words for it."),
 )
 
 
-class Report(msgspec.Struct):
+class ScenarioReport(msgspec.Struct):
     """What came of one scenario: steps that are equal, differences, skipped steps by rule.
 
     `judged` counts answers of one node to one pod, `unlike` says where class tables and the exact
@@ -60,5 +70,5 @@ class Report(msgspec.Struct):
         return self.equal + sum(self.skipped[each.name] for each in FIXED_DEFECTS)
 
 
-class Skip(Exception):
+class KnownDifferenceError(Exception):
     """This step cannot be compared, by a listed rule."""

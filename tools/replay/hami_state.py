@@ -10,9 +10,9 @@ from typing import Final
 from msgspec import structs
 
 from springtide.base.annotations import NODE
-from springtide.engine.live import Live, LiveSettings
-from springtide.engine.placement.family import DeviceFamily
-from springtide.engine.placement.tables import Tables
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.device import Allocation, Inventory
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -33,11 +33,11 @@ class State:
     def __init__(self, families: Mapping[str, DeviceFamily], *, is_strict: bool = False) -> None:
         self.families = families
         self.is_strict = is_strict
-        self.live = Live(families, LiveSettings())
+        self.live = DeviceScheduler(families, DeviceSchedulerSettings())
         self.ledger = self.live.ledger
         self.tables = self.live.choosing.tables
         if is_strict:
-            self.tables = Tables(self.ledger, self.tables.framework, families, is_strict=True)
+            self.tables = ClassTables(self.ledger, self.tables.framework, families, is_strict=True)
         self.registered: dict[str, dict[str, Inventory]] = {}
         self.foreign: set[str] = set()
         self.unpadded: set[str] = set()

@@ -14,37 +14,37 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.apps.planner.picture import Picture
-from springtide.apps.planner.stage import build_cluster_state
-from springtide.engine.attempt import Attempt
-from springtide.engine.framework.ask import ask_of
-from springtide.engine.framework.claims_check import ClaimsCheck
-from springtide.engine.framework.default_selector import selector_of
-from springtide.engine.framework.fit_error import fit_error
-from springtide.engine.framework.framework import (
+from springtide.engine.scheduler.attempt import SchedulingAttempt
+from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
+from springtide.engine.scheduler.framework.default_selector import selector_of
+from springtide.engine.scheduler.framework.fit_error import fit_error
+from springtide.engine.scheduler.framework.framework import (
     PASSES,
+    FilterResults,
     Framework,
     FrameworkConfig,
-    PreparedAsk,
-    Verdicts,
+    PreFilterState,
 )
-from springtide.engine.framework.profiles import set_up
-from springtide.engine.framework.rule import (
-    Broken,
-    Prepared,
-    Ready,
-    Rejected,
-    Rule,
-    Skipped,
-    selection,
+from springtide.engine.scheduler.framework.interface import (
+    FilterPlugin,
+    PluginFailure,
+    PreFilterReject,
+    PreFilterResult,
+    PreFilterSkip,
+    PreFilterSuccess,
+    select_rows,
 )
-from springtide.engine.framework.scheduling_gates import pre_enqueue
+from springtide.engine.scheduler.framework.pod_info import build_pod_info
+from springtide.engine.scheduler.framework.scheduling_gates import pre_enqueue
+from springtide.engine.scheduler.profiles import build_scheduler
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
-from springtide.wire.documents import Input
-from springtide.wire.k8s import Objects, Parts, decode_node, decode_pod
-from springtide.wire.k8s.kinds import group_of, reads
-from springtide.wire.kubescheduler import CONSTRUCTION_FAULTS, from_json
+from springtide.model.rejection import Rejection
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.snapshot import ClusterSnapshot
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s import DecodeCache, ObjectCollector, decode_node, decode_pod
+from springtide.wire.k8s.kinds import group_of, is_supported_kind
+from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, from_json
 from tools.replay import kube_attempt, kube_devices
 from tools.replay.kube_scores import score_differences
 
@@ -93,7 +93,7 @@ def replay_filters(case: Case) -> list[str]:
     """Return where our verdicts differ from the recorded ones."""
     replay = _Replay(case)
     alone = replay.each_rule_alone() + replay.scores()
-    made = kube_attempt.made(replay)
+    made = kube_attempt.run_attempt(replay)
     return [
         *alone,
         *replay.all_rules_together(made),
@@ -104,7 +104,7 @@ def replay_filters(case: Case) -> list[str]:
 
 class _Replay:
     def __init__(self, case: Case) -> None:
-        parts = Parts(with_preferences=True)
+        parts = DecodeCache(with_preferences=True)
         self._case = case
         self._expected = case["expect"]
         self.parts = parts
@@ -118,14 +118,14 @@ class _Replay:
         self.pods = [_pod(each, parts) for each in case["objects"] if each["kind"] == "Pod"]
         snapshot = self._snapshot(found)
         self.ledger, self.evictable = snapshot.ledger, snapshot.evictable
-        asked = ask_of(self.pod, with_identity=True, devices=devices)
+        asked = build_pod_info(self.pod, with_identity=True, devices=devices)
         selected_by = selector_of(self.pod, found.selecting)
         self.ask = replace(asked, default_selector=selected_by)
         self._rows = np.arange(self.ledger.count)
 
-    def _snapshot(self, found: Objects) -> Picture:
+    def _snapshot(self, found: ObjectCollector) -> ClusterSnapshot:
         nodes = (each for each in self._case["objects"] if each["kind"] == "Node")
-        records = Input(
+        records = DecodedInput(
             nodes=tuple(decode_node(msgspec.json.encode(each), self.parts) for each in nodes),
             # The scheduling attempt adds nominated pods itself, depending on their priority.
             pods=tuple(pod for pod in self.pods if pod.node_name),
@@ -150,7 +150,7 @@ class _Replay:
         for rule in self.framework.rules:
             prepared = rule.prepare(self.ask, self.ledger)
             found += self._pre_filter_differences(rule, prepared)
-            if isinstance(prepared, Ready) and self._filters(rule):
+            if isinstance(prepared, PreFilterSuccess) and self._filters(rule):
                 found += self._filter_differences(rule, prepared)
         return found
 
@@ -161,11 +161,11 @@ class _Replay:
         expected = [_status(each) for each in self._expected.get("pre_enqueue", ())]
         return _compared("pre_enqueue", expected, ours)
 
-    def _filters(self, rule: Rule) -> bool:
+    def _filters(self, rule: FilterPlugin) -> bool:
         order = self._expected.get("filter_order")
         return order is None or rule.name in order
 
-    def _pre_filter_differences(self, rule: Rule, prepared: Prepared) -> list[str]:
+    def _pre_filter_differences(self, rule: FilterPlugin, prepared: PreFilterResult) -> list[str]:
         recorded = self._expected["pre_filter"]
         expected = next((each for each in recorded if each["plugin"] == rule.name), None)
         # A profile may run a plugin's Filter without its PreFilter.
@@ -173,14 +173,14 @@ class _Replay:
             return []
         what = f"pre_filter {rule.name}"
         ours = {"plugin": rule.name, **_answer(prepared)}
-        nodes = prepared.nodes if isinstance(prepared, Ready) else None
+        nodes = prepared.nodes if isinstance(prepared, PreFilterSuccess) else None
         return [
             *_compared(what, _status(expected), ours),
             *_compared(f"{what} nodes", expected.get("nodes"), _listed(nodes)),
         ]
 
-    def _filter_differences(self, rule: Rule, prepared: Ready) -> list[str]:
-        outcome = prepared.check.evaluate(self.ledger, selection(self._rows))
+    def _filter_differences(self, rule: FilterPlugin, prepared: PreFilterSuccess) -> list[str]:
+        outcome = prepared.check.evaluate(self.ledger, select_rows(self._rows))
         found: list[str] = []
         for row, name in enumerate(self.ledger.names):
             ours: Status | None = None
@@ -202,7 +202,7 @@ class _Replay:
             found += _compared(f"filter {name} {rule.name}", expected, ours)
         return found
 
-    def all_rules_together(self, made: Attempt) -> list[str]:
+    def all_rules_together(self, made: SchedulingAttempt) -> list[str]:
         prepared, verdicts = made.prepared, made.verdicts
         ours = (
             _aborted(prepared.error)
@@ -216,7 +216,9 @@ class _Replay:
             for difference in _compared(field, recorded.get(field), value)
         ]
 
-    def _refusals(self, prepared: PreparedAsk, verdicts: Verdicts) -> dict[str, Refusal | None]:
+    def _refusals(
+        self, prepared: PreFilterState, verdicts: FilterResults
+    ) -> dict[str, Rejection | None]:
         """Return each node's refusal, None where the pod fits."""
         columns = (verdicts.rule, verdicts.detail, verdicts.unresolvable)
         rows = zip(self.ledger.names, *(column.tolist() for column in columns), strict=True)
@@ -225,7 +227,7 @@ class _Replay:
             for name, code, bits, is_final in rows
         }
 
-    def _combined(self, prepared: PreparedAsk) -> dict[str, object]:
+    def _combined(self, prepared: PreFilterState) -> dict[str, object]:
         if prepared.rejection is not None:
             combined = _shown(prepared.rejection)
             message = ", ".join(prepared.rejection.reasons)
@@ -234,7 +236,7 @@ class _Replay:
         return {"pre_filter_combined": combined, "nodes": _listed(prepared.nodes)}
 
     def _told(
-        self, prepared: PreparedAsk, refusals: Mapping[str, Refusal | None]
+        self, prepared: PreFilterState, refusals: Mapping[str, Rejection | None]
     ) -> dict[str, object]:
         """Return what becomes of the nodes, and the sentence if none is left."""
         refused = {name: refusal for name, refusal in refusals.items() if refusal is not None}
@@ -273,18 +275,18 @@ def _recorded(expected: Case) -> dict[str, object]:
     }
 
 
-def _found(objects: Iterable[Case]) -> Objects:
-    found = Objects()
+def _found(objects: Iterable[Case]) -> ObjectCollector:
+    found = ObjectCollector()
     for each in objects:
         group = group_of(each["apiVersion"])
-        if each["kind"] not in {"Node", "Pod"} and reads(group, each["kind"]):
+        if each["kind"] not in {"Node", "Pod"} and is_supported_kind(group, each["kind"]):
             raw = msgspec.json.encode(each)
             found.add_raw(raw, group=group, kind=each["kind"], source="", at="")
     assert not found.problems, found.problems
     return found
 
 
-def _pod(raw: Case, parts: Parts) -> Pod:
+def _pod(raw: Case, parts: DecodeCache) -> Pod:
     return decode_pod(msgspec.json.encode(raw), parts)
 
 
@@ -292,23 +294,23 @@ def _config(raw: Case | None) -> FrameworkConfig:
     if raw is None:
         return FrameworkConfig()
     configuration = from_json(msgspec.json.encode(raw))
-    (profile,) = set_up(configuration, CONSTRUCTION_FAULTS).profiles
+    (profile,) = build_scheduler(configuration, CONSTRUCTION_VALIDATORS).profiles
     return profile.framework
 
 
-def _answer(prepared: Prepared) -> Status:
+def _answer(prepared: PreFilterResult) -> Status:
     match prepared:
-        case Skipped():
+        case PreFilterSkip():
             return {"code": "Skip", "reasons": []}
-        case Ready():
+        case PreFilterSuccess():
             return {"code": "Success", "reasons": []}
-        case Broken(message=message):
+        case PluginFailure(message=message):
             return {"code": "Error", "reasons": [message]}
-        case Rejected(refusal=refusal):
+        case PreFilterReject(refusal=refusal):
             return _shown(refusal)
 
 
-def _shown(refusal: Refusal) -> Status:
+def _shown(refusal: Rejection) -> Status:
     if refusal.is_fault:
         return {"plugin": refusal.rule, **kube_devices.FAULT}
     return {

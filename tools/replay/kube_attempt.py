@@ -3,44 +3,49 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol
 
-from springtide.engine.attempt import Attempt, Outcome, Setting, attempt
-from springtide.engine.framework.ask import PodAsk
-from springtide.engine.framework.framework import Framework
-from springtide.engine.framework.nominated import Nominations, Nominee
-from springtide.engine.placement.classes import standing_holding
-from springtide.engine.preemption import Evictable
+from springtide.engine.placement.classes import bound_holding
+from springtide.engine.scheduler.attempt import (
+    AttemptContext,
+    AttemptOutcome,
+    SchedulingAttempt,
+    try_schedule,
+)
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.engine.scheduler.framework.nominated import NominatedPod, NominatedPods
+from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.engine.scheduler.preemption import EvictablePods
 from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.presence import standing
+from springtide.model.pod_label_index import to_indexed_pod
 
 Case = Mapping[str, Any]
 
 
-class Scene(Protocol):
+class AttemptCase(Protocol):
     """What a case amounts to, as the product has decoded it."""
 
     pod: Pod
-    ask: PodAsk
+    ask: PodInfo
     framework: Framework
     ledger: Ledger
     pods: list[Pod]
-    evictable: Evictable
+    evictable: EvictablePods
 
 
-def made(scene: Scene) -> Attempt:
+def run_attempt(scene: AttemptCase) -> SchedulingAttempt:
     """Return our attempt at a recorded case."""
     ledger = scene.ledger
-    setting = Setting(
+    setting = AttemptContext(
         overlay=Overlay(ledger),
         framework=scene.framework,
-        nominations=Nominations(_nominees(scene.pods, ledger)),
+        nominations=NominatedPods(_nominees(scene.pods, ledger)),
         evictable=scene.evictable,
     )
-    return attempt(scene.pod, scene.ask, setting)
+    return try_schedule(scene.pod, scene.ask, setting)
 
 
-def differences(case: Case, made: Attempt) -> list[str]:
+def differences(case: Case, made: SchedulingAttempt) -> list[str]:
     """Return where the attempt ended differently from the recorded one."""
     expected = case["expect"]
     recorded = {field: expected.get(field) for field in _FIELDS} | {
@@ -51,11 +56,11 @@ def differences(case: Case, made: Attempt) -> list[str]:
     }
     # An attempt that gets as far as this is over for whoever does not choose among nodes.
     if expected.get("fit_error", "").startswith("running PreScore plugin"):
-        recorded["outcome"] = Outcome.SCHEDULABLE
+        recorded["outcome"] = AttemptOutcome.SCHEDULABLE
     ours = {
         "outcome": made.outcome,
         "num_all_nodes": len(made.names),
-        "event": made.text or None if made.outcome is Outcome.UNSCHEDULABLE else None,
+        "event": made.text or None if made.outcome is AttemptOutcome.UNSCHEDULABLE else None,
         "post_filter": _ours(made),
         # Where no other node would do either, it was not recorded.
         "nominated_node_taken": made.taken is not None and len(made.feasible) > 1,
@@ -95,7 +100,7 @@ def _post_filter(recorded: Case | None) -> Case | None:
     return {"nominated_node": "", **recorded}
 
 
-def _ours(made: Attempt) -> Case | None:
+def _ours(made: SchedulingAttempt) -> Case | None:
     after = made.post_filter
     if after is None:
         return None
@@ -104,8 +109,8 @@ def _ours(made: Attempt) -> Case | None:
     return {"nominated_node": node, "code": after.code, "message": after.message}
 
 
-def _nominees(pods: Iterable[Pod], ledger: Ledger) -> Iterator[Nominee]:
+def _nominees(pods: Iterable[Pod], ledger: Ledger) -> Iterator[NominatedPod]:
     for pod in pods:
         row = ledger.rows.get(pod.nominated_node)
         if not pod.node_name and not pod.is_finished and row is not None:
-            yield Nominee(pod, standing_holding(pod, row, presence=standing(pod)))
+            yield NominatedPod(pod, bound_holding(pod, row, presence=to_indexed_pod(pod)))

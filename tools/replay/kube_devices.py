@@ -9,15 +9,15 @@ from typing import Any, Final
 
 from springtide.base import quantity
 from springtide.base.selectors import NodeSelectorTerm
-from springtide.engine.dynamic_resources.matching import DeviceSelectors
-from springtide.engine.framework.ask import PodAsk
-from springtide.engine.framework.claims_check import ClaimsCheck
-from springtide.engine.framework.dynamic_resources import pre_enqueue
-from springtide.engine.framework.framework import Framework
-from springtide.engine.framework.rule import Ready
+from springtide.engine.scheduler.dra.selectors import DeviceSelectors
+from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
+from springtide.engine.scheduler.framework.dynamic_resources import pre_enqueue
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.engine.scheduler.framework.interface import PreFilterSuccess
+from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.model.ledger import Ledger
-from springtide.model.resource_claims import ClaimAllocation, DeviceUse
-from springtide.wire.cel import Selectors
+from springtide.model.resource_claims import ClaimAllocation, ClaimedDevice
+from springtide.wire.cel import CelEvaluator
 
 __all__ = [
     "FAULT",
@@ -51,7 +51,7 @@ FAULT: Final = {"code": "Error", "reasons": []}
 """A fault; its text is nobody's business."""
 
 
-SELECTORS: Final = Selectors()
+SELECTORS: Final = CelEvaluator()
 
 
 def verdict(recorded: Iterable[Case]) -> dict[str, Any] | None:
@@ -69,11 +69,11 @@ def device_selectors() -> DeviceSelectors:
 
 
 def allocation_differences(
-    expected: Case, framework: Framework, ask: PodAsk, ledger: Ledger
+    expected: Case, framework: Framework, ask: PodInfo, ledger: Ledger
 ) -> list[str]:
     """Return where the devices that we choose differ from the recorded ones."""
     prepared = framework.device_rule.prepare(ask, ledger)
-    if not isinstance(prepared, Ready) or not isinstance(prepared.check, ClaimsCheck):
+    if not isinstance(prepared, PreFilterSuccess) or not isinstance(prepared.check, ClaimsCheck):
         return ["allocations: recorded some"] if expected.get("allocations") else []
     found: list[str] = []
     for node, recorded in expected.get("allocations", {}).items():
@@ -105,7 +105,7 @@ def _shown(allocation: ClaimAllocation) -> Case:
     return shown
 
 
-def _device(use: DeviceUse) -> Case:
+def _device(use: ClaimedDevice) -> Case:
     shown: dict[str, Any] = {
         "request": use.request,
         "driver": use.driver,

@@ -10,32 +10,32 @@ from typing import Any, Protocol
 import msgspec
 import numpy as np
 
-from springtide.engine.framework.ask import PodAsk
-from springtide.engine.framework.framework import Framework
-from springtide.engine.framework.profiles import set_up
-from springtide.engine.scoring.ask import ScoreAsk
-from springtide.engine.scoring.config import ScoringConfig
-from springtide.engine.scoring.dynamic_resources import DynamicResources
-from springtide.engine.scoring.scoring import Scores, Scoring
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.engine.scheduler.profiles import build_scheduler
+from springtide.engine.scheduler.scoring.config import ScoringConfig
+from springtide.engine.scheduler.scoring.dynamic_resources import DynamicResourcesScore
+from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
+from springtide.engine.scheduler.scoring.runner import NodeScores, ScoreRunner
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-from springtide.model.storage import Storage
-from springtide.wire.kubescheduler import CONSTRUCTION_FAULTS, from_json
+from springtide.model.storage import StorageObjects
+from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, from_json
 
 Case = Mapping[str, Any]
 
 
-class Scene(Protocol):
+class ScoreCase(Protocol):
     """What a case amounts to, as the product has decoded it."""
 
     pod: Pod
-    ask: PodAsk
+    ask: PodInfo
     framework: Framework
     ledger: Ledger
-    storage: Storage
+    storage: StorageObjects
 
 
-def score_differences(case: Case, scene: Scene) -> list[str]:
+def score_differences(case: Case, scene: ScoreCase) -> list[str]:
     """Return where our scores differ from the recorded ones."""
     ledger = scene.ledger
     expected = case["expect"]
@@ -43,11 +43,11 @@ def score_differences(case: Case, scene: Scene) -> list[str]:
     if not expected.keys() & {"scores", "score_error"}:
         return []
     names = [name for name in ledger.names if name in expected["feasible"]]
-    devices = DynamicResources(scene.framework.device_rule)
-    scoring = Scoring(_config(case), scene.storage, others={devices.name: devices})
+    devices = DynamicResourcesScore(scene.framework.device_rule)
+    scoring = ScoreRunner(_config(case), scene.storage, others={devices.name: devices})
     rows = np.array([ledger.rows[name] for name in names], np.intp)
     scored = scoring.score(
-        ScoreAsk(framework=scene.ask, preferences=scene.pod.preferences), ledger, rows
+        ScoringPodInfo(framework=scene.ask, preferences=scene.pod.preferences), ledger, rows
     )
     ours, recorded = _shown(scored, names), _recorded(expected)
     return [
@@ -61,11 +61,11 @@ def _config(case: Case) -> ScoringConfig:
     if "config" not in case:
         return ScoringConfig()
     configuration = from_json(msgspec.json.encode(case["config"]))
-    (profile,) = set_up(configuration, CONSTRUCTION_FAULTS).profiles
+    (profile,) = build_scheduler(configuration, CONSTRUCTION_VALIDATORS).profiles
     return profile.scoring
 
 
-def _shown(scored: Scores, names: list[str]) -> dict[str, object]:
+def _shown(scored: NodeScores, names: list[str]) -> dict[str, object]:
     return {
         "scores": {
             name: {

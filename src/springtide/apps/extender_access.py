@@ -11,11 +11,16 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.extender import endpoints
-from springtide.apps.simulation.access import Doorkeeper, Review, Times, expired
-from springtide.apps.simulation.settings import Access
-from springtide.edge.kube.services import TOKEN_HEADER
-from springtide.edge.serving import Asked, Reply, Route, in_words
-from springtide.wire.crd.extender import AccessEntry
+from springtide.apps.simulation.access import (
+    AccessControl,
+    ReviewToken,
+    SimulationClocks,
+    is_expired,
+)
+from springtide.apps.simulation.settings import AccessPolicy
+from springtide.edge.kube.service_proxy import TOKEN_HEADER
+from springtide.edge.serving import HttpRequest, HttpResponse, Route, text_response
+from springtide.wire.config.extender import AccessEntry
 
 LOOPBACK: Final = frozenset({"127.0.0.1", "::1", "::ffff:127.0.0.1"})
 """Not all of 127.0.0.0/8: service mesh sidecars forward remote traffic from addresses such as 127.0.0.6."""
@@ -34,13 +39,17 @@ _PUBLIC: Final = frozenset(
 class RestrictedAccess:
     """The request guard of `access.mode: restricted`."""
 
-    def __init__(self, config: AccessEntry, times: Times, *, review: Review) -> None:
+    def __init__(
+        self, config: AccessEntry, times: SimulationClocks, *, review: ReviewToken
+    ) -> None:
         self._config = config
         self._calendar = times.calendar
-        readers = Access(identities=frozenset(config.why_identities), field="access.whyIdentities")
-        self._readers = Doorkeeper(readers, times, review=review if readers.identities else None)
+        readers = AccessPolicy(
+            identities=frozenset(config.why_identities), field="access.whyIdentities"
+        )
+        self._readers = AccessControl(readers, times, review=review if readers.identities else None)
 
-    async def __call__(self, route: Route, request: Asked) -> str | Reply:
+    async def __call__(self, route: Route, request: HttpRequest) -> str | HttpResponse:
         """Return the client's name (empty if it has none), or the rejection."""
         path = route.endpoint.path
         if route.endpoint is endpoints.WHY:
@@ -57,12 +66,12 @@ class RestrictedAccess:
             remedy = (
                 "requires a loopback connection or a client certificate signed by tls.clientCAFile"
             )
-        return "" if is_allowed else in_words(f"{path} {remedy}.", HTTPStatus.FORBIDDEN)
+        return "" if is_allowed else text_response(f"{path} {remedy}.", HTTPStatus.FORBIDDEN)
 
-    def _has_certificate(self, request: Asked) -> bool:
-        return request.peer is not None and not expired(request.peer, self._calendar.unix_s())
+    def _has_certificate(self, request: HttpRequest) -> bool:
+        return request.peer is not None and not is_expired(request.peer, self._calendar.unix_s())
 
-    async def _authorize_why(self, route: Route, request: Asked) -> str | Reply:
+    async def _authorize_why(self, route: Route, request: HttpRequest) -> str | HttpResponse:
         if not self._config.why_enabled:
             message = "/v1/why is disabled by access.whyEnabled. Use 'springtide why -A' instead."
             return route.refuse(message, HTTPStatus.FORBIDDEN)

@@ -15,7 +15,7 @@ class Clock(Protocol):
         ...
 
 
-class Calendar(Protocol):
+class WallClock(Protocol):
     """Tells what time it is, as people and other machines count it."""
 
     def unix_s(self) -> float:

@@ -13,7 +13,7 @@ _PIECE: Final = re.compile(r"(?P<number>[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?P<unit>[^
 _LARGEST_NS: Final = 2**63
 
 
-class MalformedDuration(ValueError):
+class MalformedDurationError(ValueError):
     """A text is no duration; the message is Go's."""
 
 
@@ -58,14 +58,14 @@ def _nanoseconds(number: str, unit_ns: int) -> int:
 
 def _unit_ns(unit: str, text: str) -> int:
     if not unit:
-        raise MalformedDuration(f'time: missing unit in duration "{text}"')
+        raise MalformedDurationError(f'time: missing unit in duration "{text}"')
     if unit not in _UNITS_NS:
-        raise MalformedDuration(f'time: unknown unit "{unit}" in duration "{text}"')
+        raise MalformedDurationError(f'time: unknown unit "{unit}" in duration "{text}"')
     return _UNITS_NS[unit]
 
 
-def _invalid(text: str) -> MalformedDuration:
-    return MalformedDuration(f'time: invalid duration "{text}"')
+def _invalid(text: str) -> MalformedDurationError:
+    return MalformedDurationError(f'time: invalid duration "{text}"')
 
 
 def _decimal(value: int, unit: int) -> str:

@@ -20,21 +20,21 @@ _NAME: Final = re.compile(_NAME_FORMAT)
 _VALUE: Final = re.compile(_VALUE_FORMAT)
 _SUBDOMAIN: Final = re.compile(_SUBDOMAIN_FORMAT)
 
-_NAME_FAULT: Final = (
+_NAME_ERROR: Final = (
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an "
     "alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', "
     f"regex used for validation is '{_NAME_FORMAT}')"
 )
-_KEY_FAULT: Final = (
-    f"a valid label key {_NAME_FAULT} with an optional DNS subdomain prefix and '/' "
+_KEY_ERROR: Final = (
+    f"a valid label key {_NAME_ERROR} with an optional DNS subdomain prefix and '/' "
     "(e.g. 'example.com/MyName')"
 )
-_VALUE_FAULT: Final = (
+_VALUE_ERROR: Final = (
     "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', "
     "and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  "
     f"or '12345', regex used for validation is '{_VALUE_FORMAT}')"
 )
-_SUBDOMAIN_FAULT: Final = (
+_SUBDOMAIN_ERROR: Final = (
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', "
     "and must start and end with an alphanumeric character (e.g. 'example.com', "
     f"regex used for validation is '{_SUBDOMAIN_FORMAT}')"
@@ -46,47 +46,47 @@ def is_subdomain(name: str) -> bool:
     return len(name) <= PREFIX_BYTES_MAX and _SUBDOMAIN.fullmatch(name) is not None
 
 
-def key_faults(key: str) -> tuple[str, ...]:
+def label_key_errors(key: str) -> tuple[str, ...]:
     """Return what is wrong with a label key, nothing if it is valid."""
     prefix, slash, name = key.rpartition("/")
     if "/" in prefix:
-        return (_KEY_FAULT,)
-    prefix_faults = _prefix_faults(prefix) if slash else ()
+        return (_KEY_ERROR,)
+    prefix_faults = _prefix_errors(prefix) if slash else ()
     return (
         *(f"prefix part {fault}" for fault in prefix_faults),
-        *(f"name part {fault}" for fault in _name_faults(name)),
+        *(f"name part {fault}" for fault in _name_errors(name)),
     )
 
 
-def value_faults(value: str) -> tuple[str, ...]:
+def label_value_errors(value: str) -> tuple[str, ...]:
     """Return what is wrong with a label value, nothing if it is valid."""
     faults = []
     if _byte_count(value) > VALUE_BYTES_MAX:
         faults.append(f"must be no more than {VALUE_BYTES_MAX} bytes")
     if _VALUE.fullmatch(value) is None:
-        faults.append(_VALUE_FAULT)
+        faults.append(_VALUE_ERROR)
     return tuple(faults)
 
 
-def _prefix_faults(prefix: str) -> tuple[str, ...]:
+def _prefix_errors(prefix: str) -> tuple[str, ...]:
     if not prefix:
         return ("must be non-empty",)
     faults = []
     if _byte_count(prefix) > PREFIX_BYTES_MAX:
         faults.append(f"must be no more than {PREFIX_BYTES_MAX} bytes")
     if _SUBDOMAIN.fullmatch(prefix) is None:
-        faults.append(_SUBDOMAIN_FAULT)
+        faults.append(_SUBDOMAIN_ERROR)
     return tuple(faults)
 
 
-def _name_faults(name: str) -> tuple[str, ...]:
+def _name_errors(name: str) -> tuple[str, ...]:
     faults = []
     if not name:
         faults.append("must be non-empty")
     elif _byte_count(name) > NAME_BYTES_MAX:
         faults.append(f"must be no more than {NAME_BYTES_MAX} bytes")
     if _NAME.fullmatch(name) is None:
-        faults.append(_NAME_FAULT)
+        faults.append(_NAME_ERROR)
     return tuple(faults)
 
 

@@ -7,7 +7,7 @@ to show of it and how often; nothing that is told may change an answer.
 from typing import Protocol
 
 
-class Progress(Protocol):
+class ProgressReporter(Protocol):
     """Is told what is being done; called often, so it costs no more than a note."""
 
     def begin(self, doing: str) -> None:
@@ -19,7 +19,7 @@ class Progress(Protocol):
         ...
 
 
-class Unwatched:
+class NullProgress:
     """Nobody looks on."""
 
     def begin(self, doing: str) -> None:

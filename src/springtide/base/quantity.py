@@ -30,14 +30,14 @@ _DECIMAL_DIGITS_MAX: Final = 18
 _BINARY_DIGITS_MAX: Final = 14
 _NANO_SCALE: Final = -9
 
-_FORMAT_FAULT: Final = (
+_FORMAT_ERROR: Final = (
     "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 )
-_SUFFIX_FAULT: Final = "unable to parse quantity's suffix"
-_NUMBER_FAULT: Final = "unable to parse numeric part of quantity"
+_SUFFIX_ERROR: Final = "unable to parse quantity's suffix"
+_NUMBER_ERROR: Final = "unable to parse numeric part of quantity"
 
 
-class Format(StrEnum):
+class QuantityFormat(StrEnum):
     """How a quantity was written, and therefore how it is written again."""
 
     DECIMAL_SI = "DecimalSI"
@@ -45,7 +45,7 @@ class Format(StrEnum):
     DECIMAL_EXPONENT = "DecimalExponent"
 
 
-class MalformedQuantity(SpringtideError):
+class MalformedQuantityError(SpringtideError):
     """A text is not a quantity; `reason` keeps the words that Kubernetes uses."""
 
     def __init__(self, text: str, reason: str) -> None:
@@ -67,16 +67,16 @@ class Quantity(Struct, frozen=True, kw_only=True, gc=False):
     """
 
     nano: int
-    format: Format = Format.DECIMAL_SI
+    format: QuantityFormat = QuantityFormat.DECIMAL_SI
     scale: int | None = 0
 
     def value(self) -> int:
         """Return whole units, rounded away from zero and held within 64 bits."""
-        return _within_int64(_divided_away_from_zero(self.nano, NANO))
+        return _clamp_int64(_divided_away_from_zero(self.nano, NANO))
 
     def milli(self) -> int:
         """Return thousandths, rounded away from zero and held within 64 bits."""
-        return _within_int64(_divided_away_from_zero(self.nano, NANO // MILLI))
+        return _clamp_int64(_divided_away_from_zero(self.nano, NANO // MILLI))
 
     def as_int64(self) -> int | None:
         """Return the value where Kubernetes' AsInt64 has one: spelling decides, `1000m` has none."""
@@ -89,9 +89,11 @@ class Quantity(Struct, frozen=True, kw_only=True, gc=False):
         """Return the one spelling that Kubernetes writes for this value and format."""
         if self.nano == 0:
             return "0"
-        if self.format is Format.BINARY_SI and _prints_binary(self.nano):
+        if self.format is QuantityFormat.BINARY_SI and _prints_binary(self.nano):
             return _binary_text(self.nano // NANO)
-        return _decimal_text(self.nano, with_exponent=self.format is Format.DECIMAL_EXPONENT)
+        return _decimal_text(
+            self.nano, with_exponent=self.format is QuantityFormat.DECIMAL_EXPONENT
+        )
 
     def __str__(self) -> str:
         return self.canonical()
@@ -121,7 +123,7 @@ def compare(left: Quantity, right: Quantity) -> int:
     return (left.nano > right.nano) - (left.nano < right.nano)
 
 
-def of(value: int) -> Quantity:
+def from_int(value: int) -> Quantity:
     """Return a whole number of units, written in DecimalSI."""
     fits = INT64_MIN <= value <= INT64_MAX
     return Quantity(nano=value * NANO, scale=0 if fits else None)
@@ -135,11 +137,11 @@ def from_json(value: str | float | None) -> Quantity:
     if value is None:
         return ZERO
     if isinstance(value, bool):
-        raise MalformedQuantity(str(value).lower(), _FORMAT_FAULT)
+        raise MalformedQuantityError(str(value).lower(), _FORMAT_ERROR)
     if isinstance(value, str):
         return parse(value.strip())
     if isinstance(value, int) and value.bit_length() > TEXT_LENGTH_MAX:
-        raise MalformedQuantity(hex(value), _too_long())
+        raise MalformedQuantityError(hex(value), _too_long())
     return parse(repr(value))
 
 
@@ -160,17 +162,17 @@ def parse(text: str) -> Quantity:
         nano_each, format_, scale, digits_max = _PLAIN_SUFFIXES[suffix]
         if len(digits) <= digits_max:
             return Quantity(nano=int(digits) * nano_each, format=format_, scale=scale)
-    return _parsed(text)
+    return _parse_general(text)
 
 
 # Nearly every quantity in a cluster looks like one of these; they skip the general grammar.
 _PLAIN: Final = re.compile(r"([0-9]{1,18})(|m|Ki|Mi|Gi)")
 _PLAIN_SUFFIXES: Final = {
-    "": (NANO, Format.DECIMAL_SI, 0, 18),
-    "m": (NANO // MILLI, Format.DECIMAL_SI, -3, 18),
-    "Ki": (NANO << 10, Format.BINARY_SI, 0, 11),
-    "Mi": (NANO << 20, Format.BINARY_SI, 0, 8),
-    "Gi": (NANO << 30, Format.BINARY_SI, 0, 5),
+    "": (NANO, QuantityFormat.DECIMAL_SI, 0, 18),
+    "m": (NANO // MILLI, QuantityFormat.DECIMAL_SI, -3, 18),
+    "Ki": (NANO << 10, QuantityFormat.BINARY_SI, 0, 11),
+    "Mi": (NANO << 20, QuantityFormat.BINARY_SI, 0, 8),
+    "Gi": (NANO << 30, QuantityFormat.BINARY_SI, 0, 5),
 }
 
 # Possessive, so that a hostile text costs one pass.
@@ -188,12 +190,12 @@ _DECIMAL_NAMES: Final = {exponent: name for name, exponent in _DECIMAL_SUFFIXES.
 _BINARY_NAMES: Final = ("", *_BINARY_SUFFIXES)
 
 
-def _parsed(text: str) -> Quantity:
+def _parse_general(text: str) -> Quantity:
     if len(text) > TEXT_LENGTH_MAX:
-        raise MalformedQuantity(text, _too_long())
+        raise MalformedQuantityError(text, _too_long())
     matched = _GRAMMAR.fullmatch(text) if text else None
     if matched is None:
-        raise MalformedQuantity(text, _FORMAT_FAULT)
+        raise MalformedQuantityError(text, _FORMAT_ERROR)
     sign, whole, fraction, suffix = matched.group("sign", "whole", "fraction", "suffix")
     has_digits = any(char in "0123456789" for char in text[: matched.start("suffix")])
     bits = _BINARY_SUFFIXES.get(suffix)
@@ -204,32 +206,32 @@ def _parsed(text: str) -> Quantity:
         magnitude = _decimal(whole or "0", fraction or "", exponent=exponent, format_=format_)
     # Kubernetes' integer path takes a missing number for 0, its decimal path refuses it.
     if magnitude.scale is None and not has_digits:
-        raise MalformedQuantity(text, _NUMBER_FAULT)
+        raise MalformedQuantityError(text, _NUMBER_ERROR)
     if sign != "-":
         return magnitude
     return Quantity(nano=-magnitude.nano, format=magnitude.format, scale=magnitude.scale)
 
 
-def _decimal_exponent(text: str, suffix: str) -> tuple[int, Format]:
+def _decimal_exponent(text: str, suffix: str) -> tuple[int, QuantityFormat]:
     named = _DECIMAL_SUFFIXES.get(suffix)
     if named is not None:
-        return named, Format.DECIMAL_SI
+        return named, QuantityFormat.DECIMAL_SI
     matched = _EXPONENT.fullmatch(suffix)
     written = int(matched[1]) if matched is not None else INT64_MAX + 1
     if not INT64_MIN <= written <= INT64_MAX:
-        raise MalformedQuantity(text, _SUFFIX_FAULT)
+        raise MalformedQuantityError(text, _SUFFIX_ERROR)
     # Kubernetes reads 64 bits and keeps the lower 32, so 1e4294967297 is 10.
     exponent = (written + 2**31) % 2**32 - 2**31
     if abs(exponent) > EXPONENT_MAX:
-        raise MalformedQuantity(
+        raise MalformedQuantityError(
             text,
             f"the exponent {exponent} is beyond what any quantity needs; "
             f"write one between -{EXPONENT_MAX} and {EXPONENT_MAX}",
         )
-    return exponent, Format.DECIMAL_EXPONENT
+    return exponent, QuantityFormat.DECIMAL_EXPONENT
 
 
-def _decimal(whole: str, fraction: str, *, exponent: int, format_: Format) -> Quantity:
+def _decimal(whole: str, fraction: str, *, exponent: int, format_: QuantityFormat) -> Quantity:
     digits = whole + fraction
     scale = exponent - len(fraction)
     is_integer = len(digits) <= _DECIMAL_DIGITS_MAX and scale >= _NANO_SCALE
@@ -245,8 +247,8 @@ def _binary(whole: str, fraction: str, *, bits: int) -> Quantity:
     is_integer = not fraction and len(whole) <= _BINARY_DIGITS_MAX - bits * 3 // 10
     nano = _shifted(int(whole + fraction) * (NANO << bits), power=-len(fraction))
     if is_integer:
-        return Quantity(nano=nano, format=Format.BINARY_SI)
-    format_ = Format.DECIMAL_SI if 0 < nano < NANO else Format.BINARY_SI
+        return Quantity(nano=nano, format=QuantityFormat.BINARY_SI)
+    format_ = QuantityFormat.DECIMAL_SI if 0 < nano < NANO else QuantityFormat.BINARY_SI
     return Quantity(nano=min(nano, INT64_MAX * NANO), format=format_, scale=None)
 
 
@@ -259,7 +261,7 @@ def _divided_away_from_zero(number: int, divisor: int) -> int:
     return -(-number // divisor) if number > 0 else number // divisor
 
 
-def _within_int64(number: int) -> int:
+def _clamp_int64(number: int) -> int:
     return max(INT64_MIN, min(INT64_MAX, number))
 
 

@@ -14,7 +14,7 @@ from msgspec import Struct
 NO_SCHEDULE: Final = "NoSchedule"
 NO_EXECUTE: Final = "NoExecute"
 PREFER_NO_SCHEDULE: Final = "PreferNoSchedule"
-REPELLING_EFFECTS: Final = frozenset({NO_SCHEDULE, NO_EXECUTE})
+BLOCKING_EFFECTS: Final = frozenset({NO_SCHEDULE, NO_EXECUTE})
 
 
 class Taint(Struct, frozen=True, kw_only=True, gc=False):
@@ -39,7 +39,7 @@ def first_untolerated(
 ) -> int | None:
     """Return the index of the first NoSchedule or NoExecute taint that nothing tolerates."""
     for index, taint in enumerate(taints):
-        if taint.effect in REPELLING_EFFECTS and not any(
+        if taint.effect in BLOCKING_EFFECTS and not any(
             tolerates(toleration, taint, numeric=numeric) for toleration in tolerations
         ):
             return index

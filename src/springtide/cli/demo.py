@@ -5,8 +5,8 @@ from typing import Final
 
 import click
 
-from springtide.cli.options import NearestChoice
-from springtide.cli.plan import plan
+from springtide.cli.options import SuggestingChoice
+from springtide.cli.plan.command import plan
 
 EXAMPLES: Final = {
     "eks-gpu": "an EKS cluster with NVIDIA's device plugin (default)",
@@ -30,7 +30,7 @@ Exit codes: 0 the example ran, 2 wrong usage.
 
 
 @click.command("demo", help=HELP, short_help="Plan a packaged example cluster.")
-@click.argument("name", type=NearestChoice(tuple(EXAMPLES)), default="eks-gpu", metavar="[NAME]")
+@click.argument("name", type=SuggestingChoice(tuple(EXAMPLES)), default="eks-gpu", metavar="[NAME]")
 @click.pass_context
 def demo(ctx: click.Context, *, name: str) -> None:
     """Print the equivalent command line, then run it."""

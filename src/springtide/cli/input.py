@@ -5,24 +5,24 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from springtide.apps.planner.onlooker import Onlooker
 from springtide.base.clock import Clock
-from springtide.base.telling import Level
-from springtide.cli.options import Cluster
-from springtide.cli.progress import READING, reading
+from springtide.base.verbosity import LogLevel
+from springtide.cli.options import ClusterOptions
+from springtide.cli.output.progress import READING, reading_message
 from springtide.edge.files import read
-from springtide.wire.documents import Input, decode
+from springtide.state.reporter import Reporter
+from springtide.wire.documents import DecodedInput, decode
 
 
 def read_input(
     paths: tuple[str, ...],
-    cluster: Cluster | None,
+    cluster: ClusterOptions | None,
     *,
     clock: Clock,
-    onlooker: Onlooker,
+    onlooker: Reporter,
     keeps_raws: bool = False,
     keeps_order: bool = False,
-) -> Input:
+) -> DecodedInput:
     """Return all that was found; raises what reading and decoding raise, and `Ended` for a cluster.
 
     Nodes and pods are sorted as kubectl lists them, so that their order in files breaks no ties.
@@ -30,7 +30,7 @@ def read_input(
     started_s = clock.monotonic_s()
     found = _read(paths, cluster, onlooker=onlooker, keeps_raws=keeps_raws)
     onlooker.tell(
-        Level.DEBUG,
+        LogLevel.DEBUG,
         "input_read",
         objects=sum(found.counts.values()),
         problems=len(found.problems),
@@ -47,27 +47,27 @@ def read_input(
 
 def _read(
     paths: tuple[str, ...],
-    cluster: Cluster | None,
+    cluster: ClusterOptions | None,
     *,
-    onlooker: Onlooker,
+    onlooker: Reporter,
     keeps_raws: bool,
-) -> Input:
+) -> DecodedInput:
     progress = onlooker.progress
     progress.begin(READING)
     sources = read(paths, sys.stdin.buffer)
     if cluster is None:
-        progress.begin(reading(sources))
+        progress.begin(reading_message(sources))
         return decode(sources, keeps_raws=keeps_raws)
     # Only what talks to a cluster loads what it takes to do so.
-    from springtide.cli import live  # noqa: PLC0415
-    from springtide.wire.k8s.resources import judged  # noqa: PLC0415
+    from springtide.cli import cluster_input  # noqa: PLC0415
+    from springtide.wire.k8s.api_resources import planning_resources  # noqa: PLC0415
 
-    harvest = live.read(cluster, judged(), onlooker=onlooker)
+    harvest = cluster_input.read(cluster, planning_resources(), onlooker=onlooker)
     sources = [*sources, *harvest.sources]
-    progress.begin(reading(sources))
+    progress.begin(reading_message(sources))
     found = decode(sources, keeps_raws=keeps_raws)
     return replace(
         found,
-        notes=(*found.notes, *live.notes(harvest)),
-        problems=(*found.problems, *live.problems(harvest)),
+        notes=(*found.notes, *cluster_input.notes(harvest)),
+        problems=(*found.problems, *cluster_input.problems(harvest)),
     )

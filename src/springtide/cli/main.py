@@ -14,21 +14,21 @@ import click
 
 from springtide import __version__
 from springtide.base.errors import SpringtideError
-from springtide.cli.bench import bench
-from springtide.cli.completion import completion
+from springtide.cli.bench.command import bench
+from springtide.cli.completion.command import completion
 from springtide.cli.demo import demo
-from springtide.cli.endings import INTERNAL_ERROR, INTERRUPTED, UNREAD, USAGE, Ended
-from springtide.cli.extender import extender
-from springtide.cli.groups import groups
-from springtide.cli.headroom import headroom
-from springtide.cli.options import NearestGroup
-from springtide.cli.plan import plan
-from springtide.cli.profile import profile
-from springtide.cli.replay import replay
-from springtide.cli.replicas import replicas
-from springtide.cli.snapshot import snapshot
-from springtide.cli.stderr import write_error
-from springtide.cli.why import why
+from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
+from springtide.cli.extender.command import extender
+from springtide.cli.groups.command import groups
+from springtide.cli.headroom.command import headroom
+from springtide.cli.options import SuggestingGroup
+from springtide.cli.output.stderr import write_error
+from springtide.cli.plan.command import plan
+from springtide.cli.profile.command import profile
+from springtide.cli.replay.command import replay
+from springtide.cli.replicas.command import replicas
+from springtide.cli.snapshot.command import snapshot
+from springtide.cli.why.command import why
 
 _PLUGIN: Final = "kubectl-springtide"
 _FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
@@ -39,7 +39,7 @@ _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 
 
 @click.group(
-    cls=NearestGroup,
+    cls=SuggestingGroup,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog="Exit codes: 0 yes, 1 no, 2 wrong usage or input, 3 cluster or server unreachable, "
     "4 denied, 70 internal error, 130 interrupted.",
@@ -71,25 +71,25 @@ springtide.add_command(completion)
 
 def main() -> NoReturn:
     """Run the command line of this process and exit with its code."""
-    sys.exit(_ended(sys.argv[0], sys.argv[1:]))
+    sys.exit(_dispatch(sys.argv[0], sys.argv[1:]))
 
 
 def complete() -> NoReturn:
     """Answer kubectl, which asks how the words of a command line may go on, and exit."""
-    from springtide.cli import completing  # noqa: PLC0415 - only completion needs it
+    from springtide.cli.completion import run as completer  # noqa: PLC0415 - only completion needs it
 
-    click.echo(completing.candidates(springtide, sys.argv[1:]), nl=False)
+    click.echo(completer.candidates(springtide, sys.argv[1:]), nl=False)
     sys.exit(0)
 
 
-def _ended(path: str, arguments: Sequence[str]) -> int:
+def _dispatch(path: str, arguments: Sequence[str]) -> int:
     instruction = os.environ.get(_COMPLETE)
     if instruction is not None:
-        from springtide.cli import completing  # noqa: PLC0415 - only completion needs it
+        from springtide.cli.completion import run as completer  # noqa: PLC0415 - only completion needs it
 
-        return completing.answer(springtide, instruction)
+        return completer.print_completions(springtide, instruction)
     try:
-        return run(arguments, prog_name=program(path))
+        return run(arguments, prog_name=program_name(path))
     except Exception as error:  # noqa: BLE001 - Python's own exit code, 1, would mean "does not fit"
         _report_internal_error(error, is_server=not _SERVERS.isdisjoint(arguments[:1]))
         return INTERNAL_ERROR
@@ -108,7 +108,7 @@ def _report_internal_error(error: Exception, *, is_server: bool) -> None:
     )
 
 
-def program(path: str) -> str | None:
+def program_name(path: str) -> str | None:
     """Return the name people typed; None leaves it to click, which knows `python -m`."""
     name = path.replace("\\", "/").rpartition("/")[2].removesuffix(".exe")
     if name == _PLUGIN:
@@ -131,29 +131,29 @@ def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
         return USAGE
     except SpringtideError as fault:
         write_error(f"Error: {fault}")
-        return fault.code if isinstance(fault, Ended) else USAGE
+        return fault.code if isinstance(fault, CommandError) else USAGE
     except (BrokenPipeError, SystemExit):
         # The latter is how click ends where whoever read the answer is gone.
-        return _unread()
+        return _on_broken_pipe()
     except OSError as fault:
         if fault.errno not in _FULL:
             raise
-        return _unwritten(fault)
+        return _on_disk_full(fault)
     return ended if isinstance(ended, int) else 0
 
 
-def _unread() -> int:
-    _forget(sys.stdout)
-    _forget(sys.stderr)
-    return UNREAD
+def _on_broken_pipe() -> int:
+    _discard_output(sys.stdout)
+    _discard_output(sys.stderr)
+    return BROKEN_PIPE
 
 
-def _unwritten(fault: OSError) -> int:
-    _forget(sys.stdout)
+def _on_disk_full(fault: OSError) -> int:
+    _discard_output(sys.stdout)
     write_error(f"Error: standard output cannot be written: {fault.strerror}. Make room.")
     return USAGE
 
 
-def _forget(stream: TextIO) -> None:
+def _discard_output(stream: TextIO) -> None:
     """Keep what is still buffered from failing at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())

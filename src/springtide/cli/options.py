@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 import click
 
-from springtide.base.nearest import nearest
-from springtide.base.quantity import MalformedQuantity, parse
-from springtide.cli.context import Context
+from springtide.base.quantity import MalformedQuantityError, parse
+from springtide.base.suggestions import closest_match
+from springtide.cli.help_format import HelpContext
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -33,7 +33,7 @@ DEVICE_POLICIES: Final = (
 )
 
 
-class Cluster(NamedTuple):
+class ClusterOptions(NamedTuple):
     """Which live cluster is meant, and whose pods: no namespace means those of all of them."""
 
     kubeconfig: str = ""
@@ -54,13 +54,13 @@ class Cluster(NamedTuple):
         return is_about_pods and not has_paths and not is_piped()
 
 
-def inputs(
+def resolve_inputs(
     ctx: click.Context,
     named: tuple[str, ...],
-    cluster: Cluster,
+    cluster: ClusterOptions,
     *,
     how: str = "name a file or folder",
-) -> tuple[tuple[str, ...], Cluster | None]:
+) -> tuple[tuple[str, ...], ClusterOptions | None]:
     """Return the paths to read, and the live cluster if it is to be read as well.
 
     `how` says how to name a path.
@@ -92,7 +92,7 @@ def is_piped() -> bool:
         return True
 
 
-class Duration(click.ParamType[float]):
+class DurationParam(click.ParamType[float]):
     """Seconds, or a duration as Go writes it; 0 is no limit."""
 
     name = "duration"
@@ -102,16 +102,12 @@ class Duration(click.ParamType[float]):
     ) -> float:
         """Return the seconds, or end with a usage error."""
         # Only a command line that says how long needs it.
-        from springtide.base.durations import (  # noqa: PLC0415
-            SECOND_NS,
-            MalformedDuration,
-            parse_duration_ns,
-        )
+        from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns  # noqa: PLC0415
 
         text = str(value)
         try:
             seconds = float(text) if text.isdecimal() else parse_duration_ns(text) / SECOND_NS
-        except MalformedDuration:
+        except MalformedDurationError:
             seconds = -1.0
         if seconds < 0:
             self.fail(f"{text!r} is no duration; write it like 30s, 2m or 1h.", param, ctx)
@@ -146,7 +142,7 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
         request_timeout: float,
         **rest: Any,
     ) -> ResultT:
-        cluster = Cluster(kubeconfig, context, "", all_namespaces, request_timeout)
+        cluster = ClusterOptions(kubeconfig, context, "", all_namespaces, request_timeout)
         return command(*arguments, cluster=cluster, **rest)
 
     for option in reversed(_CLUSTER):
@@ -184,7 +180,7 @@ _CLUSTER: Final = (
     ),
     click.option(
         "--request-timeout",
-        type=Duration(),
+        type=DurationParam(),
         default=REQUEST_TIMEOUT,
         show_default=True,
         help="How long one request to the cluster may take; 0 is no limit.",
@@ -192,14 +188,14 @@ _CLUSTER: Final = (
 )
 
 
-class NearestGroup(click.Group):
+class SuggestingGroup(click.Group):
     """Commands by name; for an unknown one the nearest is named."""
 
-    context_class: type[click.Context] = Context
+    context_class: type[click.Context] = HelpContext
 
     def add_command(self, cmd: click.Command, name: str | None = None) -> None:
         """Take a command, whose help calls the program what people typed."""
-        cmd.context_class = Context
+        cmd.context_class = HelpContext
         super().add_command(cmd, name)
 
     def resolve_command(
@@ -210,11 +206,11 @@ class NearestGroup(click.Group):
         # A command line that is being completed may hold anything.
         if is_unknown and not args[0].startswith("-") and not ctx.resilient_parsing:
             known = self.list_commands(ctx)
-            ctx.fail(f"There is no command {args[0]!r}.{offer(args[0], known)}")
+            ctx.fail(f"There is no command {args[0]!r}.{did_you_mean(args[0], known)}")
         return super().resolve_command(ctx, args)
 
 
-class NearestChoice(click.Choice[str]):
+class SuggestingChoice(click.Choice[str]):
     """One word of a few; for an unknown one the nearest is named."""
 
     def convert(
@@ -226,7 +222,7 @@ class NearestChoice(click.Choice[str]):
         return str(value)
 
 
-class Chain(click.ParamType[tuple[str, ...]]):
+class ChoiceListParam(click.ParamType[tuple[str, ...]]):
     """Some of a few words, separated by commas, in an order that counts."""
 
     name = "chain"
@@ -268,7 +264,7 @@ class Chain(click.ParamType[tuple[str, ...]]):
         ]
 
 
-class Limit(click.ParamType[tuple[str, int]]):
+class LimitParam(click.ParamType[tuple[str, int]]):
     """The most there may be of something that has a name: NAME:NUMBER, a quantity for a resource."""
 
     name = "limit"
@@ -294,7 +290,7 @@ class Limit(click.ParamType[tuple[str, int]]):
         named, _, amount = str(value).rpartition(":")
         try:
             limit = parse(amount.strip()).value()
-        except MalformedQuantity:
+        except MalformedQuantityError:
             limit = -1
         if not named.strip() or limit < 0:
             shape = f"Write {self._metavar}, as in {self._example}."
@@ -302,14 +298,14 @@ class Limit(click.ParamType[tuple[str, int]]):
         return named.strip(), limit
 
 
-def offer(word: str, known: Sequence[str]) -> str:
+def did_you_mean(word: str, known: Sequence[str]) -> str:
     """Return a question that offers the nearest known word, with a space before, or nothing."""
-    close = nearest(word, known)
+    close = closest_match(word, known)
     return "" if close is None else f" Did you mean {close}?"
 
 
 def _unknown(word: str, known: Sequence[str]) -> str:
-    return f"{word!r} is none of {', '.join(known)}.{offer(word, known)}"
+    return f"{word!r} is none of {', '.join(known)}.{did_you_mean(word, known)}"
 
 
 # Options that are the same wherever they are
@@ -342,28 +338,28 @@ def policy_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     return _NODE_POLICY(_DEVICE_POLICY(_STRICT_HAMI(_DEVICE_MODEL(command))))
 
 
-def telling_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def display_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Give a command the options that say how much is told around the answer."""
     return _WARNINGS(_NO_HEADERS(command))
 
 
 _NODE_POLICY: Final = click.option(
     "--node-policy",
-    type=NearestChoice(NODE_POLICIES),
+    type=SuggestingChoice(NODE_POLICIES),
     default="binpack",
     show_default=True,
     help="How the device scheduler picks nodes for pods that do not say it.",
 )
 _DEVICE_POLICY: Final = click.option(
     "--device-policy",
-    type=NearestChoice(DEVICE_POLICIES),
+    type=SuggestingChoice(DEVICE_POLICIES),
     default="spread",
     show_default=True,
     help="How it picks devices on a node for pods that do not say it.",
 )
 _DEVICE_MODEL: Final = click.option(
     "--device-model",
-    type=NearestChoice(("auto", "hami", "plain")),
+    type=SuggestingChoice(("auto", "hami", "plain")),
     default="auto",
     show_default=True,
     help="Allocate GPUs and NPUs by HAMi's rules, count them as plain extended resources, or "

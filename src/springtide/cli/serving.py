@@ -5,11 +5,11 @@ import sys
 from collections.abc import Callable, Coroutine
 from typing import TypeVar
 
-from springtide.cli.endings import UNREACHABLE, USAGE, Ended
+from springtide.cli.exit_codes import UNREACHABLE, USAGE, CommandError
 from springtide.edge import files
-from springtide.edge.cluster.errors import ClusterFault, Unusable
-from springtide.edge.lines import Log
-from springtide.edge.serving import CertificateFiles, Certificates
+from springtide.edge.cluster.errors import ClusterError, KubeconfigError
+from springtide.edge.json_log import Log
+from springtide.edge.serving import CertificateFiles, ServerCertificates
 from springtide.runtime.service import OPEN_FILES, server_process
 from springtide.wire import yaml
 from springtide.wire.origin import Origin
@@ -17,12 +17,12 @@ from springtide.wire.origin import Origin
 T = TypeVar("T")
 
 
-def one_document(config: str) -> tuple[Origin, object]:
+def read_config_document(config: str) -> tuple[Origin, object]:
     """Return the one document of a file and where it comes from, or end the command."""
     source = files.read((config,), sys.stdin.buffer)[0]
-    found = yaml.documents(source.data, source.name)
+    found = yaml.load_documents(source.data, source.name)
     if len(found) != 1:
-        raise Ended(f"{config} holds {len(found)} documents; write exactly one.", USAGE)
+        raise CommandError(f"{config} holds {len(found)} documents; write exactly one.", USAGE)
     return Origin(source=source.name, document=found[0]), found[0].value
 
 
@@ -33,13 +33,15 @@ def run_server(
     with server_process(open_files=open_files) as log:
         try:
             return asyncio.run(main(log))
-        except ClusterFault as error:
-            code = USAGE if isinstance(error, Unusable) else UNREACHABLE
-            raise Ended(str(error), code) from error
+        except ClusterError as error:
+            code = USAGE if isinstance(error, KubeconfigError) else UNREACHABLE
+            raise CommandError(str(error), code) from error
 
 
-def load_certificates(cert_file: str, key_file: str, client_ca_file: str = "") -> Certificates:
+def load_certificates(
+    cert_file: str, key_file: str, client_ca_file: str = ""
+) -> ServerCertificates:
     """Load a server's certificate and, for mTLS, the CA bundle of its clients."""
-    return Certificates(
+    return ServerCertificates(
         CertificateFiles(certificate=cert_file, key=key_file, client_authorities=client_ca_file)
     )

@@ -12,34 +12,46 @@ for all of them: changes carry an id.
 
 from springtide.client.asynchronous import AsyncClient, AsyncSession
 from springtide.client.errors import (
-    Denied,
-    Invalid,
-    Overloaded,
-    ProblemFault,
-    RevisionMoved,
-    SessionGone,
-    SimulationFault,
-    TimedOut,
-    Unreachable,
+    AccessDeniedError,
+    BadRequestError,
+    DeadlineExceededError,
+    OverloadedError,
+    ProblemError,
+    ServiceUnreachableError,
+    SessionGoneError,
+    SimulationClientError,
+    StaleRevisionError,
 )
-from springtide.client.holding import copies_of
 from springtide.client.server import Server
+from springtide.client.session_state import copies_of
 from springtide.client.synchronous import Client, Session
 
 __all__ = [
+    "AccessDeniedError",
     "AsyncClient",
     "AsyncSession",
+    "BadRequestError",
     "Client",
+    "DeadlineExceededError",
+    "OverloadedError",
+    "ProblemError",
+    "Server",
+    "ServiceUnreachableError",
+    "Session",
+    "SessionGoneError",
+    "SimulationClientError",
+    "StaleRevisionError",
+    "copies_of",
+]
+# Deprecated names, resolved by `_compat`, which `import *` must still provide.
+__all__ += [
     "Denied",
     "Invalid",
     "Overloaded",
     "ProblemFault",
     "RevisionMoved",
-    "Server",
-    "Session",
     "SessionGone",
     "SimulationFault",
     "TimedOut",
     "Unreachable",
-    "copies_of",
 ]

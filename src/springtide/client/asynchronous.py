@@ -8,16 +8,16 @@ from typing import Self, TypeVar
 
 import httpx2
 
-from springtide.client import calls, holding
-from springtide.client.calls import Call, Object
-from springtide.client.errors import SessionGone, Unreachable
-from springtide.client.holding import Held, Placing
+from springtide.client import calls, session_state
+from springtide.client.calls import ApiCall, Object
+from springtide.client.errors import ServiceUnreachableError, SessionGoneError
+from springtide.client.retry import AttemptResult, SendStep, retry_steps
 from springtide.client.server import Server
-from springtide.client.synchronous import answered, unreachable
-from springtide.client.trying import Outcome, Send, trying
-from springtide.wire.simulation import answers
-from springtide.wire.simulation.calls import Copies, EstimateRules
-from springtide.wire.simulation.shapes import SimulationResult
+from springtide.client.session_state import ClientSessionState, PodOnNode
+from springtide.client.synchronous import to_raw_response, unreachable_error
+from springtide.wire.simulation import responses
+from springtide.wire.simulation.api_schema import SimulationResult
+from springtide.wire.simulation.requests import Copies, EstimateRules
 
 T = TypeVar("T")
 
@@ -48,7 +48,7 @@ class AsyncClient:
         self, pod: Object, nodes: Sequence[Object], *, keeps_dynamic: bool = False
     ) -> SimulationResult:
         """Return which of these nodes take a pod, and why the others do not."""
-        return await self.call(calls.filtering(pod, nodes, keeps_dynamic=keeps_dynamic))
+        return await self.call(calls.filter_call(pod, nodes, keeps_dynamic=keeps_dynamic))
 
     async def estimate(
         self,
@@ -57,10 +57,10 @@ class AsyncClient:
         *,
         nodes_max: int = 0,
         rules: EstimateRules = EstimateRules.ALL,
-    ) -> answers.EstimateAnswer:
+    ) -> responses.EstimateAnswer:
         """Return how many nodes of each template so many pods of each kind need."""
-        said = holding.estimate(templates, pods, nodes_max=nodes_max, rules=rules)
-        return await self.call(calls.estimating(said))
+        said = session_state.estimate_request(templates, pods, nodes_max=nodes_max, rules=rules)
+        return await self.call(calls.estimate_call(said))
 
     @asynccontextmanager
     async def session(
@@ -71,23 +71,25 @@ class AsyncClient:
         lease_s: float | None = None,
     ) -> AsyncIterator["AsyncSession"]:
         """Open a session on nodes, and end it with the block."""
-        opened = await self.call(calls.opening(holding.opening(nodes, copies, lease_s)))
+        opened = await self.call(
+            calls.open_call(session_state.open_request(nodes, copies, lease_s))
+        )
         try:
-            yield AsyncSession(self, Held(opened))
+            yield AsyncSession(self, ClientSessionState(opened))
         finally:
-            with suppress(SessionGone):
-                await self.call(calls.closing(opened.id))
+            with suppress(SessionGoneError):
+                await self.call(calls.close_call(opened.id))
 
-    async def call(self, call: Call[T]) -> T:
+    async def call(self, call: ApiCall[T]) -> T:
         """Return what a call is answered, or raise a SimulationFault."""
         server = self._server
-        steps = trying(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
+        steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
         step = next(steps)
         loop = asyncio.get_running_loop()
         while True:
             begun_s = loop.time()
-            outcome: Outcome = Unreachable("")
-            if isinstance(step, Send):
+            outcome: AttemptResult = ServiceUnreachableError("")
+            if isinstance(step, SendStep):
                 outcome = await self._sent(call, step.timeout_s)
             else:
                 await asyncio.sleep(step.seconds)
@@ -97,7 +99,7 @@ class AsyncClient:
                 made: T = end.value
                 return made
 
-    async def _sent(self, call: Call[T], timeout_s: float) -> Outcome:
+    async def _sent(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
             came = await self._http.request(
                 call.method,
@@ -110,14 +112,14 @@ class AsyncClient:
                 timeout=timeout_s,
             )
         except (httpx2.RequestError, OSError) as fault:
-            return unreachable(self._server, fault)
-        return answered(came)
+            return unreachable_error(self._server, fault)
+        return to_raw_response(came)
 
 
 class AsyncSession:
     """One what-if; it ends with the block that opened it."""
 
-    def __init__(self, client: AsyncClient, held: Held) -> None:
+    def __init__(self, client: AsyncClient, held: ClientSessionState) -> None:
         self._client = client
         self._held = held
 
@@ -137,19 +139,19 @@ class AsyncSession:
         nodes: Sequence[str] | None = None,
         *,
         allocations: bool = False,
-    ) -> tuple[answers.PodEvaluation, ...]:
+    ) -> tuple[responses.PodEvaluation, ...]:
         """Return which nodes take each pod by itself."""
         call = self._held.evaluation(pods, nodes, allocations=allocations)
         return (await self._client.call(call)).evaluations
 
     async def place(
-        self, pods: Sequence[Placing], *, all_or_nothing: bool = False
-    ) -> answers.PlaceAnswer:
+        self, pods: Sequence[PodOnNode], *, all_or_nothing: bool = False
+    ) -> responses.PlaceAnswer:
         """Place pods on nodes, one after the other."""
         call = self._held.placement(pods, all_or_nothing=all_or_nothing)
         return self._held.take(await self._client.call(call))
 
-    async def remove(self, uids: Sequence[str]) -> answers.RemoveAnswer:
+    async def remove(self, uids: Sequence[str]) -> responses.RemoveAnswer:
         """Take pods away."""
         return self._held.take(await self._client.call(self._held.removal(uids)))
 
@@ -157,7 +159,7 @@ class AsyncSession:
         """Add nodes."""
         self._held.take(await self._client.call(self._held.growth(nodes, copies)))
 
-    async def remove_nodes(self, names: Sequence[str]) -> answers.RemoveAnswer:
+    async def remove_nodes(self, names: Sequence[str]) -> responses.RemoveAnswer:
         """Take nodes away with the pods on them."""
         return self._held.take(await self._client.call(self._held.shrinking(names)))
 
@@ -176,9 +178,9 @@ class AsyncSession:
         """Keep what was done since the last fork."""
         await self._step("commit")
 
-    async def content(self) -> tuple[answers.NodeContent, ...]:
+    async def content(self) -> tuple[responses.NodeContent, ...]:
         """Return what is placed where."""
-        return (await self._client.call(calls.looking(self.id))).content
+        return (await self._client.call(calls.get_call(self.id))).content
 
     async def _step(self, verb: str) -> None:
         self._held.take(await self._client.call(self._held.step(verb)))

@@ -10,8 +10,8 @@ from typing import Any, Final, Generic, TypeAlias, TypeVar
 import msgspec
 
 from springtide.client import errors
-from springtide.wire.simulation import answers, calls
-from springtide.wire.simulation.shapes import SimulationResult
+from springtide.wire.simulation import requests, responses
+from springtide.wire.simulation.api_schema import SimulationResult
 
 T = TypeVar("T")
 
@@ -22,27 +22,27 @@ FILTER: Final = "/filter-simulation"
 ESTIMATE: Final = "/v1/estimate"
 SESSIONS: Final = "/v1/sessions"
 OPERATION_BYTES: Final = 16
-_BY_STATUS: Final[Mapping[int, type[errors.ProblemFault]]] = {
-    401: errors.Denied,
-    403: errors.Denied,
-    404: errors.SessionGone,
-    408: errors.TimedOut,
-    410: errors.SessionGone,
-    429: errors.Overloaded,
-    503: errors.Overloaded,
-    504: errors.TimedOut,
+_BY_STATUS: Final[Mapping[int, type[errors.ProblemError]]] = {
+    401: errors.AccessDeniedError,
+    403: errors.AccessDeniedError,
+    404: errors.SessionGoneError,
+    408: errors.DeadlineExceededError,
+    410: errors.SessionGoneError,
+    429: errors.OverloadedError,
+    503: errors.OverloadedError,
+    504: errors.DeadlineExceededError,
 }
 _MOVED: Final = "/revision-moved"
-_BY_CLASS: Final[Mapping[str, tuple[type[errors.ProblemFault], int]]] = {
-    "Denied": (errors.Denied, 403),
-    "Overloaded": (errors.Overloaded, 429),
-    "DeadlineExceeded": (errors.TimedOut, 504),
+_BY_CLASS: Final[Mapping[str, tuple[type[errors.ProblemError], int]]] = {
+    "Denied": (errors.AccessDeniedError, 403),
+    "Overloaded": (errors.OverloadedError, 429),
+    "DeadlineExceeded": (errors.DeadlineExceededError, 504),
 }
 """What filter calls say in the body of a 200."""
 _BAD_REQUEST: Final = 400
 
 
-class Call(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
+class ApiCall(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
     """One call; `answer` is the type of what comes back, None where nothing does."""
 
     method: str
@@ -51,7 +51,7 @@ class Call(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
     answer: type[T] | None = None
 
 
-class Answer(msgspec.Struct, frozen=True, kw_only=True):
+class RawResponse(msgspec.Struct, frozen=True, kw_only=True):
     """What came back."""
 
     status: int
@@ -64,18 +64,18 @@ def raw(value: Object) -> msgspec.Raw:
     return msgspec.Raw(value if isinstance(value, bytes) else msgspec.json.encode(value))
 
 
-def operation() -> str:
+def new_operation_id() -> str:
     """Return an id that no other change has."""
     return secrets.token_hex(OPERATION_BYTES)
 
 
-def filtering(
+def filter_call(
     pod: Object, nodes: Sequence[Object], *, keeps_dynamic: bool
-) -> Call[SimulationResult]:
+) -> ApiCall[SimulationResult]:
     """Return the call that asks which of these nodes take a pod."""
     body = {"Pod": raw(pod), "Nodes": {"items": [raw(each) for each in nodes]}}
-    said = f"?dynamicFields={calls.DynamicFields.KEEP}" if keeps_dynamic else ""
-    return Call(
+    said = f"?dynamicFields={requests.DynamicFields.KEEP}" if keeps_dynamic else ""
+    return ApiCall(
         method="POST",
         path=f"{FILTER}{said}",
         body=msgspec.json.encode(body),
@@ -83,35 +83,35 @@ def filtering(
     )
 
 
-def estimating(said: calls.Estimate) -> Call[answers.EstimateAnswer]:
+def estimate_call(said: requests.Estimate) -> ApiCall[responses.EstimateAnswer]:
     """Return the call that asks how many nodes pods need."""
     body = msgspec.json.encode(said)
-    return Call(method="POST", path=ESTIMATE, body=body, answer=answers.EstimateAnswer)
+    return ApiCall(method="POST", path=ESTIMATE, body=body, answer=responses.EstimateAnswer)
 
 
-def opening(said: calls.OpenSession) -> Call[answers.SessionAnswer]:
+def open_call(said: requests.OpenSession) -> ApiCall[responses.SessionAnswer]:
     """Return the call that opens a session."""
     body = msgspec.json.encode(said)
-    return Call(method="POST", path=SESSIONS, body=body, answer=answers.SessionAnswer)
+    return ApiCall(method="POST", path=SESSIONS, body=body, answer=responses.SessionAnswer)
 
 
-def of_session(name: str, verb: str, said: msgspec.Struct, answer: type[T]) -> Call[T]:
+def session_call(name: str, verb: str, said: msgspec.Struct, answer: type[T]) -> ApiCall[T]:
     """Return a call of a session."""
     path = f"{SESSIONS}/{name}:{verb}"
-    return Call(method="POST", path=path, body=msgspec.json.encode(said), answer=answer)
+    return ApiCall(method="POST", path=path, body=msgspec.json.encode(said), answer=answer)
 
 
-def looking(name: str) -> Call[answers.SessionContent]:
+def get_call(name: str) -> ApiCall[responses.SessionContent]:
     """Return the call that asks what is placed where."""
-    return Call(method="GET", path=f"{SESSIONS}/{name}", answer=answers.SessionContent)
+    return ApiCall(method="GET", path=f"{SESSIONS}/{name}", answer=responses.SessionContent)
 
 
-def closing(name: str) -> Call[None]:
+def close_call(name: str) -> ApiCall[None]:
     """Return the call that ends a session."""
-    return Call(method="DELETE", path=f"{SESSIONS}/{name}")
+    return ApiCall(method="DELETE", path=f"{SESSIONS}/{name}")
 
 
-def read(call: Call[T], answer: Answer) -> T:
+def decode_response(call: ApiCall[T], answer: RawResponse) -> T:
     """Return what was answered, or raise a SimulationFault."""
     if answer.status >= _BAD_REQUEST:
         raise _problem(answer)
@@ -120,27 +120,29 @@ def read(call: Call[T], answer: Answer) -> T:
     try:
         found = msgspec.json.decode(answer.body, type=call.answer)
     except msgspec.MsgspecError as fault:
-        raise errors.Unreachable(
+        raise errors.ServiceUnreachableError(
             f"{call.path}: what came is no answer ({fault}). Check that the address is the service's."
         ) from fault
     if isinstance(found, SimulationResult) and found.error:
-        raise _told(found.error, answer)
+        raise _filter_error(found.error, answer)
     return found
 
 
-def _problem(answer: Answer) -> errors.ProblemFault:
+def _problem(answer: RawResponse) -> errors.ProblemError:
     try:
-        problem = msgspec.json.decode(answer.body, type=answers.Problem)
+        problem = msgspec.json.decode(answer.body, type=responses.Problem)
     except msgspec.MsgspecError:
-        words = _words(answer)
-        problem = answers.Problem(type="about:blank", title="", status=answer.status, detail=words)
-    kind = _BY_STATUS.get(answer.status, errors.Invalid)
+        words = _error_text(answer)
+        problem = responses.Problem(
+            type="about:blank", title="", status=answer.status, detail=words
+        )
+    kind = _BY_STATUS.get(answer.status, errors.BadRequestError)
     if problem.type.endswith(_MOVED):
-        kind = errors.RevisionMoved
-    return kind(problem, _seconds(answer))
+        kind = errors.StaleRevisionError
+    return kind(problem, _retry_after_s(answer))
 
 
-def _words(answer: Answer) -> str:
+def _error_text(answer: RawResponse) -> str:
     """Return what is said of a filter call that is refused, or else the body as it is."""
     try:
         return msgspec.json.decode(answer.body, type=SimulationResult).error
@@ -148,12 +150,12 @@ def _words(answer: Answer) -> str:
         return answer.body.decode("utf-8", "replace").strip() or f"code {answer.status}"
 
 
-def _told(error: str, answer: Answer) -> errors.ProblemFault:
+def _filter_error(error: str, answer: RawResponse) -> errors.ProblemError:
     name, _, detail = error.partition(": ")
-    kind, status = _BY_CLASS.get(name, (errors.Invalid, 400))
-    problem = answers.Problem(type="about:blank", title=f"{name}.", status=status, detail=detail)
-    return kind(problem, _seconds(answer))
+    kind, status = _BY_CLASS.get(name, (errors.BadRequestError, 400))
+    problem = responses.Problem(type="about:blank", title=f"{name}.", status=status, detail=detail)
+    return kind(problem, _retry_after_s(answer))
 
 
-def _seconds(answer: Answer) -> float | None:
+def _retry_after_s(answer: RawResponse) -> float | None:
     return float(answer.retry_after) if answer.retry_after.isdecimal() else None

@@ -12,18 +12,18 @@ SimulationFault
 """
 
 from springtide.base.errors import SpringtideError
-from springtide.wire.simulation.answers import Problem
+from springtide.wire.simulation.responses import Problem
 
 
-class SimulationFault(SpringtideError):
+class SimulationClientError(SpringtideError):
     """A call was not answered."""
 
 
-class Unreachable(SimulationFault):
+class ServiceUnreachableError(SimulationClientError):
     """The service could not be spoken to."""
 
 
-class ProblemFault(SimulationFault):
+class ProblemError(SimulationClientError):
     """The service says why there is no answer."""
 
     def __init__(self, problem: Problem, retry_after_s: float | None = None) -> None:
@@ -32,25 +32,25 @@ class ProblemFault(SimulationFault):
         self.retry_after_s = retry_after_s
 
 
-class Denied(ProblemFault):
+class AccessDeniedError(ProblemError):
     """The client may not call."""
 
 
-class Overloaded(ProblemFault):
+class OverloadedError(ProblemError):
     """Too much is asked at once."""
 
 
-class TimedOut(ProblemFault):
+class DeadlineExceededError(ProblemError):
     """The answer took longer than it may."""
 
 
-class SessionGone(ProblemFault):
+class SessionGoneError(ProblemError):
     """There is no such session, or no longer."""
 
 
-class RevisionMoved(ProblemFault):
+class StaleRevisionError(ProblemError):
     """The session is at another revision, which the problem names."""
 
 
-class Invalid(ProblemFault):
+class BadRequestError(ProblemError):
     """The call cannot be read, or says what cannot be."""

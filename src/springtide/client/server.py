@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from springtide.edge.http import client_context
-from springtide.model.scheduler import ExtenderTLSConfig
+from springtide.model.scheduler_config import ExtenderTLSConfig
 
 
 class Server(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,15 +8,15 @@ from typing import Self, TypeVar
 
 import httpx2
 
-from springtide.client import calls, holding
-from springtide.client.calls import Answer, Call, Object
-from springtide.client.errors import SessionGone, Unreachable
-from springtide.client.holding import Held, Placing
+from springtide.client import calls, session_state
+from springtide.client.calls import ApiCall, Object, RawResponse
+from springtide.client.errors import ServiceUnreachableError, SessionGoneError
+from springtide.client.retry import AttemptResult, SendStep, retry_steps
 from springtide.client.server import Server
-from springtide.client.trying import Outcome, Send, trying
-from springtide.wire.simulation import answers
-from springtide.wire.simulation.calls import Copies, EstimateRules
-from springtide.wire.simulation.shapes import SimulationResult
+from springtide.client.session_state import ClientSessionState, PodOnNode
+from springtide.wire.simulation import responses
+from springtide.wire.simulation.api_schema import SimulationResult
+from springtide.wire.simulation.requests import Copies, EstimateRules
 
 T = TypeVar("T")
 
@@ -47,7 +47,7 @@ class Client:
         self, pod: Object, nodes: Sequence[Object], *, keeps_dynamic: bool = False
     ) -> SimulationResult:
         """Return which of these nodes take a pod, and why the others do not."""
-        return self.call(calls.filtering(pod, nodes, keeps_dynamic=keeps_dynamic))
+        return self.call(calls.filter_call(pod, nodes, keeps_dynamic=keeps_dynamic))
 
     def estimate(
         self,
@@ -56,10 +56,10 @@ class Client:
         *,
         nodes_max: int = 0,
         rules: EstimateRules = EstimateRules.ALL,
-    ) -> answers.EstimateAnswer:
+    ) -> responses.EstimateAnswer:
         """Return how many nodes of each template so many pods of each kind need."""
-        said = holding.estimate(templates, pods, nodes_max=nodes_max, rules=rules)
-        return self.call(calls.estimating(said))
+        said = session_state.estimate_request(templates, pods, nodes_max=nodes_max, rules=rules)
+        return self.call(calls.estimate_call(said))
 
     @contextmanager
     def session(
@@ -70,22 +70,22 @@ class Client:
         lease_s: float | None = None,
     ) -> Iterator["Session"]:
         """Open a session on nodes, and end it with the block."""
-        opened = self.call(calls.opening(holding.opening(nodes, copies, lease_s)))
+        opened = self.call(calls.open_call(session_state.open_request(nodes, copies, lease_s)))
         try:
-            yield Session(self, Held(opened))
+            yield Session(self, ClientSessionState(opened))
         finally:
-            with suppress(SessionGone):
-                self.call(calls.closing(opened.id))
+            with suppress(SessionGoneError):
+                self.call(calls.close_call(opened.id))
 
-    def call(self, call: Call[T]) -> T:
+    def call(self, call: ApiCall[T]) -> T:
         """Return what a call is answered, or raise a SimulationFault."""
         server = self._server
-        steps = trying(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
+        steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
         step = next(steps)
         while True:
             begun_s = time.monotonic()
-            outcome: Outcome = Unreachable("")
-            if isinstance(step, Send):
+            outcome: AttemptResult = ServiceUnreachableError("")
+            if isinstance(step, SendStep):
                 outcome = self._sent(call, step.timeout_s)
             else:
                 time.sleep(step.seconds)
@@ -95,7 +95,7 @@ class Client:
                 made: T = end.value
                 return made
 
-    def _sent(self, call: Call[T], timeout_s: float) -> Outcome:
+    def _sent(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
             came = self._http.request(
                 call.method,
@@ -108,14 +108,14 @@ class Client:
                 timeout=timeout_s,
             )
         except (httpx2.RequestError, OSError) as fault:
-            return unreachable(self._server, fault)
-        return answered(came)
+            return unreachable_error(self._server, fault)
+        return to_raw_response(came)
 
 
 class Session:
     """One what-if; it ends with the block that opened it."""
 
-    def __init__(self, client: Client, held: Held) -> None:
+    def __init__(self, client: Client, held: ClientSessionState) -> None:
         self._client = client
         self._held = held
 
@@ -135,19 +135,19 @@ class Session:
         nodes: Sequence[str] | None = None,
         *,
         allocations: bool = False,
-    ) -> tuple[answers.PodEvaluation, ...]:
+    ) -> tuple[responses.PodEvaluation, ...]:
         """Return which nodes take each pod by itself."""
         call = self._held.evaluation(pods, nodes, allocations=allocations)
         return self._client.call(call).evaluations
 
     def place(
-        self, pods: Sequence[Placing], *, all_or_nothing: bool = False
-    ) -> answers.PlaceAnswer:
+        self, pods: Sequence[PodOnNode], *, all_or_nothing: bool = False
+    ) -> responses.PlaceAnswer:
         """Place pods on nodes, one after the other."""
         call = self._held.placement(pods, all_or_nothing=all_or_nothing)
         return self._held.take(self._client.call(call))
 
-    def remove(self, uids: Sequence[str]) -> answers.RemoveAnswer:
+    def remove(self, uids: Sequence[str]) -> responses.RemoveAnswer:
         """Take pods away."""
         return self._held.take(self._client.call(self._held.removal(uids)))
 
@@ -155,7 +155,7 @@ class Session:
         """Add nodes."""
         self._held.take(self._client.call(self._held.growth(nodes, copies)))
 
-    def remove_nodes(self, names: Sequence[str]) -> answers.RemoveAnswer:
+    def remove_nodes(self, names: Sequence[str]) -> responses.RemoveAnswer:
         """Take nodes away with the pods on them."""
         return self._held.take(self._client.call(self._held.shrinking(names)))
 
@@ -174,26 +174,28 @@ class Session:
         """Keep what was done since the last fork."""
         self._step("commit")
 
-    def content(self) -> tuple[answers.NodeContent, ...]:
+    def content(self) -> tuple[responses.NodeContent, ...]:
         """Return what is placed where."""
-        return self._client.call(calls.looking(self.id)).content
+        return self._client.call(calls.get_call(self.id)).content
 
     def _step(self, verb: str) -> None:
         self._held.take(self._client.call(self._held.step(verb)))
 
 
-def answered(came: httpx2.Response) -> Answer:
+def to_raw_response(came: httpx2.Response) -> RawResponse:
     """Return what came back."""
-    return Answer(
+    return RawResponse(
         status=came.status_code,
         body=came.content,
         retry_after=came.headers.get("retry-after", ""),
     )
 
 
-def unreachable(server: Server, fault: Exception) -> Unreachable:
+def unreachable_error(server: Server, fault: Exception) -> ServiceUnreachableError:
     """Return that nothing came back."""
     words = str(fault) or type(fault).__name__
-    made = Unreachable(f"{server.url} did not answer: {words}. Check address and certificates.")
+    made = ServiceUnreachableError(
+        f"{server.url} did not answer: {words}. Check address and certificates."
+    )
     made.__cause__ = fault
     return made

@@ -42,7 +42,7 @@ def allow_open_files(wanted: int) -> int:
     return wanted
 
 
-class MachineCalendar:
+class MachineWallClock:
     """The time of day of the operating system."""
 
     def unix_s(self) -> float:
@@ -55,14 +55,14 @@ def utc_offset_s() -> int:
     return time.localtime().tm_gmtoff
 
 
-def secret(size: int) -> bytes:
+def random_bytes(size: int) -> bytes:
     """Return bytes that nobody can guess."""
     return os.urandom(size)
 
 
-def noise() -> int:
+def random_seed() -> int:
     """Return a number to seed chance with, where no run is to be repeated."""
-    return int.from_bytes(secret(8))
+    return int.from_bytes(random_bytes(8))
 
 
 class SeededRng:

@@ -16,7 +16,7 @@ _STATM: Final = Path("/proc/self/statm")
 _RESIDENT: Final = 1
 
 
-class Usage(Protocol):
+class ProcessUsage(Protocol):
     """Tells what was used so far; None where the system does not say it."""
 
     def processor_s(self) -> float | None:

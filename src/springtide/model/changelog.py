@@ -10,9 +10,9 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from springtide.model.columns import distinct
+from springtide.model.columns import sorted_unique
 
-SPARE: Final = 1024
+INITIAL_CAPACITY: Final = 1024
 """How many entries there is room for at first."""
 
 
@@ -22,7 +22,7 @@ class ChangeLog:
     __slots__ = ("_rows", "position", "start")
 
     def __init__(self) -> None:
-        self._rows: npt.NDArray[np.int32] = np.zeros(SPARE, np.int32)
+        self._rows: npt.NDArray[np.int32] = np.zeros(INITIAL_CAPACITY, np.int32)
         self.position = 0
         self.start = 0
 
@@ -48,11 +48,11 @@ class ChangeLog:
     def since(self, position: int) -> npt.NDArray[np.int32]:
         """Return the rows logged since this position, each once, ascending."""
         assert position >= self.start, "these entries are forgotten"
-        return distinct(self._rows[position - self.start : self.position - self.start])
+        return sorted_unique(self._rows[position - self.start : self.position - self.start])
 
     def forget(self, before: int) -> None:
         """Forget the entries before this position."""
         if before > self.start:
             kept = self._rows[before - self.start : self.position - self.start]
-            self._rows = np.concatenate([kept, np.zeros(SPARE, np.int32)])
+            self._rows = np.concatenate([kept, np.zeros(INITIAL_CAPACITY, np.int32)])
             self.start = before

@@ -10,7 +10,7 @@ from typing import Generic, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from springtide.base.names import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
+from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from springtide.model.resources import AmountList
 
 Int32 = npt.NDArray[np.int32]
@@ -62,7 +62,7 @@ class ResourceColumns:
         self.names: Interner[str] = Interner((PODS, CPU, MEMORY, EPHEMERAL_STORAGE))
         self.allocatable: Int64 = np.zeros((8, rows), np.int64)
         self.used: Int64 = np.zeros((8, rows), np.int64)
-        self._lists: dict[AmountList, _Listed] = {}
+        self._lists: dict[AmountList, _IndexedAmounts] = {}
 
     def index(self, name: str) -> int:
         """Return the resource's row in the matrices, adding one at first sight."""
@@ -78,8 +78,8 @@ class ResourceColumns:
 
     def grow(self, rows: int) -> None:
         """Make room for this many rows."""
-        self.allocatable = grown(self.allocatable, rows, axis=1)
-        self.used = grown(self.used, rows, axis=1)
+        self.allocatable = grow_array(self.allocatable, rows, axis=1)
+        self.used = grow_array(self.used, rows, axis=1)
 
     def set_row(self, row: int, allocatable: AmountList) -> None:
         """Give a row to a node: its allocatable amounts, nothing used."""
@@ -108,7 +108,7 @@ class ResourceColumns:
         counts = np.bincount(rows, minlength=self.used.shape[1])
         self.used[indices] += quantities[:, None] * counts
 
-    def _listed(self, amounts: AmountList) -> "_Listed":
+    def _listed(self, amounts: AmountList) -> "_IndexedAmounts":
         """Return a list of amounts by index, as arrays and as pairs, remembered: pods repeat them."""
         if len(self._lists) >= AMOUNT_LISTS_MAX:
             self._lists.clear()
@@ -119,14 +119,14 @@ class ResourceColumns:
         return listed
 
 
-_Listed = tuple[Int64, Int64, tuple[tuple[int, int], ...]]
+_IndexedAmounts = tuple[Int64, Int64, tuple[tuple[int, int], ...]]
 
 
 IntegerT = TypeVar("IntegerT", bound=np.integer)
 ArrayT = TypeVar("ArrayT", bound=npt.NDArray[np.generic])
 
 
-def grown(array: ArrayT, size: int, *, axis: int = 0) -> ArrayT:
+def grow_array(array: ArrayT, size: int, *, axis: int = 0) -> ArrayT:
     """Return the array with this length along an axis, new cells zero; never shorter."""
     if array.shape[axis] >= size:
         return array
@@ -137,7 +137,7 @@ def grown(array: ArrayT, size: int, *, axis: int = 0) -> ArrayT:
     return larger  # type: ignore[return-value]  # same dtype and rank as the argument
 
 
-def distinct(values: npt.NDArray[IntegerT]) -> npt.NDArray[IntegerT]:
+def sorted_unique(values: npt.NDArray[IntegerT]) -> npt.NDArray[IntegerT]:
     """Return the distinct values, ascending (`np.unique` would load masked arrays: 0.15 s)."""
     if len(values) < 2:  # noqa: PLR2004 - nothing to sort
         return values.copy()

@@ -72,19 +72,19 @@ class Inventory(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
     devices: tuple[Device, ...]
 
 
-def nameless(inventory: Inventory) -> Inventory:
+def without_device_ids(inventory: Inventory) -> Inventory:
     """Return the inventory with positions for device ids, so that equal devices are equal."""
     ids = {device.id: str(position) for position, device in enumerate(inventory.devices)}
-    devices = tuple(_renamed(device, ids) for device in inventory.devices)
+    devices = tuple(_with_new_id(device, ids) for device in inventory.devices)
     return Inventory(inventory.family, devices)
 
 
-def _renamed(device: Device, ids: dict[str, str]) -> Device:
+def _with_new_id(device: Device, ids: dict[str, str]) -> Device:
     links = tuple(sorted((ids[other], score) for other, score in device.links if other in ids))
     return replace(device, id=ids[device.id], links=links)
 
 
-class Share(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class DeviceShare(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """What one pod holds of one device, as the ledger counts it.
 
     `is_opaque` marks a share whose geometry is unknown (a MIG instance without a readable
@@ -99,7 +99,7 @@ class Share(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_opaque: bool = False
 
 
-class Use(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """What is in use of one device; `occupied` is sorted, `opaque` counts opaque shares."""
 
     slots: int = 0
@@ -108,9 +108,9 @@ class Use(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     occupied: tuple[MigPlacement, ...] = ()
     opaque: int = 0
 
-    def plus(self, share: Share) -> "Use":
+    def plus(self, share: DeviceShare) -> "DeviceUsage":
         """Return the use after this share was taken."""
-        return Use(
+        return DeviceUsage(
             slots=self.slots + share.slots,
             memory_mib=self.memory_mib + share.memory_mib,
             cores=self.cores + share.cores,
@@ -127,7 +127,7 @@ class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
     """
 
     inventory: Inventory
-    uses: tuple[Use, ...]
+    uses: tuple[DeviceUsage, ...]
     kind: Inventory | None = None
 
     @property
@@ -135,7 +135,7 @@ class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
         """Return the inventory to ask about what does not depend on ids."""
         return self.inventory if self.kind is None else self.kind
 
-    def plus(self, shares: tuple[Share, ...]) -> "DeviceView":
+    def plus(self, shares: tuple[DeviceShare, ...]) -> "DeviceView":
         """Return the view after these shares were taken."""
         uses = list(self.uses)
         for share in shares:
@@ -145,10 +145,10 @@ class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
 
 def empty_view(inventory: Inventory) -> DeviceView:
     """Return the view of a node that nobody uses yet."""
-    return DeviceView(inventory=inventory, uses=(Use(),) * len(inventory.devices))
+    return DeviceView(inventory=inventory, uses=(DeviceUsage(),) * len(inventory.devices))
 
 
-class Grant(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class DeviceGrant(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One device given to one container, in the words of the pod's annotation.
 
     `profile` names the shape that is cut out of the device: a MIG profile, an NPU's template.
@@ -170,7 +170,7 @@ class Allocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """
 
     family: str
-    containers: tuple[tuple[Grant, ...], ...]
+    containers: tuple[tuple[DeviceGrant, ...], ...]
     init_count: int = 0
     unclaimed: tuple[tuple[str, MigPlacement], ...] = ()
     sidecars: tuple[int, ...] = ()

@@ -8,9 +8,16 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from springtide.model.columns import Bool, Float32, Int32, Int64, Interner, grown
-from springtide.model.device import Device, DeviceView, Inventory, MigPlacement, Share, Use
-from springtide.model.device_load import load_of, loads_of, single
+from springtide.model.columns import Bool, Float32, Int32, Int64, Interner, grow_array
+from springtide.model.device import (
+    Device,
+    DeviceShare,
+    DeviceUsage,
+    DeviceView,
+    Inventory,
+    MigPlacement,
+)
+from springtide.model.device_load import node_load_score, node_load_scores, round_float32
 
 
 class DeviceColumns:
@@ -100,23 +107,23 @@ class DeviceColumns:
     def grow(self, rows: int) -> None:
         """Make room for this many rows."""
         old = len(self.inventory)
-        self.inventory = grown(self.inventory, rows, axis=0)
+        self.inventory = grow_array(self.inventory, rows, axis=0)
         self.inventory[old:] = -1
-        self.count = grown(self.count, rows, axis=0)
-        self.kind = grown(self.kind, rows, axis=0)
+        self.count = grow_array(self.count, rows, axis=0)
+        self.kind = grow_array(self.kind, rows, axis=0)
         self.kind[old:] = -1
-        self.used = grown(self.used, rows, axis=1)
-        self.used_sums = grown(self.used_sums, rows, axis=1)
-        self.load = grown(self.load, rows)
-        self.repeats = grown(self.repeats, rows, axis=0)
+        self.used = grow_array(self.used, rows, axis=1)
+        self.used_sums = grow_array(self.used_sums, rows, axis=1)
+        self.load = grow_array(self.load, rows)
+        self.repeats = grow_array(self.repeats, rows, axis=0)
         for name in self._CELLS:
-            setattr(self, name, grown(getattr(self, name), rows, axis=0))
+            setattr(self, name, grow_array(getattr(self, name), rows, axis=0))
 
     def widen(self, width: int) -> None:
         """Make room for nodes with this many devices."""
-        self.used = grown(self.used, width, axis=2)
+        self.used = grow_array(self.used, width, axis=2)
         for name in self._CELLS:
-            setattr(self, name, grown(getattr(self, name), width, axis=1))
+            setattr(self, name, grow_array(getattr(self, name), width, axis=1))
 
     def set_row(self, row: int, inventory: Inventory | None) -> None:
         """Give a row to a node's inventory: nothing used, nothing closed."""
@@ -168,17 +175,17 @@ class DeviceColumns:
 
     def _kind_of(self, inventory: Inventory) -> int:
         """Return the code of the inventory's kind, giving it one at first sight."""
-        key = tuple([_but_for_ids(device) for device in inventory.devices])
+        key = tuple([_key_without_id(device) for device in inventory.devices])
         code = self._kind_codes.get(key)
         if code is None:
             code = self._kind_codes[key] = len(self.kinds)
             self.kinds.append(inventory)
             self._totals.append(_totals(inventory.devices))
-            self.kind_totals = grown(self.kind_totals, code + 1, axis=1)
+            self.kind_totals = grow_array(self.kind_totals, code + 1, axis=1)
             self.kind_totals[:, code] = self._totals[code]
         return code
 
-    def take(self, row: int, shares: Sequence[Share], *, sign: int = 1) -> None:
+    def take(self, row: int, shares: Sequence[DeviceShare], *, sign: int = 1) -> None:
         """Count the shares as used (sign 1) or free them again (sign -1)."""
         used, sums = self.used, self.used_sums
         for share in shares:
@@ -194,14 +201,14 @@ class DeviceColumns:
                 used[3, row, position] += sign
             if share.occupied:
                 self._occupy((row, position), share.occupied, sign)
-        self.load[row] = load_of(sums[:, row].tolist(), self._totals[self.kind[row]])
+        self.load[row] = node_load_score(sums[:, row].tolist(), self._totals[self.kind[row]])
 
     def weigh(self, rows: Int64) -> None:
         """Work out anew how loaded these rows are, all of which have devices."""
         totals = self.kind_totals.take(self.kind.take(rows), axis=1)
-        self.load[rows] = loads_of(self.used_sums.take(rows, axis=1), totals)
+        self.load[rows] = node_load_scores(self.used_sums.take(rows, axis=1), totals)
 
-    def take_all(self, taken: Sequence[tuple[int, Share]]) -> None:
+    def take_all(self, taken: Sequence[tuple[int, DeviceShare]]) -> None:
         """Count many shares, each with its row, as used."""
         rows = np.array([row for row, _ in taken], np.intp)
         positions = np.array([share.position for _, share in taken], np.intp)
@@ -246,7 +253,7 @@ class DeviceColumns:
         if self.occupied:
             occupied = [self.occupied.get((row, position), ()) for position in range(count)]
         uses = [
-            Use(slots=slot, memory_mib=mib, cores=core, occupied=placements, opaque=hidden)
+            DeviceUsage(slots=slot, memory_mib=mib, cores=core, occupied=placements, opaque=hidden)
             for slot, mib, core, placements, hidden in zip(
                 slots, memory, cores, occupied, opaque, strict=True
             )
@@ -254,7 +261,7 @@ class DeviceColumns:
         return DeviceView(inventory=inventory, uses=tuple(uses), kind=self.kinds[self.kind[row]])
 
 
-def _but_for_ids(device: Device) -> tuple[object, ...]:
+def _key_without_id(device: Device) -> tuple[object, ...]:
     """Return what a device is to an ask that does not name devices; links are read by id only."""
     return (
         device.index, device.slots, device.memory_mib, device.cores, device.type, device.numa,
@@ -268,7 +275,7 @@ def _totals(devices: Sequence[Device]) -> tuple[float, float, float]:
     slots = sum(each.slots for each in devices)
     if not (memory and cores and slots):
         return np.inf, np.inf, np.inf
-    return single(memory), single(cores), single(slots)
+    return round_float32(memory), round_float32(cores), round_float32(slots)
 
 
 def _cells(rows: int) -> Int32:

@@ -12,33 +12,35 @@ import numpy as np
 
 from springtide.model.columns import Float32, Int64
 
-Three = tuple[float, float, float]
+Triple = tuple[float, float, float]
 
 SCALE: Final = 10.0
 _SINGLE: Final = Struct("f")
 _THREE: Final = Struct("3f")
 
 
-def single(value: float) -> float:
+def round_float32(value: float) -> float:
     """Return the value rounded to single precision."""
     rounded: float = _SINGLE.unpack(_SINGLE.pack(value))[0]
     return rounded
 
 
-def singles(first: float, second: float, third: float) -> Three:
+def round_float32_triple(first: float, second: float, third: float) -> Triple:
     """Return three values rounded to single precision, in a third of the time of one by one."""
-    rounded: Three = _THREE.unpack(_THREE.pack(first, second, third))
+    rounded: Triple = _THREE.unpack(_THREE.pack(first, second, third))
     return rounded
 
 
-def load_of(used: Three, total: Three) -> float:
+def node_load_score(used: Triple, total: Triple) -> float:
     """Return the load of one node from memory, cores and slots; infinite totals make it 0."""
-    memory, cores, slots = singles(*used)
-    memory, cores, slots = singles(memory / total[0], cores / total[1], slots / total[2])
-    return single(SCALE * single(single(slots + cores) + memory))
+    memory, cores, slots = round_float32_triple(*used)
+    memory, cores, slots = round_float32_triple(
+        memory / total[0], cores / total[1], slots / total[2]
+    )
+    return round_float32(SCALE * round_float32(round_float32(slots + cores) + memory))
 
 
-def loads_of(used: Int64, total: Float32) -> Float32:
+def node_load_scores(used: Int64, total: Float32) -> Float32:
     """Return the loads of n nodes from memory, cores and slots [3, n] as `load_of` does."""
     memory, cores, slots = used.astype(np.float32) / total
     loads: Float32 = slots + cores

@@ -37,7 +37,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     kind: str = "PodGroup"
 
 
-class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class GangTask(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One task of a gang: how many of its pods must run, and how many have their places already."""
 
     name: str
@@ -45,7 +45,7 @@ class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     standing: int = 0
 
 
-class Member(msgspec.Struct, frozen=True):
+class GangMember(msgspec.Struct, frozen=True):
     """A pod of a gang that waits for a node, with the name of its task, empty if it has none."""
 
     pod: Pod
@@ -63,9 +63,9 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
     namespace: str
     name: str
     minimum: int
-    tasks: tuple[Task, ...] = ()
+    tasks: tuple[GangTask, ...] = ()
     standing: int = 0
-    waiting: tuple[Member, ...] = ()
+    waiting: tuple[GangMember, ...] = ()
     apart: int = 0
 
     @property

@@ -18,31 +18,24 @@ import numpy.typing as npt
 
 from springtide.base.taints import Taint
 from springtide.model.changelog import ChangeLog
-from springtide.model.columns import (
-    Bool,
-    Int32,
-    Int64,
-    Interner,
-    ResourceColumns,
-    grown,
-)
-from springtide.model.device import DeviceView, Inventory, Share
+from springtide.model.claim_usage import HeldClaims
+from springtide.model.columns import Bool, Int32, Int64, Interner, ResourceColumns, grow_array
+from springtide.model.device import DeviceShare, DeviceView, Inventory
 from springtide.model.device_columns import DeviceColumns
-from springtide.model.device_usage import HeldClaims
-from springtide.model.node import HOSTNAME_LABEL, Image, Node
+from springtide.model.node import HOSTNAME_LABEL, Node, NodeImage
 from springtide.model.pod import HostPort
-from springtide.model.presence import Presence, Presences
-from springtide.model.quotas import Quotas
+from springtide.model.pod_label_index import IndexedPod, PodLabelIndex
+from springtide.model.quotas import QuotaTracker
 from springtide.model.resource_claims import HeldClaim
 from springtide.model.resources import AmountList, amount_list
 from springtide.model.volumes import DiskVolume
 
-FIRST_ROWS = 64
+INITIAL_ROWS = 64
 
-NOBODY: Final = Node(name="")
+VACANT_NODE: Final = Node(name="")
 """The node of a vacant row: it has room for nothing."""
 
-Unstated = tuple[int, int]
+ScoringDefaults = tuple[int, int]
 """Thousandths of a core, and bytes."""
 
 
@@ -60,12 +53,12 @@ class Holding(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     row: int
     amounts: tuple[tuple[str, int], ...] = ()
     ports: tuple[HostPort, ...] = ()
-    shares: tuple[tuple[str, tuple[Share, ...]], ...] = ()
+    shares: tuple[tuple[str, tuple[DeviceShare, ...]], ...] = ()
     claims: tuple[str, ...] = ()
     disks: tuple[DiskVolume, ...] = ()
-    presence: Presence | None = None
+    presence: IndexedPod | None = None
     device_claims: tuple[HeldClaim, ...] = ()
-    unstated: Unstated | None = None
+    unstated: ScoringDefaults | None = None
     namespace: str = ""
     charges: AmountList = ()
 
@@ -95,19 +88,19 @@ class Ledger:
         self.names: list[str] = []
         self.nodes: list[Node] = []
         self.hostnames: list[str | None] = []
-        self.born: Int64 = np.zeros(FIRST_ROWS, np.int64)
+        self.born: Int64 = np.zeros(INITIAL_ROWS, np.int64)
         self.last_born = 0
-        self.unschedulable: Bool = np.zeros(FIRST_ROWS, np.bool_)
-        self.taintset: Int32 = np.zeros(FIRST_ROWS, np.int32)
-        self.labelset: Int32 = np.zeros(FIRST_ROWS, np.int32)
-        self.imageset: Int32 = np.zeros(FIRST_ROWS, np.int32)
-        self.unstated: Int64 = np.zeros((2, FIRST_ROWS), np.int64)
-        self.hostname: Int32 = np.zeros(FIRST_ROWS, np.int32)
+        self.unschedulable: Bool = np.zeros(INITIAL_ROWS, np.bool_)
+        self.taintset: Int32 = np.zeros(INITIAL_ROWS, np.int32)
+        self.labelset: Int32 = np.zeros(INITIAL_ROWS, np.int32)
+        self.imageset: Int32 = np.zeros(INITIAL_ROWS, np.int32)
+        self.unstated: Int64 = np.zeros((2, INITIAL_ROWS), np.int64)
+        self.hostname: Int32 = np.zeros(INITIAL_ROWS, np.int32)
         self.known_hostnames: Interner[str | None] = Interner((None,))
         self.taintsets: Interner[tuple[Taint, ...]] = Interner()
         self.labelsets: Interner[tuple[tuple[str, str], ...]] = Interner()
-        self.imagesets: Interner[tuple[Image, ...]] = Interner()
-        self.resources = ResourceColumns(FIRST_ROWS)
+        self.imagesets: Interner[tuple[NodeImage, ...]] = Interner()
+        self.resources = ResourceColumns(INITIAL_ROWS)
         self.devices: dict[str, DeviceColumns] = {}
         self.ports: dict[int, dict[HostPort, int]] = {}
         self.claims: dict[int, dict[str, int]] = {}
@@ -116,9 +109,9 @@ class Ledger:
         self.holdings: dict[str, Holding] = {}
         self.namespaces: Mapping[str, Mapping[str, str]] = {}
         self.hami_nodes: Mapping[str, frozenset[str]] = {}
-        self.presences = Presences(FIRST_ROWS)
+        self.presences = PodLabelIndex(INITIAL_ROWS)
         self.held_claims = HeldClaims()
-        self.quotas = Quotas()
+        self.quotas = QuotaTracker()
         self.changes = ChangeLog()
         self._namesakes: dict[int, int] = {}
 
@@ -133,7 +126,7 @@ class Ledger:
         """
         row = self._new_row()
         self.names.append("")
-        self.nodes.append(NOBODY)
+        self.nodes.append(VACANT_NODE)
         self.hostnames.append(None)
         self._seat(row, node, inventories or {}, name=name)
         return row
@@ -158,8 +151,8 @@ class Ledger:
         """Take a row's node away, and leave the row for another one; nothing may be held on it."""
         assert row not in self.vacant, "the row has no node"
         self._unseat(row)
-        self._seat(row, NOBODY, {})
-        del self.rows[NOBODY.name]
+        self._seat(row, VACANT_NODE, {})
+        del self.rows[VACANT_NODE.name]
         self.vacant.add(row)
 
     def given_name(self, row: int) -> str:
@@ -259,8 +252,8 @@ class Ledger:
     def hold_all(self, holdings: Sequence[Holding]) -> None:
         """Record many holdings at once, as `hold` does one by one."""
         by_amounts: dict[AmountList, list[int]] = {}
-        shares: dict[str, list[tuple[int, Share]]] = {}
-        unstated: dict[Unstated, list[int]] = {}
+        shares: dict[str, list[tuple[int, DeviceShare]]] = {}
+        unstated: dict[ScoringDefaults, list[int]] = {}
         for holding in holdings:
             assert holding.uid not in self.holdings, holding.uid
             self.holdings[holding.uid] = holding
@@ -338,13 +331,13 @@ class Ledger:
         row = self.count
         if row == len(self.born):
             rows = 2 * row
-            self.born = grown(self.born, rows)
-            self.unschedulable = grown(self.unschedulable, rows)
-            self.taintset = grown(self.taintset, rows)
-            self.labelset = grown(self.labelset, rows)
-            self.imageset = grown(self.imageset, rows)
-            self.unstated = grown(self.unstated, rows, axis=1)
-            self.hostname = grown(self.hostname, rows)
+            self.born = grow_array(self.born, rows)
+            self.unschedulable = grow_array(self.unschedulable, rows)
+            self.taintset = grow_array(self.taintset, rows)
+            self.labelset = grow_array(self.labelset, rows)
+            self.imageset = grow_array(self.imageset, rows)
+            self.unstated = grow_array(self.unstated, rows, axis=1)
+            self.hostname = grow_array(self.hostname, rows)
             self.presences.grow(rows)
             self.resources.grow(rows)
             for columns in self.devices.values():

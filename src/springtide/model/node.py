@@ -5,13 +5,13 @@ from collections.abc import Mapping
 import msgspec
 
 from springtide.base.taints import Taint
-from springtide.model.device_slices import ResourceSlice
+from springtide.model.resource_slices import ResourceSlice
 from springtide.model.resources import Resources
 
 HOSTNAME_LABEL = "kubernetes.io/hostname"
 
 
-class Image(msgspec.Struct, frozen=True, gc=False):
+class NodeImage(msgspec.Struct, frozen=True, gc=False):
     """A container image that a node has, under all of its names."""
 
     names: tuple[str, ...]
@@ -41,7 +41,7 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     created: str = ""
     declared_features: frozenset[str] = frozenset()
     device_slices: tuple[ResourceSlice, ...] = ()
-    images: tuple[Image, ...] = ()
+    images: tuple[NodeImage, ...] = ()
 
     @property
     def is_ready(self) -> bool:

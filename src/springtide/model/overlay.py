@@ -33,7 +33,7 @@ class _Released(msgspec.Struct, frozen=True):
     holding: Holding
 
 
-class _Renewed(msgspec.Struct, frozen=True, kw_only=True):
+class _Replaced(msgspec.Struct, frozen=True, kw_only=True):
     """A row got another node, or lost it; this is what it had, no node where it was vacant."""
 
     row: int
@@ -43,7 +43,7 @@ class _Renewed(msgspec.Struct, frozen=True, kw_only=True):
     closed: tuple[tuple[str, Mapping[str, str]], ...]
 
 
-_Entry = _Added | _Held | _Released | _Renewed
+_JournalEntry = _Added | _Held | _Released | _Replaced
 
 
 class Overlay:
@@ -51,7 +51,7 @@ class Overlay:
 
     def __init__(self, ledger: Ledger) -> None:
         self.ledger = ledger
-        self._journal: list[_Entry] = []
+        self._journal: list[_JournalEntry] = []
         self._marks: list[int] = []
 
     @property
@@ -124,9 +124,9 @@ class Overlay:
         self._record(_Released(holding))
         return holding
 
-    def _seated(self, row: int) -> _Renewed:
+    def _seated(self, row: int) -> _Replaced:
         ledger = self.ledger
-        return _Renewed(
+        return _Replaced(
             row=row,
             node=None if row in ledger.vacant else ledger.nodes[row],
             name=ledger.given_name(row),
@@ -138,7 +138,7 @@ class Overlay:
             ),
         )
 
-    def _reseat(self, before: _Renewed) -> None:
+    def _reseat(self, before: _Replaced) -> None:
         ledger, row = self.ledger, before.row
         if before.node is None:
             ledger.vacate(row)
@@ -148,11 +148,11 @@ class Overlay:
             for uid, why in whys.items():
                 ledger.close(row, family, uid, why)
 
-    def _record(self, entry: _Entry) -> None:
+    def _record(self, entry: _JournalEntry) -> None:
         if self._marks:
             self._journal.append(entry)
 
-    def _undo(self, entry: _Entry) -> None:
+    def _undo(self, entry: _JournalEntry) -> None:
         match entry:
             case _Added():
                 self.ledger.drop_last_node()
@@ -160,7 +160,7 @@ class Overlay:
                 self.ledger.release(uid)
             case _Released(holding=holding):
                 self.ledger.hold(holding)
-            case _Renewed():
+            case _Replaced():
                 self._reseat(entry)
             case _:
                 assert_never(entry)

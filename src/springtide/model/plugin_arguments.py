@@ -4,12 +4,25 @@ Every field may be left out: what that means is filled in when a configuration i
 record of a read configuration is complete. None is a field that stays unset.
 """
 
-from typing import TypeAlias
+from typing import Annotated, TypeAlias
 
 import msgspec
 
+from springtide.base.durations import format_duration
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm
-from springtide.model.scheduler_values import Duration, Int32, Int64
+
+Int32: TypeAlias = Annotated[int, msgspec.Meta(ge=-(2**31), le=2**31 - 1)]
+Int64: TypeAlias = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
+
+
+class Duration(msgspec.Struct, frozen=True, order=True, gc=False):
+    """A span of time, written as `1m30s`."""
+
+    nanoseconds: int = 0
+
+    def __str__(self) -> str:
+        """Return the span as the configuration writes it."""
+        return format_duration(self.nanoseconds)
 
 
 class ResourceSpec(msgspec.Struct, frozen=True, rename="camel"):
@@ -54,7 +67,7 @@ class NodeResourcesBalancedAllocationArgs(msgspec.Struct, frozen=True, rename="c
     resources: tuple[ResourceSpec, ...] = ()
 
 
-class Requirement(msgspec.Struct, frozen=True, rename="camel"):
+class NodeRequirementConfig(msgspec.Struct, frozen=True, rename="camel"):
     """A condition on a node label or field, as written."""
 
     key: str = ""
@@ -62,11 +75,11 @@ class Requirement(msgspec.Struct, frozen=True, rename="camel"):
     values: tuple[str, ...] | None = None
 
 
-class Term(msgspec.Struct, frozen=True, rename="camel"):
+class NodeTermConfig(msgspec.Struct, frozen=True, rename="camel"):
     """A node selector term, as written."""
 
-    match_expressions: tuple[Requirement, ...] = ()
-    match_fields: tuple[Requirement, ...] = ()
+    match_expressions: tuple[NodeRequirementConfig, ...] = ()
+    match_fields: tuple[NodeRequirementConfig, ...] = ()
 
     @property
     def is_empty(self) -> bool:
@@ -85,14 +98,14 @@ class Term(msgspec.Struct, frozen=True, rename="camel"):
 class NodeSelector(msgspec.Struct, frozen=True, rename="camel"):
     """Terms of which a node must meet one."""
 
-    node_selector_terms: tuple[Term, ...] = ()
+    node_selector_terms: tuple[NodeTermConfig, ...] = ()
 
 
 class PreferredTerm(msgspec.Struct, frozen=True, rename="camel"):
     """A term that speaks for the nodes that meet it."""
 
     weight: Int32 = 0
-    preference: Term = Term()
+    preference: NodeTermConfig = NodeTermConfig()
 
 
 class AddedAffinity(msgspec.Struct, frozen=True, rename="camel"):
@@ -132,7 +145,7 @@ class LabelSelector(msgspec.Struct, frozen=True, rename="camel"):
     match_expressions: tuple[SelectorRequirement, ...] = ()
 
 
-class SpreadConstraint(msgspec.Struct, frozen=True, rename="camel"):
+class DefaultSpreadConstraint(msgspec.Struct, frozen=True, rename="camel"):
     """A topology spread constraint for pods without one of their own."""
 
     max_skew: Int32 = 0
@@ -148,7 +161,7 @@ class SpreadConstraint(msgspec.Struct, frozen=True, rename="camel"):
 class PodTopologySpreadArgs(msgspec.Struct, frozen=True, rename="camel"):
     """Constraints for pods without their own: the built-in ones (`System`) or a `List`."""
 
-    default_constraints: tuple[SpreadConstraint, ...] = ()
+    default_constraints: tuple[DefaultSpreadConstraint, ...] = ()
     defaulting_type: str = ""
 
 
@@ -180,7 +193,7 @@ class DynamicResourcesArgs(msgspec.Struct, frozen=True, rename="camel"):
     binding_timeout: Duration | None = None
 
 
-Arguments: TypeAlias = (
+PluginArguments: TypeAlias = (
     NodeResourcesFitArgs
     | NodeResourcesBalancedAllocationArgs
     | NodeAffinityArgs
@@ -192,7 +205,7 @@ Arguments: TypeAlias = (
 )
 
 
-def _requirements(read: tuple[Requirement, ...]) -> tuple[NodeSelectorRequirement, ...]:
+def _requirements(read: tuple[NodeRequirementConfig, ...]) -> tuple[NodeSelectorRequirement, ...]:
     return tuple(
         NodeSelectorRequirement(key=each.key, operator=each.operator, values=each.values or ())
         for each in read

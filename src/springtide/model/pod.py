@@ -11,8 +11,8 @@ import msgspec
 
 from springtide.base.selectors import NodeSelectorTerm
 from springtide.base.taints import Toleration
-from springtide.model.neighbours import ALONE, Neighbours
-from springtide.model.preferences import INDIFFERENT, Preferences
+from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS, InterPodConstraints
+from springtide.model.preferences import NO_PREFERENCES, Preferences
 from springtide.model.resources import Resources
 from springtide.model.volumes import Volume
 
@@ -70,7 +70,7 @@ class PodSpec(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fal
     scheduling_gates: tuple[str, ...] = ()
     volumes: tuple[Volume, ...] = ()
     required_features: tuple[str, ...] = ()
-    neighbours: Neighbours = ALONE
+    neighbours: InterPodConstraints = NO_INTER_POD_CONSTRAINTS
     device_claims: tuple[PodClaim, ...] = ()
     fields: tuple[str, ...] = ()
 
@@ -91,7 +91,7 @@ class ContainerResize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     actuated: Resources | None = None
 
 
-class Resize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class PodResize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """In-place resize as far as the pod's status tells (KEP-1287, pod level: KEP-5419)."""
 
     containers: tuple[ContainerResize, ...] = ()
@@ -141,10 +141,10 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_terminating: bool = False
     is_preempted: bool = False
     is_init_done: bool = False
-    resize: Resize | None = None
+    resize: PodResize | None = None
     made_claims: tuple[tuple[str, str], ...] = ()
     gang_links: tuple[GangLink, ...] = ()
-    preferences: Preferences = INDIFFERENT
+    preferences: Preferences = NO_PREFERENCES
     # Read by the scopes of a ResourceQuota.
     priority_class: str = ""
     has_deadline: bool = False

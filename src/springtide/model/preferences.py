@@ -7,7 +7,7 @@ every rule that excludes. Only scores read them, so a reader of objects may leav
 import msgspec
 
 from springtide.base.selectors import NodeSelectorTerm
-from springtide.model.neighbours import AffinityTerm
+from springtide.model.pod_affinity import AffinityTerm
 
 
 class PreferredNodes(msgspec.Struct, frozen=True):
@@ -33,5 +33,5 @@ class Preferences(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     images: tuple[str, ...] = ()
 
 
-INDIFFERENT = Preferences()
+NO_PREFERENCES = Preferences()
 """What is known of a pod whose preferences were not read."""

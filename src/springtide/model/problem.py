@@ -3,7 +3,7 @@
 import msgspec
 
 
-class Problem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One thing in the input that could not be used.
 
     `object` is `Kind/namespace/name` as far as they are known, or `items[3]`; `field` is the path

@@ -14,13 +14,13 @@ import msgspec
 
 from springtide.model.resources import AmountList, Resources
 
-LIMITS: Final = "limits."
+LIMITS_PREFIX: Final = "limits."
 """What a quota puts before the name of a resource."""
 
-Limits = Mapping[str, Mapping[str, int]]
+NamespaceLimits = Mapping[str, Mapping[str, int]]
 """Limits by namespace and resource."""
 
-UNLIMITED: Final[Limits] = MappingProxyType({})
+UNLIMITED: Final[NamespaceLimits] = MappingProxyType({})
 
 
 class QuotaScope(msgspec.Struct, frozen=True, rename="camel"):
@@ -51,7 +51,7 @@ class NamespaceQuota(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.namespace}/{self.name}"
 
 
-class Quotas:
+class QuotaTracker:
     """The limits of every namespace that has any, and what its pods hold.
 
     Pods on nodes that are not known count too (`stand`); as no row holds them, whoever counts them
@@ -60,7 +60,7 @@ class Quotas:
 
     __slots__ = ("_standing", "_used", "limits")
 
-    def __init__(self, limits: Limits = UNLIMITED) -> None:
+    def __init__(self, limits: NamespaceLimits = UNLIMITED) -> None:
         self.limits = limits
         self._used: dict[str, dict[str, int]] = {}
         self._standing: Counter[tuple[str, AmountList]] = Counter()
@@ -98,9 +98,9 @@ class Quotas:
             self._standing[namespace, charges] = left
         self.count(namespace, charges, sign=-1)
 
-    def unheld(self) -> "Quotas":
+    def unheld(self) -> "QuotaTracker":
         """Return the quotas as they are without any pod on a known node."""
-        fresh = Quotas(self.limits)
+        fresh = QuotaTracker(self.limits)
         for namespace, charges in self._standing.elements():
             fresh.stand(namespace, charges)
         return fresh

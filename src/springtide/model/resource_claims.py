@@ -12,14 +12,14 @@ import msgspec
 
 from springtide.base.selectors import NodeSelectorTerm
 from springtide.base.taints import Toleration
-from springtide.model.device_slices import DeviceClass, Quantities, ResourceSlice, TaintRule
 from springtide.model.pod import Owner
+from springtide.model.resource_slices import DeviceClass, Quantities, ResourceSlice, TaintRule
 
 EXACT_COUNT: Final = "ExactCount"
 ALL: Final = "All"
 
 
-class DeviceRequest(msgspec.Struct, frozen=True, kw_only=True):
+class ClaimDeviceRequest(msgspec.Struct, frozen=True, kw_only=True):
     """Devices of one class: `count` of them, or with the mode `All` every one.
 
     With `admin_access` devices count as free that others use. `capacity` is what is asked of each.
@@ -35,20 +35,20 @@ class DeviceRequest(msgspec.Struct, frozen=True, kw_only=True):
     capacity: Quantities = ()
 
 
-class Exactly(msgspec.Struct, frozen=True):
+class ExactRequest(msgspec.Struct, frozen=True):
     """A request that has one form."""
 
-    request: DeviceRequest
+    request: ClaimDeviceRequest
 
 
-class FirstAvailable(msgspec.Struct, frozen=True):
+class FirstAvailableRequest(msgspec.Struct, frozen=True):
     """A request that is met by the first of its alternatives that can be met."""
 
     name: str
-    alternatives: tuple[DeviceRequest, ...]
+    alternatives: tuple[ClaimDeviceRequest, ...]
 
 
-ClaimRequest: TypeAlias = Exactly | FirstAvailable
+ClaimRequest: TypeAlias = ExactRequest | FirstAvailableRequest
 
 
 class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,7 +63,7 @@ class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True):
     requests: tuple[str, ...] = ()
 
 
-class DeviceUse(msgspec.Struct, frozen=True, kw_only=True):
+class ClaimedDevice(msgspec.Struct, frozen=True, kw_only=True):
     """One device that a claim was given, for a request.
 
     A device that allows it is used several times, each time up to `consumed` (None: all of it).
@@ -80,7 +80,7 @@ class DeviceUse(msgspec.Struct, frozen=True, kw_only=True):
 class ClaimAllocation(msgspec.Struct, frozen=True):
     """What a claim was given; `terms` select the nodes that can use it, None is any node."""
 
-    devices: tuple[DeviceUse, ...] = ()
+    devices: tuple[ClaimedDevice, ...] = ()
     terms: tuple[NodeSelectorTerm, ...] | None = None
 
 
@@ -132,7 +132,7 @@ class ClaimTemplate(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.namespace}/{self.name}"
 
 
-class DeviceObjects(msgspec.Struct, frozen=True, kw_only=True):
+class DraObjects(msgspec.Struct, frozen=True, kw_only=True):
     """All device objects, in the order of the input.
 
     Claims and templates are by `namespace/name`, classes, slices and taint rules by name.

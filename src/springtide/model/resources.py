@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
-from springtide.base.names import CPU
 from springtide.base.quantity import Quantity
+from springtide.base.resource_names import CPU
 
 Resources = tuple[tuple[str, Quantity], ...]
 """Sorted by name, so that equal resource lists are equal tuples."""

@@ -3,7 +3,7 @@
 import msgspec
 
 
-class Scale(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class WorkloadScale(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """What the scale of a workload says; pods that are about to end are still counted in `current`."""
 
     wanted: int

@@ -15,7 +15,7 @@ READ_WRITE_ONCE_POD = "ReadWriteOncePod"
 WAIT_FOR_FIRST_CONSUMER = "WaitForFirstConsumer"
 
 
-class Claim(msgspec.Struct, frozen=True, kw_only=True):
+class VolumeClaim(msgspec.Struct, frozen=True, kw_only=True):
     """A PersistentVolumeClaim. `is_bound` says that binding is complete.
 
     `volume` is the volume's name, empty while there is none; `selected_node` is None unless a
@@ -116,10 +116,10 @@ class Attachment(msgspec.Struct, frozen=True):
     volume: str
 
 
-class Storage(msgspec.Struct, frozen=True, kw_only=True):
+class StorageObjects(msgspec.Struct, frozen=True, kw_only=True):
     """All storage objects, by name; claims by `namespace/name`, attached volumes by node."""
 
-    claims: Mapping[str, Claim] = {}
+    claims: Mapping[str, VolumeClaim] = {}
     volumes: Mapping[str, PersistentVolume] = {}
     classes: Mapping[str, StorageClass] = {}
     csi_nodes: Mapping[str, CsiNode] = {}

@@ -8,10 +8,10 @@ from typing import Final
 
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
 
-from springtide.edge.serving import Asked, Check, Reply, Route, probe
+from springtide.edge.serving import HealthCheck, HttpRequest, HttpResponse, Route, probe_response
 from springtide.wire.openapi import Endpoint
 
-Checks = Callable[[], Iterable[Check]]
+Checks = Callable[[], Iterable[HealthCheck]]
 
 _PROBES: Final = tuple(
     Endpoint(method="GET", path=path, summary="Health probe", replies={}, is_public=True)
@@ -29,18 +29,18 @@ class ReadinessChecks:
         self._checks = checks
         self.is_shutting_down = False
 
-    def __call__(self) -> tuple[Check, ...]:
+    def __call__(self) -> tuple[HealthCheck, ...]:
         """Run the checks."""
         reason = "the process is shutting down" if self.is_shutting_down else ""
-        return (*self._checks(), Check(name="shutdown", why=reason))
+        return (*self._checks(), HealthCheck(name="shutdown", why=reason))
 
 
 def probe_routes(readiness: Checks, endpoints: Iterable[Endpoint] = _PROBES) -> tuple[Route, ...]:
     """Return the probe routes. `/readyz` runs the checks; the liveness probes always pass."""
 
-    async def handle(request: Asked) -> Reply:
+    async def handle(request: HttpRequest) -> HttpResponse:
         checks = readiness() if request.path == "/readyz" else ()
-        return probe((Check(name="ping"), *checks), request.path[1:], request)
+        return probe_response((HealthCheck(name="ping"), *checks), request.path[1:], request)
 
     return tuple(Route(endpoint=endpoint, answer=handle) for endpoint in endpoints)
 
@@ -48,12 +48,12 @@ def probe_routes(readiness: Checks, endpoints: Iterable[Endpoint] = _PROBES) -> 
 def metrics_route(registry: CollectorRegistry, endpoint: Endpoint = _METRICS) -> Route:
     """Return the route that exposes a registry."""
 
-    async def handle(_request: Asked) -> Reply:
+    async def handle(_request: HttpRequest) -> HttpResponse:
         return metrics_response(registry)
 
     return Route(endpoint=endpoint, answer=handle)
 
 
-def metrics_response(registry: CollectorRegistry) -> Reply:
+def metrics_response(registry: CollectorRegistry) -> HttpResponse:
     """Return the response to a scrape."""
-    return Reply(body=generate_latest(registry), content_type=CONTENT_TYPE_LATEST)
+    return HttpResponse(body=generate_latest(registry), content_type=CONTENT_TYPE_LATEST)

@@ -18,24 +18,24 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.edge.lines import Forwarding, JsonLines, Log, log_exception
-from springtide.edge.machine import MachineCalendar, allow_open_files
+from springtide.edge.json_log import JsonLogger, JsonLogHandler, Log, log_exception
+from springtide.edge.machine import MachineWallClock, allow_open_files
 from springtide.edge.serving import (
     RENEWAL_S,
-    Application,
-    Budget,
-    Certificates,
-    Guard,
+    BodyBudget,
+    HttpApplication,
     Listener,
+    RequestGuard,
     Route,
-    Routes,
-    everybody,
-    in_words,
-    keep_renewed,
-    listening,
+    RouteTable,
+    ServerCertificates,
+    allow_all,
+    open_listener,
     server_for,
+    text_response,
+    watch_certificates,
 )
-from springtide.edge.serving.routes import Refuse
+from springtide.edge.serving.routes import ErrorResponder
 from springtide.runtime.health import ReadinessChecks
 
 OPEN_FILES: Final = 4096
@@ -49,7 +49,7 @@ class Listeners(msgspec.Struct, frozen=True, kw_only=True):
     """The API listener (`calls`), its certificates, and the plain HTTP metrics listener (`pages`)."""
 
     calls: Listener
-    certificates: Certificates | None = None
+    certificates: ServerCertificates | None = None
     pages: Listener | None = None
 
 
@@ -59,8 +59,8 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
     routes: Sequence[Route]
     metrics_routes: Sequence[Route] = ()
     """Served on the metrics listener, without `guard`."""
-    guard: Guard = everybody
-    error_response: Refuse = in_words
+    guard: RequestGuard = allow_all
+    error_response: ErrorResponder = text_response
     """Formats the response for an unknown path or method."""
     bodies_bytes_max: int = 0
     """The total size of request bodies in memory. Required if a route takes a body."""
@@ -100,7 +100,9 @@ async def running_service(
     """Run a service for the duration of the block, then perform steps 2 and 3 of `serve`."""
     work = list(service.tasks)
     if (certificates := listeners.certificates) is not None:
-        work.append(partial(keep_renewed, certificates, log, every_s=service.certificate_reload_s))
+        work.append(
+            partial(watch_certificates, certificates, log, every_s=service.certificate_reload_s)
+        )
     close = asyncio.Event()
     async with asyncio.TaskGroup() as group:
         http = group.create_task(serve_http(service, listeners, close, log=log))
@@ -130,13 +132,17 @@ async def serve_http(
 ) -> None:
     """Serve only the routes until `stop` is set, then let open requests finish."""
     application = partial(
-        Application, budget=Budget(service.bodies_bytes_max), tell_bug=partial(log_exception, log)
+        HttpApplication,
+        budget=BodyBudget(service.bodies_bytes_max),
+        tell_bug=partial(log_exception, log),
     )
-    api = application(Routes(service.routes), guard=service.guard, refuse=service.error_response)
+    api = application(
+        RouteTable(service.routes), guard=service.guard, refuse=service.error_response
+    )
     tls = None if listeners.certificates is None else listeners.certificates.context
     servers = {listeners.calls.socket: server_for(api, tls=tls, drain_s=service.drain_s)}
     if listeners.pages is not None:
-        metrics = application(Routes(service.metrics_routes))
+        metrics = application(RouteTable(service.metrics_routes))
         servers[listeners.pages.socket] = server_for(metrics, drain_s=DRAIN_S)
     async with asyncio.TaskGroup() as group:
         for socket, server in servers.items():
@@ -148,14 +154,14 @@ async def serve_http(
 
 @contextmanager
 def open_listeners(
-    address: str, metrics_address: str = "", certificates: Certificates | None = None
+    address: str, metrics_address: str = "", certificates: ServerCertificates | None = None
 ) -> Iterator[Listeners]:
     """Listen for the duration of the block. An empty `metrics_address` disables that listener."""
     with ExitStack() as stack:
-        api, metrics = listening(address), None
+        api, metrics = open_listener(address), None
         stack.enter_context(api.socket)
         if metrics_address:
-            metrics = listening(metrics_address)
+            metrics = open_listener(metrics_address)
             stack.enter_context(metrics.socket)
         yield Listeners(calls=api, certificates=certificates, pages=metrics)
 
@@ -164,8 +170,8 @@ def open_listeners(
 def server_process(*, open_files: int = OPEN_FILES) -> Iterator[Log]:
     """Raise the open file limit, and yield a JSON log that also receives the logs of libraries."""
     allow_open_files(open_files)
-    log = JsonLines(MachineCalendar())
-    handler = Forwarding(log)
+    log = JsonLogger(MachineWallClock())
+    handler = JsonLogHandler(log)
     logging.getLogger().addHandler(handler)
     try:
         yield log

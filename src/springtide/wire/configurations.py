@@ -9,17 +9,17 @@ from typing import Final
 
 import msgspec
 
-from springtide.model.scheduler import SchedulerConfiguration
+from springtide.model.scheduler_config import SchedulerConfiguration
 from springtide.wire.origin import Origin
 
 SCHEDULER_GROUP: Final = "kubescheduler.config.k8s.io"
 SCHEDULER_KIND: Final = "KubeSchedulerConfiguration"
 DEVICE_CONFIG_KEY: Final = "device-config.yaml"
 # A device configuration of HAMi has one of these sections at least.
-_MARKS: Final = ("nvidia", "vnpus", "hygon")
+_DEVICE_SECTIONS: Final = ("nvidia", "vnpus", "hygon")
 
 
-class Given(msgspec.Struct, frozen=True, kw_only=True):
+class LoadedSchedulerConfig(msgspec.Struct, frozen=True, kw_only=True):
     """A valid configuration of the scheduler, and where it was found."""
 
     configuration: SchedulerConfiguration
@@ -28,10 +28,12 @@ class Given(msgspec.Struct, frozen=True, kw_only=True):
 
 def is_device_config(value: Mapping[str, object]) -> bool:
     """Return whether a document without a kind is HAMi's device configuration."""
-    return "kind" not in value and any(isinstance(value.get(mark), dict) for mark in _MARKS)
+    return "kind" not in value and any(
+        isinstance(value.get(mark), dict) for mark in _DEVICE_SECTIONS
+    )
 
 
-def embedded(config_map: Mapping[str, object]) -> Iterator[tuple[str, str]]:
+def embedded_configs(config_map: Mapping[str, object]) -> Iterator[tuple[str, str]]:
     """Yield (key, text) of the entries of a ConfigMap that may hold one of the configurations."""
     data = config_map.get("data")
     for key, text in data.items() if isinstance(data, dict) else ():

@@ -12,34 +12,34 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import PodGroup
-from springtide.model.group import NodeGroup, PriorityRules
 from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup, PriorityRules
 from springtide.model.pod import Pod
-from springtide.model.problem import Problem
-from springtide.model.profile import DeviceProfile
+from springtide.model.pod_selectors import PodSelectors
+from springtide.model.problem import InputProblem
 from springtide.model.quotas import NamespaceQuota
-from springtide.model.resource_claims import DeviceObjects
-from springtide.model.selecting import Selecting
-from springtide.model.storage import Storage
+from springtide.model.resource_claims import DraObjects
+from springtide.model.storage import StorageObjects
 from springtide.model.workload import DaemonSet
 from springtide.wire import configurations, pools, priorities, yaml
-from springtide.wire.errors import MalformedDocument, MalformedObject
-from springtide.wire.k8s.kinds import LIST_DECODER, group_of, label, reads
-from springtide.wire.k8s.objects import Objects
-from springtide.wire.k8s.parts import is_given, plain, without_nulls
+from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
+from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
+from springtide.wire.k8s.decode_cache import decode_untyped, is_present, without_nulls
+from springtide.wire.k8s.kinds import LIST_DECODER, group_of, is_supported_kind, raw_object_name
+from springtide.wire.k8s.objects import ObjectCollector
 from springtide.wire.k8s.schema import ABSENT
 from springtide.wire.origin import Origin
-from springtide.wire.ours import GROUP, KINDS, Ours
-from springtide.wire.source import Source
+from springtide.wire.source import InputSource
 from springtide.wire.stream import DocumentReader, may_hold_workload
 
 DEVICE_CONFIG: Final = "device configuration"
 """What HAMi's device configuration is called; it has no name of its own."""
 
 
-class Input(msgspec.Struct, frozen=True, kw_only=True):
+class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """All that a set of sources says.
 
     `pods` are stored pods as they stand; `manifests` are pods that no API server has seen, with its
@@ -55,9 +55,9 @@ class Input(msgspec.Struct, frozen=True, kw_only=True):
     pods: tuple[Pod, ...] = ()
     manifests: tuple[Pod, ...] = ()
     daemon_sets: tuple[DaemonSet, ...] = ()
-    storage: Storage = Storage()
-    device_objects: DeviceObjects = DeviceObjects()
-    selecting: Selecting = Selecting()
+    storage: StorageObjects = StorageObjects()
+    device_objects: DraObjects = DraObjects()
+    selecting: PodSelectors = PodSelectors()
     namespaces: Mapping[str, Mapping[str, str]] = {}
     budgets: tuple[DisruptionBudget, ...] = ()
     quotas: tuple[NamespaceQuota, ...] = ()
@@ -67,10 +67,10 @@ class Input(msgspec.Struct, frozen=True, kw_only=True):
     priorities: PriorityRules | None = None
     profiles: tuple[DeviceProfile, ...] = ()
     device_config: Mapping[str, object] | None = None
-    scheduler: configurations.Given | None = None
+    scheduler: configurations.LoadedSchedulerConfig | None = None
     raws: Mapping[str, msgspec.Raw] = {}
     sources: Mapping[str, str] = {}
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[InputProblem, ...] = ()
     notes: tuple[str, ...] = ()
     counts: Mapping[str, int] = {}
     ignored: Mapping[str, int] = {}
@@ -78,12 +78,12 @@ class Input(msgspec.Struct, frozen=True, kw_only=True):
     """Every kind was listed, so an object that a claim refers to and that is absent does not exist."""
 
 
-def decode(sources: Sequence[Source], *, keeps_raws: bool = False) -> Input:
+def decode(sources: Sequence[InputSource], *, keeps_raws: bool = False) -> DecodedInput:
     """Read all sources into one input, or raise a DocumentFault.
 
     Keeping objects as they were written takes longer, since no list is read in one pass then.
     """
-    reading = _Reading(keeps_raws=keeps_raws)
+    reading = _InputDecoder(keeps_raws=keeps_raws)
     reading.reader.read(sources)
     return reading.finish()
 
@@ -96,33 +96,33 @@ class _Header(msgspec.Struct, frozen=True, rename="camel"):
     items: msgspec.Raw = ABSENT
 
 
-_NOTHING: Final = _Header()
+_EMPTY_HEADER: Final = _Header()
 _HEADER: Final = msgspec.json.Decoder(_Header)
 _ITEMS: Final = msgspec.json.Decoder(tuple[msgspec.Raw, ...])
 _ARRAY: Final = re.compile(rb"\s*\[")
 _NO_KIND: Final = "there is no kind; add apiVersion and kind."
 
 
-class _Reading:
+class _InputDecoder:
     """Takes sources one after the other, and says at the end what they amount to."""
 
     def __init__(self, *, keeps_raws: bool) -> None:
         self.reader = DocumentReader(self._document)
         self._keeps_raws = keeps_raws
-        self._objects = Objects(keeps_raws=keeps_raws)
-        self._ours = Ours()
+        self._objects = ObjectCollector(keeps_raws=keeps_raws)
+        self._ours = CustomResourceCollector()
         self._pool_objects: list[pools.PoolObject] = []
         self._device_config: Mapping[str, object] | None = None
-        self._scheduler: configurations.Given | None = None
+        self._scheduler: configurations.LoadedSchedulerConfig | None = None
         self._priorities: PriorityRules | None = None
 
-    def finish(self) -> Input:
+    def finish(self) -> DecodedInput:
         """Return all that was said."""
         objects, ours = self._objects, self._ours
         objects.finish()
         nodes = tuple(objects.nodes.values())
         profiles, problems = ours.usable_profiles(nodes)
-        return Input(
+        return DecodedInput(
             nodes=nodes,
             pods=tuple(objects.pods.values()),
             manifests=tuple(objects.manifests.values()),
@@ -168,20 +168,22 @@ class _Reading:
             self._route(data, origin)
 
     def _route(
-        self, data: bytes | msgspec.Raw, origin: Origin, *, assumed: _Header = _NOTHING
+        self, data: bytes | msgspec.Raw, origin: Origin, *, assumed: _Header = _EMPTY_HEADER
     ) -> None:
         header = self._header(data, origin)
         kind, version = header.kind or assumed.kind, header.api_version or assumed.api_version
         group = group_of(version)
         if kind.endswith("List") and bytes(header.items):
             self._take_items(header, origin)
-        elif reads(group, kind):
+        elif is_supported_kind(group, kind):
             self._objects.add_raw(
                 data, group=group, kind=kind, source=origin.label, at=origin.place
             )
         elif group == GROUP or (kind in KINDS and not version):
             self._objects.read[kind] += 1
-            self._ours.take(_whole(without_nulls(plain(data)), kind, version), kind, origin)
+            self._ours.take(
+                _with_type_meta(without_nulls(decode_untyped(data)), kind, version), kind, origin
+            )
         else:
             self._take_configuration(data, group, kind, origin)
 
@@ -190,7 +192,7 @@ class _Reading:
             return _HEADER.decode(data)
         except msgspec.ValidationError as fault:
             if _may_be_unrelated(origin):
-                return _NOTHING
+                return _EMPTY_HEADER
             reason = "this is not an object with a kind; write one, or a List of them."
             raise origin.fault((), reason) from fault
 
@@ -198,7 +200,7 @@ class _Reading:
         # The items of a NodeList carry no kind of their own.
         kind = header.kind.removesuffix("List")
         assumed = _Header(api_version=header.api_version if kind else "", kind=kind)
-        items = _ITEMS.decode(header.items) if is_given(header.items) else ()
+        items = _ITEMS.decode(header.items) if is_present(header.items) else ()
         for index, item in enumerate(items):
             self._route(item, origin.item(index), assumed=assumed)
 
@@ -211,11 +213,11 @@ class _Reading:
                 self._add_scheduler(bytes(data), origin)
             case _ if pools.is_pool_kind(group, kind):
                 self._objects.read[kind] += 1
-                self._pool_objects.append((kind, plain(data), origin))
-            case "", "ConfigMap" if self._take_config_map(plain(data), origin):
+                self._pool_objects.append((kind, decode_untyped(data), origin))
+            case "", "ConfigMap" if self._take_config_map(decode_untyped(data), origin):
                 self._objects.read[kind] += 1
             case _, "":
-                self._take_kindless(plain(data), origin)
+                self._take_kindless(decode_untyped(data), origin)
             case _:
                 self._objects.add_unknown(
                     data, group=group, kind=kind, source=origin.label, at=origin.place
@@ -237,15 +239,15 @@ class _Reading:
         if pools.is_autoscaler_status(value):
             self._pool_objects.append(("ConfigMap", value, origin))
             return True
-        name = label("ConfigMap", value, origin.place)
+        name = raw_object_name("ConfigMap", value, origin.place)
         has_found = self._take_priorities(value, name, origin)
-        for key, text in configurations.embedded(value):
+        for key, text in configurations.embedded_configs(value):
             inner = f"{origin.label} ({name}, {key})"
             try:
-                embedded = yaml.documents(text.encode(), inner)
-            except MalformedDocument as fault:
+                embedded = yaml.load_documents(text.encode(), inner)
+            except MalformedDocumentError as fault:
                 self._objects.problem(
-                    origin.label, name, MalformedObject(f'data["{key}"]', str(fault))
+                    origin.label, name, MalformedObjectError(f'data["{key}"]', str(fault))
                 )
                 continue
             for document in embedded:
@@ -258,16 +260,18 @@ class _Reading:
             return False
         try:
             rules = priorities.read(text)
-        except MalformedObject as fault:
+        except MalformedObjectError as fault:
             self._objects.problem(origin.label, name, fault)
             return True
         self._priorities = self._priorities or rules
         if self._priorities != rules:
             reason = "other priorities are given as well, and the first ones count. Give one text."
-            self._objects.problem(origin.label, name, MalformedObject(priorities.FIELD, reason))
+            self._objects.problem(
+                origin.label, name, MalformedObjectError(priorities.FIELD, reason)
+            )
         return True
 
-    def _take_embedded(self, document: yaml.Document, source: str) -> bool:
+    def _take_embedded(self, document: yaml.YamlDocument, source: str) -> bool:
         origin, value = Origin(source=source, document=document), document.value
         if not isinstance(value, dict):
             return False
@@ -292,7 +296,7 @@ class _Reading:
                 f"{self._scheduler.origin.label}. Give only one."
             )
             name = configurations.SCHEDULER_KIND
-            self._objects.problem(origin.label, name, MalformedObject("", reason))
+            self._objects.problem(origin.label, name, MalformedObjectError("", reason))
 
     def _add_device_config(self, value: Mapping[str, object], origin: Origin) -> None:
         if self._device_config is None:
@@ -300,7 +304,7 @@ class _Reading:
             self._objects.sources[DEVICE_CONFIG] = origin.label
         elif self._device_config != value:
             reason = "a second device configuration differs; the first one counts. Give only one."
-            self._objects.problem(origin.label, DEVICE_CONFIG, MalformedObject("", reason))
+            self._objects.problem(origin.label, DEVICE_CONFIG, MalformedObjectError("", reason))
 
 
 def _may_be_unrelated(origin: Origin) -> bool:
@@ -308,7 +312,7 @@ def _may_be_unrelated(origin: Origin) -> bool:
     return origin.is_discovered and "items" not in origin.path
 
 
-def _whole(value: object, kind: str, version: str) -> object:
+def _with_type_meta(value: object, kind: str, version: str) -> object:
     """Return an object with what its list says of its items."""
     said = {"apiVersion": version, "kind": kind} if version else {}
     return {**said, **value} if isinstance(value, dict) else value

@@ -9,11 +9,11 @@ DocumentFault
 from springtide.base.errors import SpringtideError
 
 
-class DocumentFault(SpringtideError):
+class DocumentError(SpringtideError):
     """A document cannot be used; the message says where and what to do."""
 
 
-class MalformedDocument(DocumentFault):
+class MalformedDocumentError(DocumentError):
     """The text is not JSON or YAML."""
 
     def __init__(self, source: str, *, line: int, reason: str, remedy: str) -> None:
@@ -23,7 +23,7 @@ class MalformedDocument(DocumentFault):
         self.reason = reason
 
 
-class InvalidDocument(DocumentFault):
+class InvalidDocumentError(DocumentError):
     """The document is read, but says something that cannot be."""
 
     def __init__(self, source: str, *, line: int, field: str, reason: str) -> None:
@@ -35,7 +35,7 @@ class InvalidDocument(DocumentFault):
         self.reason = reason
 
 
-class MalformedObject(DocumentFault):
+class MalformedObjectError(DocumentError):
     """A field of one API object cannot be read; `field` is its path, empty for the whole object."""
 
     def __init__(self, field: str, reason: str) -> None:
@@ -43,8 +43,8 @@ class MalformedObject(DocumentFault):
         self.field = field
         self.reason = reason
 
-    def within(self, path: str) -> "MalformedObject":
+    def within(self, path: str) -> "MalformedObjectError":
         """Return the fault as seen from outside, with `path` before its own."""
         dot = "." if self.field and not self.field.startswith("[") else ""
         joined = f"{path}{dot}{self.field}"
-        return MalformedObject(joined, self.reason)
+        return MalformedObjectError(joined, self.reason)

@@ -57,7 +57,7 @@ class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
     is_public: bool = False
 
 
-class About(msgspec.Struct, frozen=True, kw_only=True):
+class ApiInfo(msgspec.Struct, frozen=True, kw_only=True):
     """What the document as a whole is about."""
 
     title: str
@@ -65,7 +65,7 @@ class About(msgspec.Struct, frozen=True, kw_only=True):
     description: str
 
 
-def document(about: About, endpoints: Sequence[Endpoint]) -> dict[str, Any]:
+def build_openapi(about: ApiInfo, endpoints: Sequence[Endpoint]) -> dict[str, Any]:
     """Return the document."""
     schemas, components = _schemas(endpoints)
     paths: dict[str, Schema] = {}

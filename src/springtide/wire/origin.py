@@ -2,9 +2,9 @@
 
 import msgspec
 
-from springtide.wire.errors import InvalidDocument
-from springtide.wire.validation import Path, shown
-from springtide.wire.yaml import Document, Lines
+from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.validation import FieldPath, format_path
+from springtide.wire.yaml import LineMap, YamlDocument
 
 
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
@@ -15,8 +15,8 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     source: str
-    document: Document | Lines | None = None
-    path: Path = ()
+    document: YamlDocument | LineMap | None = None
+    path: FieldPath = ()
     is_discovered: bool = False
 
     @property
@@ -29,13 +29,13 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def place(self) -> str:
         """Return where inside its document the object stands, empty for the document itself."""
-        return shown(self.path)
+        return format_path(self.path)
 
     def item(self, index: int) -> "Origin":
         """Return the origin of one item of a list."""
         return msgspec.structs.replace(self, path=(*self.path, "items", index))
 
-    def fault(self, path: Path, reason: str) -> InvalidDocument:
+    def fault(self, path: FieldPath, reason: str) -> InvalidDocumentError:
         """Return the fault of the field at this path inside the object."""
         line = self.document.line_of(self.path + path) if self.document is not None else 0
-        return InvalidDocument(self.source, line=line, field=shown(path), reason=reason)
+        return InvalidDocumentError(self.source, line=line, field=format_path(path), reason=reason)

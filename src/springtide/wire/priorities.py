@@ -8,9 +8,9 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from springtide.model.group import PriorityRules
+from springtide.model.node_group import PriorityRules
 from springtide.wire import yaml
-from springtide.wire.errors import MalformedDocument, MalformedObject
+from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
 
 CONFIG_MAP: Final = "cluster-autoscaler-priority-expander"
 KEY: Final = "priorities"
@@ -30,12 +30,12 @@ def text_of(config_map: Mapping[str, object]) -> str | None:
 def read(text: str) -> PriorityRules:
     """Return the rules that a text states, or raise MalformedObject."""
     try:
-        found = yaml.documents(text.encode(), "", repeated=[])
-    except MalformedDocument as fault:
-        raise MalformedObject(FIELD, f"line {fault.line}: {fault.reason}") from fault
+        found = yaml.load_documents(text.encode(), "", repeated=[])
+    except MalformedDocumentError as fault:
+        raise MalformedObjectError(FIELD, f"line {fault.line}: {fault.reason}") from fault
     value = found[0].value if found else {}
     if not isinstance(value, dict):
-        raise MalformedObject(FIELD, f"it is no map; {_SHAPE}")
+        raise MalformedObjectError(FIELD, f"it is no map; {_SHAPE}")
     return PriorityRules(tuple(_rule(key, each) for key, each in value.items()))
 
 
@@ -44,14 +44,14 @@ def _rule(key: str, value: object) -> tuple[int, tuple[str, ...]]:
         priority = int(key)
     except ValueError:
         reason = f"{key!r} is no priority, which is a whole number; {_SHAPE}"
-        raise MalformedObject(FIELD, reason) from None
+        raise MalformedObjectError(FIELD, reason) from None
     patterns = [] if value is None else value
     if not isinstance(patterns, list) or not all(isinstance(each, str) for each in patterns):
-        raise MalformedObject(FIELD, f"priority {priority} has no list of patterns; {_SHAPE}")
+        raise MalformedObjectError(FIELD, f"priority {priority} has no list of patterns; {_SHAPE}")
     for pattern in patterns:
         try:
             re.compile(pattern)
         except re.error as fault:
             reason = f"{pattern!r} is not a regular expression: {fault}; correct the pattern."
-            raise MalformedObject(FIELD, reason) from fault
+            raise MalformedObjectError(FIELD, reason) from fault
     return priority, tuple(patterns)

@@ -1,9 +1,17 @@
 """Where a document came from: bytes with a name that people recognise."""
 
+import codecs
+import re
+from typing import Final
+
 import msgspec
 
+_UTF16: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+_JSON: Final = re.compile(rb"[ \t\r\n]*[{\[]")
+_SEPARATOR: Final = re.compile(rb"---[ \t\r]*(?:\n|$)\s*")
 
-class Source(msgspec.Struct, frozen=True, gc=False):
+
+class InputSource(msgspec.Struct, frozen=True, gc=False):
     """One file, or standard input, in memory.
 
     `is_discovered` marks a file that was found in a directory, so it may be unrelated to Kubernetes.
@@ -14,3 +22,23 @@ class Source(msgspec.Struct, frozen=True, gc=False):
     data: bytes
     is_discovered: bool = False
     unread_reason: str = ""
+
+
+def to_utf8(data: bytes) -> bytes:
+    """Return the text as UTF-8 without a mark; some shells redirect output as UTF-16."""
+    if data.startswith(_UTF16):
+        return data.decode("utf-16", errors="replace").encode()
+    return data.removeprefix(codecs.BOM_UTF8)
+
+
+def is_json(data: bytes, at: int = 0) -> bool:
+    """Return whether the first character that is not blank starts JSON."""
+    return _JSON.match(data, at) is not None
+
+
+def next_document(data: bytes, at: int) -> int | None:
+    """Return where the document starts that follows at this place, None if none can."""
+    if is_json(data, at):
+        return at
+    separator = _SEPARATOR.match(data, at)
+    return separator.end() if separator is not None else None

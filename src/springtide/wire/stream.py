@@ -11,14 +11,13 @@ from typing import Final
 
 import msgspec
 
-from springtide.model.problem import Problem
+from springtide.model.problem import InputProblem
 from springtide.wire import yaml_blocks
-from springtide.wire.errors import InvalidDocument, MalformedDocument
-from springtide.wire.json_faults import end_of_first, malformed_json
+from springtide.wire.errors import InvalidDocumentError, MalformedDocumentError
+from springtide.wire.json_errors import end_of_first, malformed_json
 from springtide.wire.origin import Origin
-from springtide.wire.source import Source
-from springtide.wire.text import is_json, next_document, utf8
-from springtide.wire.yaml import DEPTH_MAX, Limits, Lines
+from springtide.wire.source import InputSource, is_json, next_document, to_utf8
+from springtide.wire.yaml import DEPTH_MAX, LineMap, YamlLimits
 
 _COLLECTIONS: Final = (dict, list)
 _NAMES_SHOWN: Final = 3
@@ -71,18 +70,18 @@ class DocumentReader:
 
     def __init__(self, consume: Callable[[bytes, Origin], None]) -> None:
         self._consume = consume
-        self._limits = Limits()
+        self._limits = YamlLimits()
         self._skipped: set[str] = set()
         self._notes: dict[str, None] = {}
-        self.problems: list[Problem] = []
+        self.problems: list[InputProblem] = []
 
-    def read(self, sources: Iterable[Source]) -> None:
+    def read(self, sources: Iterable[InputSource]) -> None:
         """Read all sources, or raise a DocumentFault."""
         for source in sources:
             try:
                 self._read(source)
-            except MalformedDocument:
-                data = utf8(source.data)
+            except MalformedDocumentError:
+                data = to_utf8(source.data)
                 if (
                     not source.is_discovered
                     or _OBJECT_FIELD.search(data)
@@ -92,13 +91,13 @@ class DocumentReader:
                 self.skip(source.name)
             except MemoryError:
                 reason = "it does not fit in memory. Raise the memory limit, or dump fewer kinds."
-                raise InvalidDocument(source.name, line=0, field="", reason=reason) from None
+                raise InvalidDocumentError(source.name, line=0, field="", reason=reason) from None
 
-    def read_completely(self, sources: Iterable[Source]) -> None:
+    def read_completely(self, sources: Iterable[InputSource]) -> None:
         """Like `read`, but raise the first problem, for callers whose result cannot carry it."""
         self.read(sources)
         for each in self.problems:
-            raise InvalidDocument(each.source, line=0, field=each.object, reason=each.message)
+            raise InvalidDocumentError(each.source, line=0, field=each.object, reason=each.message)
 
     def skip(self, name: str) -> None:
         """Record a file whose content is unrelated to Kubernetes."""
@@ -107,7 +106,9 @@ class DocumentReader:
     def block(self, source: str, where: str, message: str, *, field: str = "") -> None:
         """Record that objects may be missing from the input."""
         self.problems.append(
-            Problem(source=source, object=where, field=field, message=message, is_blocking=True)
+            InputProblem(
+                source=source, object=where, field=field, message=message, is_blocking=True
+            )
         )
 
     @property
@@ -121,8 +122,8 @@ class DocumentReader:
         more = f" and {count - _NAMES_SHOWN} more" if count > _NAMES_SHOWN else ""
         return (*self._notes, f"Skipped {files} without Kubernetes objects: {names}{more}.")
 
-    def _read(self, source: Source) -> None:
-        data, name = utf8(source.data), source.name
+    def _read(self, source: InputSource) -> None:
+        data, name = to_utf8(source.data), source.name
         origin = Origin(source=name, is_discovered=source.is_discovered)
         if source.unread_reason:
             self.block(name, "not read", source.unread_reason)
@@ -154,7 +155,7 @@ class DocumentReader:
         while is_json(data, start):
             try:
                 end, following = _json_extent(data, start, origin.source)
-            except MalformedDocument:
+            except MalformedDocumentError:
                 # A flow mapping starts like JSON.
                 if origin.source.endswith(_YAML_NAMES):
                     break
@@ -166,15 +167,15 @@ class DocumentReader:
             for document, lines in self._from_yaml(rest, origin.source):
                 yield document, msgspec.structs.replace(origin, document=lines)
 
-    def _from_yaml(self, data: bytes, source: str) -> Iterable[tuple[bytes, Lines]]:
+    def _from_yaml(self, data: bytes, source: str) -> Iterable[tuple[bytes, LineMap]]:
         try:
             return yaml_blocks.to_json(data, source, self._limits)
-        except MalformedDocument as error:
+        except MalformedDocumentError as error:
             if not source.endswith((".json", ".json.gz")):
                 raise
             line = data.count(b"\n", 0, len(data) - len(data.lstrip())) + 1
             reason, remedy = "this is not JSON.", "Remove the text before the first brace."
-            raise MalformedDocument(source, line=line, reason=reason, remedy=remedy) from error
+            raise MalformedDocumentError(source, line=line, reason=reason, remedy=remedy) from error
 
     def _strip_messages(self, data: bytes, source: str) -> bytes:
         """Replace logs and kubectl's messages with empty lines, so that line numbers stay right."""

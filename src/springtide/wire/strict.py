@@ -10,10 +10,10 @@ from typing import Final, TypeVar
 import msgspec
 from msgspec import inspect
 
-from springtide.base.nearest import nearest
-from springtide.wire.errors import InvalidDocument
+from springtide.base.suggestions import closest_match
+from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
-from springtide.wire.validation import Path, complaint, located, reason
+from springtide.wire.validation import FieldPath, explain_error, resolve_path, split_error
 
 T = TypeVar("T")
 
@@ -31,9 +31,9 @@ def read(value: object, of: type[T], *, origin: Origin) -> T:
         raise _invalid(fault, value, of, origin) from fault
 
 
-def remedy(name: str, known: list[str]) -> str:
+def suggest_name(name: str, known: list[str]) -> str:
     """Return the remedy for a misspelt name."""
-    close = nearest(name, known)
+    close = closest_match(name, known)
     if close is not None:
         return f'did you mean "{close}"?'
     return f"known are {', '.join(known)}."
@@ -41,21 +41,23 @@ def remedy(name: str, known: list[str]) -> str:
 
 def _invalid(
     fault: msgspec.ValidationError, value: object, of: type[object], origin: Origin
-) -> InvalidDocument:
-    what, text = complaint(fault)
-    path = located(text, what, value)
+) -> InvalidDocumentError:
+    what, text = split_error(fault)
+    path = resolve_path(text, what, value)
     unknown, choice = _UNKNOWN.fullmatch(what), _CHOICE.fullmatch(what)
     if unknown is not None:
         known = _fields(_type_at(inspect.type_info(of), path[:-1]))
-        return origin.fault(path, f"there is no such field; {remedy(unknown['name'], known)}")
+        return origin.fault(path, f"there is no such field; {suggest_name(unknown['name'], known)}")
     if choice is not None:
         known = _choices(_type_at(inspect.type_info(of), path))
         name = choice["value"]
-        return origin.fault(path, f'"{name}" is not one of the choices; {remedy(name, known)}')
-    return origin.fault(path, reason(what))
+        return origin.fault(
+            path, f'"{name}" is not one of the choices; {suggest_name(name, known)}'
+        )
+    return origin.fault(path, explain_error(what))
 
 
-def _type_at(of: inspect.Type, path: Path) -> inspect.Type:
+def _type_at(of: inspect.Type, path: FieldPath) -> inspect.Type:
     """Return the type of the field at this path; the path exists, because the decoder was there."""
     for step in path:
         of = _child(of, step)

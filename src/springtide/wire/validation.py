@@ -9,47 +9,45 @@ from typing import Final
 
 import msgspec
 
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 
-_COMPLAINT: Final = re.compile(
-    r"(?P<what>.*?)(?: - at `(?:key in )?\$\.?(?P<path>.*)`)?", re.DOTALL
-)
+_ERROR: Final = re.compile(r"(?P<what>.*?)(?: - at `(?:key in )?\$\.?(?P<path>.*)`)?", re.DOTALL)
 _TYPES: Final = re.compile(r"Expected `(?P<expected>[^`]+)`(?:, got `(?P<found>[^`]+)`)?")
 _FIELD: Final = re.compile(
     r"Object (?P<kind>missing required|contains unknown) field `(?P<name>.*)`"
 )
 _STEP: Final = re.compile(r"\[(?P<index>\d+)\]|\[\.\.\.\]|\.?(?P<name>[^.\[\]]+)")
 
-_WORDS: Final = {
+_TYPE_NAMES: Final = {
     "str": "a text", "int": "a whole number", "float": "a number", "bool": "true or false",
     "object": "a map", "array": "a list", "null": "null",
 }  # fmt: skip
 _QUOTABLE: Final = frozenset({"int", "float", "bool"})
 
-Path = tuple[str | int, ...]
+FieldPath = tuple[str | int, ...]
 """Steps to a field: its name, an index, or a `Key`."""
 
 
-class Key(str):
+class MapKey(str):
     """A step that is the key of a map, such as a resource name, and no field of its own."""
 
     __slots__ = ()
 
 
-def malformed(fault: msgspec.ValidationError, value: object) -> MalformedObject:
+def to_object_error(fault: msgspec.ValidationError, value: object) -> MalformedObjectError:
     """Return the decoder's complaint about this plain value in our words."""
-    what, path = complaint(fault)
-    return MalformedObject(shown(located(path, what, value)), reason(what))
+    what, path = split_error(fault)
+    return MalformedObjectError(format_path(resolve_path(path, what, value)), explain_error(what))
 
 
-def complaint(fault: msgspec.ValidationError) -> tuple[str, str]:
+def split_error(fault: msgspec.ValidationError) -> tuple[str, str]:
     """Return what the decoder says, and the path in its notation."""
-    matched = _COMPLAINT.fullmatch(str(fault))
+    matched = _ERROR.fullmatch(str(fault))
     assert matched is not None
     return matched["what"], matched["path"] or ""
 
 
-def located(path: str, what: str, value: object) -> Path:
+def resolve_path(path: str, what: str, value: object) -> FieldPath:
     """Return the decoder's path as steps, with real keys in place of its `[...]`."""
     steps: list[str | int] = []
     matches = list(_STEP.finditer(path))
@@ -64,26 +62,26 @@ def located(path: str, what: str, value: object) -> Path:
     return tuple(steps)
 
 
-def shown(path: Path) -> str:
+def format_path(path: FieldPath) -> str:
     """Return a path as people write it: `spec.containers[0].resources.limits["cpu"]`."""
     text = ""
     for step in path:
         if isinstance(step, int):
             text += f"[{step}]"
-        elif isinstance(step, Key):
+        elif isinstance(step, MapKey):
             text += f'["{step}"]'
         else:
             text += f".{step}" if text else step
     return text
 
 
-def reason(what: str) -> str:
+def explain_error(what: str) -> str:
     """Return a sentence about the complaint, with the remedy."""
     types = _TYPES.fullmatch(what)
     if types is not None and types["found"]:
         return _wrong_type(types["expected"].split(" | "), types["found"])
     if types is not None:
-        return f"this should be {_listed(types['expected'].split(' | '))}; correct it."
+        return f"this should be {_format_types(types['expected'].split(' | '))}; correct it."
     named = _FIELD.fullmatch(what)
     if named is None:
         return f"{what[:1].lower()}{what[1:].replace('`', '')}; correct it."
@@ -94,14 +92,14 @@ def reason(what: str) -> str:
 
 def _wrong_type(expected: list[str], found: str) -> str:
     remedy = "put it in quotes" if "str" in expected and found in _QUOTABLE else "correct it"
-    return f"this is {_listed([found])} where {_listed(expected)} belongs; {remedy}."
+    return f"this is {_format_types([found])} where {_format_types(expected)} belongs; {remedy}."
 
 
-def _listed(types: list[str]) -> str:
+def _format_types(types: list[str]) -> str:
     if "float" in types:
         types = [each for each in types if each != "int"]
     return " or ".join(
-        _WORDS.get(each, each) for each in types if each != "null" or len(types) == 1
+        _TYPE_NAMES.get(each, each) for each in types if each != "null" or len(types) == 1
     )
 
 
@@ -118,8 +116,8 @@ def _step(matched: re.Match[str], value: object, *, found: str) -> str | int:
     # The decoder does not say which key; it is the first whose value has the type that it found.
     entries = value if isinstance(value, dict) else {}
     if not found:
-        return Key(_only_container(entries))
-    return Key(next((key for key, each in entries.items() if _type(each) == found), "..."))
+        return MapKey(_only_container(entries))
+    return MapKey(next((key for key, each in entries.items() if _type(each) == found), "..."))
 
 
 def _only_container(entries: dict[str, object]) -> str:

@@ -14,8 +14,8 @@ from typing import Final, Protocol
 import yaml
 from msgspec import Struct
 
-from springtide.wire.errors import MalformedDocument
-from springtide.wire.scalars import Scalar, as_json, as_key, resolved
+from springtide.wire.errors import MalformedDocumentError
+from springtide.wire.yaml_scalars import Scalar, as_json, as_key, resolve_scalar
 
 DEPTH_MAX: Final = 200
 NODES_MAX: Final = 10_000_000
@@ -31,14 +31,14 @@ _MERGE: Final = "<<"
 _RENDER: Final = "If this is a template, render it first, for example with `helm template`."
 
 
-class Limits(Struct, kw_only=True):
+class YamlLimits(Struct, kw_only=True):
     """Limits on parsing. `alias_bytes` is used up, so several streams can share one budget."""
 
     depth: int = DEPTH_MAX
     alias_bytes: int = ALIAS_BYTES_MAX
 
 
-class Lines(Protocol):
+class LineMap(Protocol):
     """The line numbers of a document."""
 
     @property
@@ -51,7 +51,7 @@ class Lines(Protocol):
         ...
 
 
-class Document(Struct, frozen=True, kw_only=True):
+class YamlDocument(Struct, frozen=True, kw_only=True):
     """One document: its data, the line where it starts, and the lines of its fields."""
 
     value: Plain
@@ -72,19 +72,23 @@ class Document(Struct, frozen=True, kw_only=True):
         return line
 
 
-Repeated = list[tuple[str, int]]
+DuplicateKeys = list[tuple[str, int]]
 """Keys that stand twice in one map, with the line of the second."""
 
 
-def documents(
-    data: bytes, source: str, *, repeated: Repeated | None = None, limits: Limits | None = None
-) -> list[Document]:
+def load_documents(
+    data: bytes,
+    source: str,
+    *,
+    repeated: DuplicateKeys | None = None,
+    limits: YamlLimits | None = None,
+) -> list[YamlDocument]:
     """Return the documents of a stream, empty ones left out, or raise MalformedDocument.
 
     A list for repeated keys takes them in, and their last value counts.
     """
     try:
-        found = _documents(data, source, repeated, limits or Limits())
+        found = _documents(data, source, repeated, limits or YamlLimits())
         return [each for each in found if each.value is not None]
     except yaml.reader.ReaderError as fault:
         line = data[: fault.position].count(b"\n") + 1
@@ -95,8 +99,8 @@ def documents(
 
 
 def _documents(
-    data: bytes, source: str, repeated: Repeated | None, limits: Limits
-) -> Iterator[Document]:
+    data: bytes, source: str, repeated: DuplicateKeys | None, limits: YamlLimits
+) -> Iterator[YamlDocument]:
     builder: _Builder | None = None
     for event in yaml.parse(data, Loader=_LOADER):
         match event:
@@ -128,7 +132,7 @@ class _Frame(Struct, kw_only=True):
 class _Builder:
     """Builds one document from its events, without recursion."""
 
-    def __init__(self, source: str, repeated: Repeated | None, limits: Limits) -> None:
+    def __init__(self, source: str, repeated: DuplicateKeys | None, limits: YamlLimits) -> None:
         self._source = source
         self._repeated = repeated
         self._open: list[_Frame] = []
@@ -140,9 +144,9 @@ class _Builder:
         self._root: Plain = None
         self._line = 0
 
-    def document(self) -> Document:
+    def document(self) -> YamlDocument:
         """Return the finished document."""
-        return Document(value=self._root, line=self._line, lines=self._lines)
+        return YamlDocument(value=self._root, line=self._line, lines=self._lines)
 
     def take(self, event: yaml.Event) -> None:
         """Fold one event into the document."""
@@ -272,14 +276,14 @@ class _Builder:
 
     def _scalar(self, event: yaml.ScalarEvent, line: int) -> Scalar:
         tag = (event.tag or "").removeprefix(_TAG)
-        value = _meaning(event.value, tag=tag, is_plain=event.implicit[0])
-        if isinstance(value, _Misfit):
+        value = _resolve(event.value, tag=tag, is_plain=event.implicit[0])
+        if isinstance(value, _TypeMismatch):
             reason = f'"{event.value}" is not {value.what}.'
             raise _malformed(self._source, line, reason, "Correct the value, or put it in quotes.")
         return value
 
 
-class _Misfit(Struct, frozen=True):
+class _TypeMismatch(Struct, frozen=True):
     what: str
 
 
@@ -287,41 +291,41 @@ def _in_json(value: Plain) -> Plain:
     return value if isinstance(value, dict | list) else as_json(value)
 
 
-def _meaning(text: str, *, tag: str, is_plain: bool) -> Scalar | _Misfit:
+def _resolve(text: str, *, tag: str, is_plain: bool) -> Scalar | _TypeMismatch:
     if is_plain:
-        value = resolved(text)
+        value = resolve_scalar(text)
         is_finite = not isinstance(value, float) or math.isfinite(value)
-        return value if is_finite else _Misfit("a number that JSON can write")
+        return value if is_finite else _TypeMismatch("a number that JSON can write")
     match tag:
         case "int" | "float" | "bool" | "null":
-            return _tagged(resolved(text), tag)
+            return _tagged(resolve_scalar(text), tag)
         case "binary":
-            return _unpacked(text)
+            return _decode_base64(text)
         case _:
             return text
 
 
-def _tagged(value: Scalar, tag: str) -> Scalar | _Misfit:
+def _tagged(value: Scalar, tag: str) -> Scalar | _TypeMismatch:
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     match tag:
         case "int":
-            return value if is_number else _Misfit("a whole number")
+            return value if is_number else _TypeMismatch("a whole number")
         case "float":
-            return value if is_number else _Misfit("a number")
+            return value if is_number else _TypeMismatch("a number")
         case "bool":
-            return value if isinstance(value, bool) else _Misfit("true or false")
+            return value if isinstance(value, bool) else _TypeMismatch("true or false")
         case _:
-            return None if value is None else _Misfit("null")
+            return None if value is None else _TypeMismatch("null")
 
 
-def _unpacked(text: str) -> str | _Misfit:
+def _decode_base64(text: str) -> str | _TypeMismatch:
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode()
     except (binascii.Error, UnicodeDecodeError):
-        return _Misfit("base64 of a text")
+        return _TypeMismatch("base64 of a text")
 
 
-def _not_yaml(fault: yaml.MarkedYAMLError, data: bytes, source: str) -> MalformedDocument:
+def _not_yaml(fault: yaml.MarkedYAMLError, data: bytes, source: str) -> MalformedDocumentError:
     mark = fault.problem_mark or fault.context_mark
     line = mark.line + 1 if mark is not None else 1
     lines = data.splitlines()
@@ -339,5 +343,5 @@ def _not_yaml(fault: yaml.MarkedYAMLError, data: bytes, source: str) -> Malforme
     return _malformed(source, line, f"this is not YAML: {fault.problem}.", remedy)
 
 
-def _malformed(source: str, line: int, reason: str, remedy: str) -> MalformedDocument:
-    return MalformedDocument(source, line=line, reason=reason, remedy=remedy)
+def _malformed(source: str, line: int, reason: str, remedy: str) -> MalformedDocumentError:
+    return MalformedDocumentError(source, line=line, reason=reason, remedy=remedy)

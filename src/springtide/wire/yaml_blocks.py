@@ -15,8 +15,8 @@ from typing import Final
 from msgspec.json import encode
 
 from springtide.wire import yaml
-from springtide.wire.errors import MalformedDocument
-from springtide.wire.scalars import resolved
+from springtide.wire.errors import MalformedDocumentError
+from springtide.wire.yaml_scalars import resolve_scalar
 
 _CACHE_ENTRIES: Final = 8192
 _CACHED_BYTES_MAX: Final = 4096
@@ -47,24 +47,26 @@ class LazyLines:
         return self.line + self._document.line_of(path) - 1
 
     @cached_property
-    def _document(self) -> yaml.Document:
-        return yaml.documents(self._text, "")[0]
+    def _document(self) -> yaml.YamlDocument:
+        return yaml.load_documents(self._text, "")[0]
 
 
 class _NeedsFullParserError(Exception):
     """The stream cannot be converted fragment by fragment."""
 
 
-def to_json(data: bytes, source: str, limits: yaml.Limits) -> Iterable[tuple[bytes, yaml.Lines]]:
+def to_json(
+    data: bytes, source: str, limits: yaml.YamlLimits
+) -> Iterable[tuple[bytes, yaml.LineMap]]:
     """Return each document of a YAML stream as JSON with its lines, or raise MalformedDocument."""
     try:
         return list(_documents(data))
-    except (_NeedsFullParserError, MalformedDocument):
+    except (_NeedsFullParserError, MalformedDocumentError):
         pass
-    return ((encode(each.value), each) for each in yaml.documents(data, source, limits=limits))
+    return ((encode(each.value), each) for each in yaml.load_documents(data, source, limits=limits))
 
 
-def _documents(data: bytes) -> Iterator[tuple[bytes, yaml.Lines]]:
+def _documents(data: bytes) -> Iterator[tuple[bytes, yaml.LineMap]]:
     data = data.replace(b"\r\n", b"\n")
     if any(each in data for each in _LAYOUT_CHARACTERS):
         raise _NeedsFullParserError
@@ -137,13 +139,13 @@ _cached_entry: Final = lru_cache(maxsize=_CACHE_ENTRIES)(_entry)
 
 def _string(word: bytes) -> bytes | None:
     """Return a plain scalar as JSON if it is a string."""
-    value = resolved(word.decode())
+    value = resolve_scalar(word.decode())
     return encode(value) if isinstance(value, str) else None
 
 
 def _parse(text: bytes) -> yaml.Plain:
-    limits = yaml.Limits(depth=_FRAGMENT_DEPTH_MAX, alias_bytes=0)
-    found = yaml.documents(text, "", limits=limits)
+    limits = yaml.YamlLimits(depth=_FRAGMENT_DEPTH_MAX, alias_bytes=0)
+    found = yaml.load_documents(text, "", limits=limits)
     if len(found) != 1:
         raise _NeedsFullParserError
     return found[0].value

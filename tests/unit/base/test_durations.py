@@ -2,7 +2,7 @@
 
 import pytest
 
-from springtide.base.durations import MalformedDuration, format_duration, parse_duration_ns
+from springtide.base.durations import MalformedDurationError, format_duration, parse_duration_ns
 
 SECOND = 1_000_000_000
 
@@ -43,7 +43,7 @@ def test_a_duration_is_read_exactly_and_written_canonically(
     ],
 )
 def test_what_is_no_duration_is_told_as_go_tells_it(text: str, reason: str) -> None:
-    with pytest.raises(MalformedDuration) as caught:
+    with pytest.raises(MalformedDurationError) as caught:
         parse_duration_ns(text)
 
     assert str(caught.value) == reason

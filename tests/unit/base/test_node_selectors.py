@@ -6,7 +6,7 @@ from springtide.base.selectors import (
     NodeSelectorRequirement,
     NodeSelectorTerm,
     any_term_matches,
-    node_selector_fault,
+    node_selector_error,
     term_matches,
 )
 
@@ -68,8 +68,8 @@ def test_a_malformed_term_does_not_stop_the_others() -> None:
     sound = term(asks("foo", "Exists"))
 
     assert any_term_matches([broken, sound], FOO, name="node1")
-    assert node_selector_fault([broken, sound]) is not None
-    assert node_selector_fault([sound]) is None
+    assert node_selector_error([broken, sound]) is not None
+    assert node_selector_error([sound]) is None
 
 
 def test_fields_of_a_node_without_a_name_are_not_looked_at() -> None:
@@ -85,7 +85,7 @@ def test_another_field_than_the_name_is_simply_absent() -> None:
 
     assert term_matches(excluding, {}, name="node1")
     assert not term_matches(asking, {}, name="node1")
-    assert node_selector_fault([excluding, asking]) is None
+    assert node_selector_error([excluding, asking]) is None
 
 
 def test_the_strict_complaint_names_every_fault_with_its_place() -> None:
@@ -94,7 +94,7 @@ def test_the_strict_complaint_names_every_fault_with_its_place() -> None:
         NodeSelectorTerm(fields=(asks("metadata.name", "Gt", "1"),)),
     ]
 
-    assert node_selector_fault(terms) == (
+    assert node_selector_error(terms) == (
         "[nodeSelectorTerms[0].matchExpressions[0].values: Invalid value: "
         '["\\u003cx\\u003e"]: values set must be empty for exists and does not exist, '
         'nodeSelectorTerms[0].matchExpressions[0].values[0][foo]: Invalid value: "<x>": a valid label '

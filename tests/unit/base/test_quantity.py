@@ -9,13 +9,13 @@ from springtide.base.quantity import (
     NANO,
     TEXT_LENGTH_MAX,
     ZERO,
-    Format,
-    MalformedQuantity,
+    MalformedQuantityError,
     Quantity,
+    QuantityFormat,
     compare,
+    from_int,
     from_json,
     from_json_text,
-    of,
     parse,
 )
 
@@ -178,7 +178,7 @@ def test_a_text_is_read_to_the_last_nano(text: str, nano: int) -> None:
     ("text", "kind"), [(text, kind) for kind, texts in INVALID.items() for text in texts]
 )
 def test_a_malformed_text_is_refused_in_the_words_of_kubernetes(text: str, kind: str) -> None:
-    with pytest.raises(MalformedQuantity) as caught:
+    with pytest.raises(MalformedQuantityError) as caught:
         parse(text)
 
     assert caught.value.reason == REASONS[kind]
@@ -197,12 +197,12 @@ def test_a_malformed_text_is_refused_in_the_words_of_kubernetes(text: str, kind:
     ],
 )
 def test_what_no_quantity_can_need_is_refused_with_the_reason(text: str, why: str) -> None:
-    with pytest.raises(MalformedQuantity, match=why):
+    with pytest.raises(MalformedQuantityError, match=why):
         parse(text)
 
 
 def test_the_message_about_a_long_text_stays_short() -> None:
-    with pytest.raises(MalformedQuantity) as caught:
+    with pytest.raises(MalformedQuantityError) as caught:
         parse("x" * 10_000)
 
     assert len(str(caught.value)) < 300
@@ -267,10 +267,10 @@ def test_equality_keeps_different_spellings_apart() -> None:
 def test_the_sum_keeps_the_format_of_the_first_unless_that_is_zero() -> None:
     memory, plain = parse("1Gi"), parse("1M")
 
-    assert memory.add(plain).format is Format.BINARY_SI
-    assert ZERO.add(memory).format is Format.BINARY_SI
+    assert memory.add(plain).format is QuantityFormat.BINARY_SI
+    assert ZERO.add(memory).format is QuantityFormat.BINARY_SI
     assert ZERO.subtract(memory) == parse("-1Gi")
-    assert memory.subtract(memory).format is Format.BINARY_SI
+    assert memory.subtract(memory).format is QuantityFormat.BINARY_SI
 
 
 @pytest.mark.parametrize(
@@ -297,7 +297,7 @@ def test_a_sum_is_an_integer_while_kubernetes_can_keep_it_one(
 
 
 def test_a_whole_number_becomes_a_quantity() -> None:
-    small, large = of(8), of(2**63)
+    small, large = from_int(8), from_int(2**63)
 
     assert small == parse("8")
     assert large.as_int64() is None
@@ -323,7 +323,7 @@ def test_json_values_are_read(value: str | float | None, expected: Quantity) -> 
 
 @pytest.mark.parametrize("value", [True, "", "1K", float("nan"), float("inf"), 1 << 5000])
 def test_json_values_that_are_no_quantity_are_refused(value: str | float) -> None:
-    with pytest.raises(MalformedQuantity):
+    with pytest.raises(MalformedQuantityError):
         from_json(value)
 
 
@@ -345,5 +345,5 @@ def test_raw_json_keeps_the_spelling_of_numbers(text: str, expected: Quantity) -
 
 @pytest.mark.parametrize("text", ["true", "[1]", "{}", '""', '"', ""])
 def test_raw_json_of_another_kind_is_refused(text: str) -> None:
-    with pytest.raises(MalformedQuantity):
+    with pytest.raises(MalformedQuantityError):
         from_json_text(text)

@@ -6,14 +6,14 @@ from springtide.base.selectors import (
     EVERYTHING,
     NOTHING,
     LabelSelectorRequirement,
-    MalformedSelector,
+    MalformedSelectorError,
     compile_selector,
     format_label_selector,
     label_selector,
     parse_selector,
 )
-from springtide.base.selectors.faults import joined, quoted
-from springtide.base.selectors.requirement import int64
+from springtide.base.selectors.field_errors import go_quote, join_errors
+from springtide.base.selectors.requirement import parse_int64
 
 WEB = {"app": "web", "tier": "2", "in": "notin"}
 
@@ -90,7 +90,7 @@ def test_a_text_has_a_canonical_form(text: str, canonical: str) -> None:
     ],
 )
 def test_a_malformed_text_is_refused_in_the_words_of_kubernetes(text: str, reason: str) -> None:
-    with pytest.raises(MalformedSelector) as caught:
+    with pytest.raises(MalformedSelectorError) as caught:
         parse_selector(text)
 
     assert caught.value.reason == reason
@@ -143,13 +143,13 @@ def test_an_object_is_shown_as_kubectl_shows_it() -> None:
     ],
 )
 def test_numbers_are_64_bit_decimals(text: str, number: int | None) -> None:
-    assert int64(text) == number
+    assert parse_int64(text) == number
 
 
 def test_texts_are_quoted_so_that_nothing_hides() -> None:
-    assert quoted('ключ "\\\n\x00\u200b\U000e0001') == '"ключ \\"\\\\\\n\\x00\\u200b\\U000e0001"'
+    assert go_quote('ключ "\\\n\x00\u200b\U000e0001') == '"ключ \\"\\\\\\n\\x00\\u200b\\U000e0001"'
 
 
 def test_repeated_faults_are_told_once() -> None:
-    assert joined(["a", "b", "a"]) == "[a, b]"
-    assert joined(["a", "a"]) == "a"
+    assert join_errors(["a", "b", "a"]) == "[a, b]"
+    assert join_errors(["a", "a"]) == "a"

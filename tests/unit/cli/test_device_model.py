@@ -7,8 +7,7 @@ from pathlib import Path
 import pytest
 
 from springtide.cli.main import run
-from tests.builders import REGISTRATION
-from tests.gpu_clusters import (
+from tests.support.builders.gpu_clusters import (
     GPU,
     GPU_MEMORY,
     HAMI,
@@ -21,13 +20,14 @@ from tests.gpu_clusters import (
     plain_node,
     stored,
 )
-from tests.manifests import thing
+from tests.support.builders.manifests import api_object
+from tests.support.builders.records import REGISTRATION
 
 CASES = Path(__file__).resolve().parents[2] / "cases"
 MIXED = [plain_node("cpu-1"), plain_node("plain-1", {GPU: 4}), hami_node("hami-1", 2)]
 NPU = "huawei.com/Ascend910B3"
-OPTED_OUT = thing("Namespace", "default", labels={"hami.io/webhook": "ignore"})
-PROFILE = thing("DeviceProfile", "a10", version="springtide.io/v1alpha1") | {
+OPTED_OUT = api_object("Namespace", "default", labels={"hami.io/webhook": "ignore"})
+PROFILE = api_object("DeviceProfile", "a10", version="springtide.io/v1alpha1") | {
     "spec": {
         "nodeSelector": {"matchLabels": {"profile": "a10"}},
         "devices": [

@@ -8,15 +8,15 @@ import click
 import pytest
 
 from springtide.apps.why.report import State
-from springtide.cli.bench import openb
-from springtide.cli.bench_words import POLICIES
-from springtide.cli.headroom import headroom
-from springtide.cli.plan import EXPANDERS, plan
-from springtide.cli.replay import replay
-from springtide.cli.why import why
+from springtide.cli.bench.command import openb
+from springtide.cli.bench.options import POLICIES
+from springtide.cli.headroom.command import headroom
+from springtide.cli.plan.command import EXPANDERS, plan
+from springtide.cli.replay.command import replay
+from springtide.cli.why.command import why
 from springtide.engine.explain import ChangeKind
 from springtide.wire.documents import decode
-from springtide.wire.source import Source
+from springtide.wire.source import InputSource
 
 ROOT = Path(__file__).resolve().parents[3]
 COMMANDS = {
@@ -76,7 +76,9 @@ def test_every_kind_of_change_and_state_of_a_pod_is_documented(word: str) -> Non
 def test_the_documents_of_the_page_can_be_read() -> None:
     blocks = re.findall(r"^```yaml\n(.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
 
-    found = decode([Source(f"block {number}", text.encode()) for number, text in enumerate(blocks)])
+    found = decode(
+        [InputSource(f"block {number}", text.encode()) for number, text in enumerate(blocks)]
+    )
 
     assert [group.name for group in found.groups] == ["a100-80g", "l4"]
     assert [profile.name for profile in found.profiles] == ["l4-4x"]

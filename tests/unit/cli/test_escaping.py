@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 from springtide.base.escaping import escape_csv_row
-from springtide.cli.formats import as_documents
-from springtide.cli.layout import table
 from springtide.cli.main import run
-from springtide.cli.terminal import Terminal
+from springtide.cli.output.formats import as_documents
+from springtide.cli.output.layout import table
+from springtide.cli.output.terminal import Terminal
 
 CASES = Path(__file__).resolve().parents[2] / "cases"
 TEXT = "<a>\x1b]0;title\x07\x1b[8m\r\x9b\x85\u202e\uffff"

@@ -15,8 +15,8 @@ import yaml
 from springtide.cli.main import run
 from springtide.edge import files
 from springtide.wire.documents import decode
-from springtide.wire.errors import DocumentFault
-from springtide.wire.source import Source
+from springtide.wire.errors import DocumentError
+from springtide.wire.source import InputSource
 
 CASES = Path(__file__).resolve().parents[2] / "cases"
 ITEMS = json.loads((CASES / "json-array" / "items.json").read_bytes())
@@ -71,9 +71,9 @@ FORMS = {
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize(("encoding", "newline"), [("utf-8", "\n"), ("utf-16", "\r\n")])
 def test_every_form_gives_the_same_objects(form, encoding, newline):
-    found = decode([Source("dump", FORMS[form].replace("\n", newline).encode(encoding))])
+    found = decode([InputSource("dump", FORMS[form].replace("\n", newline).encode(encoding))])
 
-    expected = decode([Source("dump", json.dumps(LIST).encode())])
+    expected = decode([InputSource("dump", json.dumps(LIST).encode())])
     assert (found.nodes, found.pods, found.problems) == (expected.nodes, expected.pods, ())
 
 
@@ -164,31 +164,33 @@ def test_the_deepest_allowed_document_can_be_anonymised(tmp_path):
 def test_aliases_count_towards_nesting():
     text = "a0: &a0 []\n" + "".join(f"a{n + 1}: &a{n + 1} [*a{n}]\n" for n in range(300))
 
-    with pytest.raises(DocumentFault, match="line 200: maps and lists are nested more than 200"):
-        decode([Source("a.yaml", text.encode())])
+    with pytest.raises(DocumentError, match="line 200: maps and lists are nested more than 200"):
+        decode([InputSource("a.yaml", text.encode())])
 
 
 def test_the_number_of_yaml_values_is_limited(monkeypatch):
     monkeypatch.setattr("springtide.wire.yaml.NODES_MAX", 3)
 
-    with pytest.raises(DocumentFault, match="more than 3 values"):
-        decode([Source("a.yaml", b"many: [1, 2, 3, 4, 5]")])
+    with pytest.raises(DocumentError, match="more than 3 values"):
+        decode([InputSource("a.yaml", b"many: [1, 2, 3, 4, 5]")])
 
 
 def test_all_files_share_one_alias_budget():
     data = b"kind: Secret\na: &a %s\nb: [%s]\n" % (b"x" * 100_000, b"*a," * 200)
 
-    with pytest.raises(DocumentFault, match=r"second, line 3: .* more than 32 MiB"):
-        decode([Source("first", data), Source("second", data)])
+    with pytest.raises(DocumentError, match=r"second, line 3: .* more than 32 MiB"):
+        decode([InputSource("first", data), InputSource("second", data)])
 
 
 def test_piped_and_decompressed_bytes_share_one_limit(tmp_path, monkeypatch):
-    monkeypatch.setattr("springtide.edge.files.reading.STREAM_BYTES_MAX", 1000)
+    monkeypatch.setattr("springtide.edge.files.reader.STREAM_BYTES_MAX", 1000)
     path = tmp_path / "a.gz"
     path.write_bytes(gzip.compress(b"x" * 600))
 
     assert len(files.read(["-", str(path)], io.BytesIO(b"x" * 400))) == 2
-    with pytest.raises(files.TooLarge, match=r"a\.gz: piped and decompressed input exceeds"):
+    with pytest.raises(
+        files.FileTooLargeError, match=r"a\.gz: piped and decompressed input exceeds"
+    ):
         files.read(["-", str(path)], io.BytesIO(b"x" * 401))
 
 
@@ -197,7 +199,7 @@ def test_an_oversized_file_is_rejected_by_its_size(tmp_path):
     path.touch()
     os.truncate(path, files.SOURCE_BYTES_MAX + 1)
 
-    with pytest.raises(files.TooLarge, match="more than 2 GiB"):
+    with pytest.raises(files.FileTooLargeError, match="more than 2 GiB"):
         files.read([str(path)], io.BytesIO())
 
 

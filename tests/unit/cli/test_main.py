@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from springtide import __version__
-from springtide.cli.main import program, run
-from springtide.cli.plan import EXPANDERS, FORMATS
-from springtide.policies.expanders import NAMES
+from springtide.cli.main import program_name, run
+from springtide.cli.plan.command import EXPANDERS, FORMATS
+from springtide.policies.expanders import EXPANDER_NAMES
 
 ROOT = Path(__file__).resolve().parents[3]
 EXAMPLES = ROOT / "examples"
@@ -60,7 +60,7 @@ def test_examples_of_help_name_the_program_itself(capsys: Captured) -> None:
     ],
 )
 def test_the_program_is_called_what_people_type(path: str, name: str | None) -> None:
-    assert program(path) == name
+    assert program_name(path) == name
 
 
 @pytest.mark.parametrize(
@@ -246,7 +246,7 @@ def test_headings_can_be_left_out(capsys: Captured) -> None:
 
 
 def test_the_options_offer_what_there_is() -> None:
-    assert set(EXPANDERS) == set(NAMES)
+    assert set(EXPANDERS) == set(EXPANDER_NAMES)
     assert len(set(FORMATS)) == 5
 
 

@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from springtide.cli.main import run
-from tests.manifests import (
+from tests.support.builders.manifests import (
     REQUIRED,
     Json,
+    api_object,
     arguments,
     claim,
     claiming,
@@ -22,12 +23,11 @@ from tests.manifests import (
     near,
     node,
     pod,
+    pod_with_volume,
     required,
     selecting,
     spread,
     storage_class,
-    thing,
-    user,
     volume,
 )
 
@@ -78,21 +78,21 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
         ),
     ),
     "no claim": (
-        [OTHER, LATE, user()],
+        [OTHER, LATE, pod_with_volume()],
         (
             f"{POD}, spec.volumes: there is no PersistentVolumeClaim 'shop/data' in the input; add it, "
             "or correct the name."
         ),
     ),
     "no volume": (
-        [claim(is_bound=True, volumeName="gone"), volume(), LATE, user()],
+        [claim(is_bound=True, volumeName="gone"), volume(), LATE, pod_with_volume()],
         (
             f"{CLAIM}, spec.volumeName: there is no PersistentVolume 'gone' in the input; add it, or "
             "correct the name."
         ),
     ),
     "no class": (
-        [claim(storageClassName="slow"), LATE, user()],
+        [claim(storageClassName="slow"), LATE, pod_with_volume()],
         (
             f"{CLAIM}, spec.storageClassName: there is no StorageClass 'slow' in the input; add it, or "
             "correct the name."
@@ -136,14 +136,14 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "room": (
         [
-            thing("CSIStorageCapacity", "c", version="storage.k8s.io/v1", namespace="shop")
+            api_object("CSIStorageCapacity", "c", version="storage.k8s.io/v1", namespace="shop")
             | {"storageClassName": "fast", "capacity": "much"}
         ],
         f'CSIStorageCapacity/shop/c, capacity: "much" {NO_QUANTITY}. {LEFT_OUT}',
     ),
     "where there is room": (
         [
-            thing("CSIStorageCapacity", "c", version="storage.k8s.io/v1", namespace="shop")
+            api_object("CSIStorageCapacity", "c", version="storage.k8s.io/v1", namespace="shop")
             | {
                 "storageClassName": "fast",
                 "nodeTopology": {"matchExpressions": [{"key": "zone", "operator": "Is"}]},
@@ -156,7 +156,7 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "drivers": (
         [
-            thing("CSINode", "n1", version="storage.k8s.io/v1")
+            api_object("CSINode", "n1", version="storage.k8s.io/v1")
             | {"spec": {"drivers": [{"name": "d", "allocatable": {"count": "ten"}}]}}
         ],
         (
@@ -229,7 +229,7 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "daemon set": (
         [
-            thing("DaemonSet", "d", version="apps/v1", namespace="shop")
+            api_object("DaemonSet", "d", version="apps/v1", namespace="shop")
             | {"spec": {"template": {"spec": {"nodeSelector": {"a": "not valid!"}}}}}
         ],
         (
@@ -382,7 +382,7 @@ def in_gang(**metadata: object) -> Json:
 
 
 def pod_group(version: str, spec: Json) -> Json:
-    return thing("PodGroup", "train", version=version, namespace="shop") | {"spec": spec}
+    return api_object("PodGroup", "train", version=version, namespace="shop") | {"spec": spec}
 
 
 GANGS: Mapping[str, tuple[Sequence[Json], str]] = {

@@ -8,7 +8,7 @@ import pytest
 
 from springtide.cli.main import run
 from springtide.wire.hami import register
-from tests.unit.vendors.nvidia.building import mig_card
+from tests.support.builders.nvidia import mig_card
 
 Captured = pytest.CaptureFixture[str]
 Json = dict[str, Any]

@@ -5,28 +5,28 @@ from pathlib import Path
 import pytest
 
 from examples.rooms.book import (
-    Book,
     Changed,
     Created,
     Dropped,
     Expecting,
     Given,
     Giving,
+    JournalEntry,
     Kept,
-    Line,
     Refused,
+    RoomBook,
     Taken,
 )
-from examples.rooms.journal import FileJournal, InUse
+from examples.rooms.journal import FileJournal, JournalLockedError
 from examples.rooms.room import Room
 
 LOBBY = Room(id="rooms-0.0.1", people=3)
 MOVED = Room(id="rooms-0.0.1", version=2, people=3)
 
 
-def book(*lines: Line) -> Book:
+def book(*lines: JournalEntry) -> RoomBook:
     """Return a book with these lines."""
-    found = Book()
+    found = RoomBook()
     for line in lines:
         found.apply(line)
     return found
@@ -60,7 +60,7 @@ def test_only_what_was_promised_is_taken_and_only_once() -> None:
 
     assert expecting.answer_to(MOVED, "rooms-0") == Taken(MOVED)
     assert expecting.answer_to(MOVED, "rooms-2") == Refused(LOBBY.id, 2)
-    assert Book().answer_to(MOVED, "rooms-0") == Refused(LOBBY.id, 2)
+    assert RoomBook().answer_to(MOVED, "rooms-0") == Refused(LOBBY.id, 2)
     assert taken.answer_to(MOVED, "rooms-0") is None
 
 
@@ -100,7 +100,7 @@ def test_a_journal_gives_back_what_was_written_but_for_a_line_that_was_torn(
     tmp_path: Path,
 ) -> None:
     path = tmp_path / "rooms-0.jsonl"
-    written: list[Line] = [Created(LOBBY), Changed(LOBBY.id, "hello", None)]
+    written: list[JournalEntry] = [Created(LOBBY), Changed(LOBBY.id, "hello", None)]
     journal = FileJournal(path)
     for line in written:
         journal.append(line)
@@ -120,7 +120,7 @@ def test_two_processes_do_not_write_one_journal(tmp_path: Path) -> None:
     path = tmp_path / "rooms-0.jsonl"
     first = FileJournal(path)
 
-    with pytest.raises(InUse, match="is written by another process"):
+    with pytest.raises(JournalLockedError, match="is written by another process"):
         FileJournal(path)
 
     first.close()

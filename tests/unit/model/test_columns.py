@@ -2,10 +2,10 @@
 
 import numpy as np
 
-from springtide.model.columns import Interner, ResourceColumns, grown
-from springtide.model.device import Inventory, MigPlacement, Share
+from springtide.model.columns import Interner, ResourceColumns, grow_array
+from springtide.model.device import DeviceShare, Inventory, MigPlacement
 from springtide.model.device_columns import DeviceColumns
-from tests.builders import card, cards, mig_card
+from tests.support.builders.records import card, cards, mig_card
 
 
 def test_a_value_keeps_the_code_of_its_first_sight() -> None:
@@ -28,10 +28,10 @@ def test_asking_for_a_value_does_not_give_it_a_code() -> None:
 def test_grown_arrays_keep_their_cells_and_never_shrink() -> None:
     array = np.array([[1, 2]])
 
-    longer = grown(array, 3, axis=0)
+    longer = grow_array(array, 3, axis=0)
 
     assert longer.tolist() == [[1, 2], [0, 0], [0, 0]]
-    assert grown(array, 1, axis=1) is array
+    assert grow_array(array, 1, axis=1) is array
 
 
 def test_resources_beyond_the_first_eight_get_room() -> None:
@@ -88,10 +88,14 @@ def test_new_rows_have_no_inventory() -> None:
 def test_a_view_tells_what_is_in_use_of_every_device() -> None:
     columns = DeviceColumns("NVIDIA", 1)
     columns.set_row(0, Inventory("NVIDIA", (card(), mig_card("GPU-1"))))
-    low = Share(position=1, memory_mib=5120, occupied=(MigPlacement(4, 4),))
-    columns.take(0, [Share(position=0, memory_mib=100, cores=30), low])
+    low = DeviceShare(position=1, memory_mib=5120, occupied=(MigPlacement(4, 4),))
+    columns.take(0, [DeviceShare(position=0, memory_mib=100, cores=30), low])
     columns.take(
-        0, [Share(position=1, is_opaque=True), Share(position=1, occupied=(MigPlacement(0, 1),))]
+        0,
+        [
+            DeviceShare(position=1, is_opaque=True),
+            DeviceShare(position=1, occupied=(MigPlacement(0, 1),)),
+        ],
     )
 
     view = columns.view(0)
@@ -106,7 +110,7 @@ def test_a_view_tells_what_is_in_use_of_every_device() -> None:
 def test_a_freed_placement_is_forgotten() -> None:
     columns = DeviceColumns("NVIDIA", 1)
     columns.set_row(0, Inventory("NVIDIA", (mig_card(),)))
-    shares = [Share(position=0, occupied=(MigPlacement(0, 1), MigPlacement(1, 1)))]
+    shares = [DeviceShare(position=0, occupied=(MigPlacement(0, 1), MigPlacement(1, 1)))]
     columns.take(0, shares)
 
     columns.take(0, shares, sign=-1)
@@ -119,9 +123,9 @@ def test_taking_the_same_shares_from_a_view_gives_the_columns_view() -> None:
     columns = DeviceColumns("NVIDIA", 1)
     columns.set_row(0, Inventory("NVIDIA", (card(), mig_card("GPU-1"))))
     shares = (
-        Share(position=1, memory_mib=5120, cores=14, occupied=(MigPlacement(2, 1),)),
-        Share(position=0, slots=2, memory_mib=7),
-        Share(position=0, slots=0, is_opaque=True),
+        DeviceShare(position=1, memory_mib=5120, cores=14, occupied=(MigPlacement(2, 1),)),
+        DeviceShare(position=0, slots=2, memory_mib=7),
+        DeviceShare(position=0, slots=0, is_opaque=True),
     )
     before = columns.view(0)
 
@@ -135,7 +139,10 @@ def test_the_load_is_the_same_however_shares_were_counted() -> None:
     columns = DeviceColumns("NVIDIA", 4)
     for row in range(3):
         columns.set_row(row, Inventory("NVIDIA", cards(3)))
-    shares = [Share(position=0, memory_mib=7001, cores=33), Share(position=2, memory_mib=123)]
+    shares = [
+        DeviceShare(position=0, memory_mib=7001, cores=33),
+        DeviceShare(position=2, memory_mib=123),
+    ]
 
     columns.take(0, shares)
     columns.take_all([(1, share) for share in shares])

@@ -2,8 +2,8 @@
 
 import pytest
 
-from springtide.model.device import Inventory, MigPlacement, Share, Use, empty_view
-from tests.builders import cards
+from springtide.model.device import DeviceShare, DeviceUsage, Inventory, MigPlacement, empty_view
+from tests.support.builders.records import cards
 
 
 @pytest.mark.parametrize(
@@ -27,12 +27,12 @@ def test_placements_overlap_if_they_share_a_slice(
 def test_an_empty_view_uses_nothing() -> None:
     view = empty_view(Inventory("NVIDIA", cards(2)))
 
-    assert view.uses == (Use(), Use())
+    assert view.uses == (DeviceUsage(), DeviceUsage())
 
 
 def test_equal_views_are_equal_keys() -> None:
     one = empty_view(Inventory("NVIDIA", cards(2)))
     two = empty_view(Inventory("NVIDIA", cards(2)))
-    share = (Share(position=1, memory_mib=5),)
+    share = (DeviceShare(position=1, memory_mib=5),)
 
     assert len({one.plus(share), two.plus(share), one}) == 2

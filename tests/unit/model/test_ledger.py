@@ -5,12 +5,12 @@ from collections.abc import Callable
 import pytest
 
 from springtide.base.taints import Taint
-from springtide.model.device import Inventory, MigPlacement, Share
-from springtide.model.ledger import FIRST_ROWS, Holding, Ledger
+from springtide.model.device import DeviceShare, Inventory, MigPlacement
+from springtide.model.ledger import INITIAL_ROWS, Holding, Ledger
 from springtide.model.pod import HostPort
 from springtide.model.volumes import DiskKind, DiskVolume
-from tests.builders import cards, mig_card, node
-from tests.ledgers import content
+from tests.support.builders.ledgers import content
+from tests.support.builders.records import cards, mig_card, node
 
 
 def used(ledger: Ledger, name: str, row: int = 0) -> int:
@@ -68,13 +68,13 @@ def test_rows_and_device_cells_grow_with_the_cluster() -> None:
     ledger = Ledger()
     wide = Inventory("NVIDIA", cards(8))
     ledger.add_node(node("first"), {"NVIDIA": Inventory("NVIDIA", cards(1))})
-    ledger.hold(Holding(uid="a", row=0, shares=(("NVIDIA", (Share(position=0),)),)))
+    ledger.hold(Holding(uid="a", row=0, shares=(("NVIDIA", (DeviceShare(position=0),)),)))
 
-    for index in range(2 * FIRST_ROWS):
+    for index in range(2 * INITIAL_ROWS):
         ledger.add_node(node(f"node-{index}"), {"NVIDIA": wide})
 
     assert ledger.count == 129
-    assert len(ledger.born) == len(ledger.devices["NVIDIA"].count) == 4 * FIRST_ROWS
+    assert len(ledger.born) == len(ledger.devices["NVIDIA"].count) == 4 * INITIAL_ROWS
     assert ledger.devices["NVIDIA"].width == 8
     assert ledger.devices["NVIDIA"].slots_used.sum() == 1
     ledger.check()
@@ -136,8 +136,8 @@ def test_a_port_is_in_use_until_its_last_holder_is_gone() -> None:
 def test_placements_and_opaque_shares_are_counted_per_card() -> None:
     ledger = Ledger()
     ledger.add_node(node(), {"NVIDIA": Inventory("NVIDIA", (mig_card(), mig_card("GPU-1")))})
-    half = Share(position=0, memory_mib=20480, occupied=(MigPlacement(4, 4),))
-    hidden = Share(position=1, slots=0, is_opaque=True)
+    half = DeviceShare(position=0, memory_mib=20480, occupied=(MigPlacement(4, 4),))
+    hidden = DeviceShare(position=1, slots=0, is_opaque=True)
     ledger.hold(Holding(uid="a", row=0, shares=(("NVIDIA", (half, hidden)),)))
 
     view = ledger.view(0, "NVIDIA")
@@ -248,7 +248,7 @@ def test_what_is_overcommitted_is_named() -> None:
     ledger = Ledger()
     ledger.add_node(node("a", cpu=1), {"NVIDIA": Inventory("NVIDIA", cards(2))})
     ledger.add_node(node("b", cpu=1))
-    share = Share(position=1, memory_mib=30000)
+    share = DeviceShare(position=1, memory_mib=30000)
     ledger.hold(Holding(uid="x", row=0, amounts=(("cpu", 1001),), shares=(("NVIDIA", (share,)),)))
     ledger.hold(holding("y", 1, cpu=1000))
 
@@ -263,7 +263,7 @@ def test_holding_all_at_once_is_holding_one_by_one() -> None:
             row=n % 2,
             amounts=(("pods", 1), ("cpu", 100 * (n % 3)), ("example.com/dongle", 1)),
             ports=(port,) if n == 0 else (),
-            shares=(("NVIDIA", (Share(position=n % 2, memory_mib=n, is_opaque=n == 3),)),),
+            shares=(("NVIDIA", (DeviceShare(position=n % 2, memory_mib=n, is_opaque=n == 3),)),),
         )
         for n in range(6)
     ]
@@ -340,7 +340,7 @@ def test_a_row_becomes_another_node_once_nothing_is_held_on_it() -> None:
 def test_a_row_on_which_something_is_held_stays_what_it_is() -> None:
     ledger = Ledger()
     row = ledger.add_node(node("a"), {"NVIDIA": Inventory("NVIDIA", cards(1))})
-    ledger.hold(Holding(uid="x", row=row, shares=(("NVIDIA", (Share(position=0),)),)))
+    ledger.hold(Holding(uid="x", row=row, shares=(("NVIDIA", (DeviceShare(position=0),)),)))
 
     with pytest.raises(AssertionError, match="devices are held"):
         ledger.vacate(row)

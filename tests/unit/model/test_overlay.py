@@ -2,14 +2,14 @@
 
 import pytest
 
-from springtide.model.device import Inventory, Share
+from springtide.model.device import DeviceShare, Inventory
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.overlay import Overlay
-from tests.builders import cards, node
+from tests.support.builders.records import cards, node
 
 
 def holding(uid: str, row: int = 0) -> Holding:
-    share = Share(position=0, memory_mib=1000)
+    share = DeviceShare(position=0, memory_mib=1000)
     return Holding(uid=uid, row=row, amounts=(("pods", 1),), shares=(("NVIDIA", (share,)),))
 
 

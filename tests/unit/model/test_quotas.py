@@ -3,15 +3,15 @@
 import pytest
 
 from springtide.model.ledger import Holding, Ledger
-from springtide.model.quotas import Quotas
-from tests.builders import node
+from springtide.model.quotas import QuotaTracker
+from tests.support.builders.records import node
 
 LIMITS = {"a": {"memory": 10, "cores": 5}}
 
 
 def ledger() -> Ledger:
     made = Ledger()
-    made.quotas = Quotas(LIMITS)
+    made.quotas = QuotaTracker(LIMITS)
     made.add_node(node("n"))
     return made
 
@@ -34,7 +34,7 @@ def test_what_is_left_follows_what_is_held() -> None:
 
 
 def test_a_namespace_without_limits_has_nothing_left_and_nothing_to_keep_to() -> None:
-    quotas = Quotas(LIMITS)
+    quotas = QuotaTracker(LIMITS)
 
     assert (dict(quotas.limited("b")), quotas.left("b"), quotas.used("b", "memory")) == ({}, {}, 0)
 
@@ -61,7 +61,7 @@ def test_a_use_that_has_drifted_is_found() -> None:
 
 
 def test_what_a_pod_held_on_an_unknown_node_is_taken_off_once() -> None:
-    quotas = Quotas(LIMITS)
+    quotas = QuotaTracker(LIMITS)
     for _ in range(2):
         quotas.stand("a", (("memory", 4),))
 

@@ -6,13 +6,13 @@ from msgspec.structs import replace
 from springtide.base import quantity
 from springtide.base.selectors import parse_selector
 from springtide.model.device import Device
+from springtide.model.device_profile import DeviceProfile, conflicting_profiles, matching_profiles
 from springtide.model.node import Node
-from springtide.model.problem import Problem
-from springtide.model.profile import DeviceProfile, describing, opposed
-from springtide.model.refusal import Refusal
+from springtide.model.problem import InputProblem
+from springtide.model.rejection import Rejection
 from springtide.model.resources import amounts, lookup
 from springtide.model.workload import DaemonSet
-from tests.builders import cards, pod, resources
+from tests.support.builders.records import cards, pod, resources
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
@@ -70,14 +70,14 @@ def test_a_quantity_is_found_as_it_was_written() -> None:
 
 
 def test_a_refusal_reads_as_a_status_message() -> None:
-    refusal = Refusal(rule="NodeResourcesFit", reasons=("Insufficient cpu", "Too many pods"))
+    refusal = Rejection(rule="NodeResourcesFit", reasons=("Insufficient cpu", "Too many pods"))
 
     assert refusal.text == "Insufficient cpu, Too many pods"
 
 
 def test_a_problem_is_one_line_with_its_place() -> None:
-    whole = Problem(source="a.yaml", object="Node n", message="it is left out.")
-    part = Problem(source="a.yaml", object="Node n", field="spec", message="it is wrong.")
+    whole = InputProblem(source="a.yaml", object="Node n", message="it is left out.")
+    part = InputProblem(source="a.yaml", object="Node n", field="spec", message="it is wrong.")
 
     assert whole.text == "a.yaml: Node n: it is left out."
     assert part.text == "a.yaml: Node n, spec: it is wrong."
@@ -86,7 +86,7 @@ def test_a_problem_is_one_line_with_its_place() -> None:
 def test_profiles_describe_the_nodes_that_their_selector_matches() -> None:
     small, large = profile("small", cards(1)), profile("large", cards(2))
 
-    found = describing([small, large], {"kind": "large"})
+    found = matching_profiles([small, large], {"kind": "large"})
 
     assert found == (large,)
 
@@ -94,9 +94,9 @@ def test_profiles_describe_the_nodes_that_their_selector_matches() -> None:
 def test_profiles_oppose_each_other_if_they_promise_other_devices() -> None:
     first, same, other = profile("a", cards(1)), profile("b", cards(1)), profile("c", cards(2))
 
-    assert opposed([]) == ()
-    assert opposed([first, same]) == ()
-    assert opposed([first, same, other]) == (("a", "c"), ("c", "a"))
+    assert conflicting_profiles([]) == ()
+    assert conflicting_profiles([first, same]) == ()
+    assert conflicting_profiles([first, same, other]) == (("a", "c"), ("c", "a"))
 
 
 def profile(name: str, devices: tuple[Device, ...]) -> DeviceProfile:

@@ -4,22 +4,27 @@ from collections.abc import Sequence
 
 import pytest
 
-from springtide.engine.capacity.options import Choice, Judgement, Option, choose
-from springtide.model.group import UNRANKED
-from springtide.policies.expanders import (
-    NAMES,
-    LeastNodes,
-    LeastWaste,
-    MostPods,
-    PriceModel,
-    Priority,
-    Random,
-    UnknownExpander,
-    chain,
-    waste,
+from springtide.engine.scaleup.expander import (
+    ExpanderChoice,
+    ExpansionOption,
+    OptionVerdict,
+    choose_option,
 )
-from tests.builders import node, pod, replicas
-from tests.options import CARD_MIB, kept, option, priced, prices
+from springtide.model.node_group import UNRANKED
+from springtide.policies.expanders import (
+    EXPANDER_NAMES,
+    InvalidExpanderError,
+    LeastNodesExpander,
+    LeastWasteExpander,
+    MostPodsExpander,
+    PriceModel,
+    PriorityExpander,
+    RandomExpander,
+    build_expanders,
+    compute_waste,
+)
+from tests.support.builders.expander_options import CARD_MIB, kept, option, priced, prices
+from tests.support.builders.records import node, pod, replicas
 
 
 class Drawn:
@@ -43,18 +48,20 @@ HIGH_MEMORY = option("highmem", pods=POD, of=node(cpu=16, memory="32Gi"))
 def test_equal_waste_is_kept_twice() -> None:
     twin = option("twin", pods=POD, of=node(cpu=16, memory="16Gi"))
 
-    assert kept(LeastWaste(), [BALANCED, HIGH_MEMORY, twin]) == ["balanced", "twin"]
+    assert kept(LeastWasteExpander(), [BALANCED, HIGH_MEMORY, twin]) == ["balanced", "twin"]
 
 
 def test_waste_is_the_unused_part_of_each_resource() -> None:
-    found = waste(option("g", nodes=2, pods=replicas(2, pod(cpu=4, memory="16Gi")), of=node(cpu=8)))
+    found = compute_waste(
+        option("g", nodes=2, pods=replicas(2, pod(cpu=4, memory="16Gi")), of=node(cpu=8))
+    )
 
     assert (found.cpu, found.memory, found.total) == (0.5, 0.75, 1.25)
     assert found.text == "50% of cpu and 75% of memory stay free"
 
 
 def test_unused_devices_are_waste() -> None:
-    found = waste(option("g", pods=POD, card_count=2, card_memory_used=CARD_MIB))
+    found = compute_waste(option("g", pods=POD, card_count=2, card_memory_used=CARD_MIB))
 
     assert (found.device_memory, found.device_cores) == (0.5, 1.0)
     assert found.text.startswith("50% of device memory, 100% of device cores, ")
@@ -63,7 +70,7 @@ def test_unused_devices_are_waste() -> None:
 def test_a_group_without_devices_beats_one_whose_devices_stay_idle() -> None:
     idle = option("gpu", pods=POD, card_count=1)
 
-    assert kept(LeastWaste(), [idle, option("cpu", pods=POD)]) == ["cpu"]
+    assert kept(LeastWasteExpander(), [idle, option("cpu", pods=POD)]) == ["cpu"]
 
 
 @pytest.mark.parametrize("price", [None, 0.0])
@@ -94,43 +101,43 @@ def test_the_sensible_size_of_a_node_grows_with_the_cluster(size: int, expected:
 def test_a_priority_below_minus_one_never_wins() -> None:
     options = [option("a", priority=-2), option("b", priority=-1)]
 
-    assert kept(Priority(), options) == ["b"]
+    assert kept(PriorityExpander(), options) == ["b"]
 
 
 def test_least_nodes_keeps_none_if_nobody_adds_a_node() -> None:
-    assert kept(LeastNodes(), [option("none", nodes=0)]) == []
+    assert kept(LeastNodesExpander(), [option("none", nodes=0)]) == []
 
 
 def test_chance_keeps_the_option_it_draws() -> None:
     chance = Drawn(1)
 
-    assert kept(Random(chance), [option("a"), option("b"), option("c")]) == ["b"]
+    assert kept(RandomExpander(chance), [option("a"), option("b"), option("c")]) == ["b"]
     assert chance.counts == [3]
 
 
 @pytest.mark.parametrize(
     ("judgement", "why"),
     [
-        (MostPods().judge([option("a", pods=POD)])[0], "lets 1 pod run"),
-        (LeastNodes().judge([option("a", nodes=2)])[0], "adds 2 nodes"),
-        (Priority().judge([option("a", priority=3)])[0], "priority 3"),
-        (Priority().judge([option("a", priority=-2)])[0], "priority -2, which never wins"),
+        (MostPodsExpander().judge([option("a", pods=POD)])[0], "lets 1 pod run"),
+        (LeastNodesExpander().judge([option("a", nodes=2)])[0], "adds 2 nodes"),
+        (PriorityExpander().judge([option("a", priority=3)])[0], "priority 3"),
+        (PriorityExpander().judge([option("a", priority=-2)])[0], "priority -2, which never wins"),
         (
-            Priority().judge([option("a", priority=UNRANKED)])[0],
+            PriorityExpander().judge([option("a", priority=UNRANKED)])[0],
             "no pattern of the priorities matches it",
         ),
         (prices(preferred=2).judge([priced("a", 1.5, nodes=2)])[0], "3.00 an hour for 1 pods"),
     ],
 )
-def test_every_judgement_says_what_was_looked_at(judgement: Judgement, why: str) -> None:
+def test_every_judgement_says_what_was_looked_at(judgement: OptionVerdict, why: str) -> None:
     assert judgement.why == why
 
 
 # Chains
 
 
-def chosen(options: Sequence[Option], *names: str) -> Choice:
-    return choose(options, chain(names, prices=PriceModel(), rng=Drawn(0)))
+def chosen(options: Sequence[ExpansionOption], *names: str) -> ExpanderChoice:
+    return choose_option(options, build_expanders(names, prices=PriceModel(), rng=Drawn(0)))
 
 
 def test_a_chain_narrows_until_one_is_left() -> None:
@@ -178,19 +185,19 @@ def test_nothing_is_chosen_if_an_expander_keeps_none() -> None:
 @pytest.mark.parametrize(
     ("names", "complaint"),
     [
-        (("cheapest",), f"expander 'cheapest' does not exist: use {', '.join(NAMES)}"),
+        (("cheapest",), f"expander 'cheapest' does not exist: use {', '.join(EXPANDER_NAMES)}"),
         (("price", "price"), "expander 'price' is named twice: name each once"),
         (("random", "price"), "expander 'random' leaves one option: put it last"),
     ],
 )
 def test_a_chain_that_makes_no_sense_is_refused(names: tuple[str, ...], complaint: str) -> None:
-    with pytest.raises(UnknownExpander) as caught:
-        chain(names, prices=PriceModel(), rng=Drawn(0))
+    with pytest.raises(InvalidExpanderError) as caught:
+        build_expanders(names, prices=PriceModel(), rng=Drawn(0))
 
     assert str(caught.value) == complaint
 
 
 def test_every_name_makes_the_expander_of_that_name() -> None:
-    made = chain(NAMES, prices=PriceModel(), rng=Drawn(0))
+    made = build_expanders(EXPANDER_NAMES, prices=PriceModel(), rng=Drawn(0))
 
-    assert tuple(each.name for each in made) == NAMES
+    assert tuple(each.name for each in made) == EXPANDER_NAMES

@@ -2,23 +2,28 @@
 
 import pytest
 
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.choice import best_fit
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.placing import Placement, holding
+from springtide.engine.placement.best_fit import best_fit
+from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.policy import PolicyTable
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-from springtide.policies.fragmentation import NAME, Fragmentation
-from springtide.policies.fragmentation.shapes import FIRST_PODS, SEEN_MAX, SHAPES_MAX, Shapes
+from springtide.policies.fragmentation import NAME, FragmentationPolicy
+from springtide.policies.fragmentation.shapes import (
+    FIRST_PODS,
+    SEEN_MAX,
+    SHAPES_MAX,
+    ShapeHistogram,
+)
 from springtide.vendors.nvidia import Nvidia
-from tests.builders import cards, node, pod
+from tests.support.builders.records import cards, node, pod
 
 NVIDIA = Nvidia(node_policy=NAME, device_policy=NAME)
 FAMILIES = {NVIDIA.name: NVIDIA}
-CLASSIFY = Classifier(FAMILIES).classify
+CLASSIFY = PodClassifier(FAMILIES).classify
 MANAGED = FrameworkConfig(ignored_resources=NVIDIA.resource_names())
 
 
@@ -30,9 +35,9 @@ class Cluster:
         for number, cpu in enumerate(cpus):
             inventory = Inventory("NVIDIA", cards(2, memory=10_000))
             self.ledger.add_node(node(f"n{number}", cpu=cpu), {"NVIDIA": inventory})
-        self.policy = Fragmentation(FAMILIES)
+        self.policy = FragmentationPolicy(FAMILIES)
         table = PolicyTable({NAME: self.policy}, by_default=NAME)
-        self.tables = Tables(self.ledger, Framework(MANAGED), FAMILIES, policies=table)
+        self.tables = ClassTables(self.ledger, Framework(MANAGED), FAMILIES, policies=table)
 
     def expects(self, *pods: Pod) -> None:
         """Let so many of these pods have been seen that they are what is expected."""
@@ -48,7 +53,7 @@ class Cluster:
             answer = self.tables.place(pod_class, row)
             found = answer if isinstance(answer, Placement) else None
         assert found is not None
-        self.ledger.hold(holding(f"{len(self.ledger.holdings)}", pod_class, found))
+        self.ledger.hold(holding_of(f"{len(self.ledger.holdings)}", pod_class, found))
         return found.row, [share.position for _, shares in found.shares for share in shares]
 
 
@@ -122,7 +127,7 @@ def test_pods_that_name_another_policy_are_placed_by_their_family() -> None:
     assert other == [0]
 
 
-def seen(shapes: Shapes, wanted: Pod, count: int) -> PodClass:
+def seen(shapes: ShapeHistogram, wanted: Pod, count: int) -> PodClass:
     pod_class = CLASSIFY(wanted)
     for _ in range(count):
         shapes.see(pod_class)
@@ -130,7 +135,7 @@ def seen(shapes: Shapes, wanted: Pod, count: int) -> PodClass:
 
 
 def test_shapes_are_picked_anew_whenever_three_times_as_many_pods_were_seen() -> None:
-    shapes = Shapes()
+    shapes = ShapeHistogram()
 
     versions = []
     for _ in range(9 * FIRST_PODS):
@@ -142,7 +147,7 @@ def test_shapes_are_picked_anew_whenever_three_times_as_many_pods_were_seen() ->
 
 
 def test_rare_pods_are_no_shape_and_memory_parts_none() -> None:
-    shapes = Shapes()
+    shapes = ShapeHistogram()
 
     seen(shapes, pod(gpu=1, gpumem=1), 2)
     seen(shapes, pod(cpu=1, memory="1Gi", gpu=1), 30)
@@ -152,7 +157,7 @@ def test_rare_pods_are_no_shape_and_memory_parts_none() -> None:
 
 
 def test_pods_without_devices_count_for_nothing() -> None:
-    shapes = Shapes()
+    shapes = ShapeHistogram()
 
     seen(shapes, pod(cpu=1), 100)
 
@@ -160,7 +165,7 @@ def test_pods_without_devices_count_for_nothing() -> None:
 
 
 def test_a_cluster_forgets_what_has_not_come_for_long() -> None:
-    shapes = Shapes()
+    shapes = ShapeHistogram()
     shapes.see(CLASSIFY(pod(gpu=1, gpumem=1000)), SEEN_MAX // 2)
     shapes.see(CLASSIFY(pod(gpu=1, gpumem=2000)), 6 * SEEN_MAX)
 
@@ -172,7 +177,7 @@ def test_a_cluster_forgets_what_has_not_come_for_long() -> None:
 
 
 def test_there_is_a_bound_to_the_number_of_shapes() -> None:
-    shapes = Shapes()
+    shapes = ShapeHistogram()
 
     for memory_mib in range(1, 4 * SHAPES_MAX + 1):
         seen(shapes, pod(gpu=1, gpumem=memory_mib), 1)
@@ -182,7 +187,7 @@ def test_there_is_a_bound_to_the_number_of_shapes() -> None:
 
 @pytest.mark.parametrize("policy", ["fragmentation", "mutex, fragmentation"])
 def test_an_annotation_asks_for_the_policy_of_devices(policy: str) -> None:
-    table = PolicyTable({NAME: Fragmentation(FAMILIES)})
+    table = PolicyTable({NAME: FragmentationPolicy(FAMILIES)})
     ask = CLASSIFY(pod(gpu=1, annotations={"hami.io/gpu-scheduler-policy": policy})).asks[0]
 
     assert table.for_devices(ask) is not None

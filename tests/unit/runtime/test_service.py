@@ -6,7 +6,7 @@ import pytest
 
 from springtide.runtime.health import ReadinessChecks, probe_routes
 from springtide.runtime.service import Service, open_listeners, serve
-from tests.loopback import Told, call
+from tests.support.harness.loopback import CapturedLog, call
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def test_shutdown_fails_readiness_then_closes_listeners_then_cancels_tasks(liste
 
 
 def test_a_failing_task_is_logged_with_its_traceback_and_fails_the_server(listeners):
-    log = Told()
+    log = CapturedLog()
 
     async def reconcile():
         raise KeyError("node-1")
@@ -75,6 +75,6 @@ def test_a_signal_during_startup_closes_the_listeners(listeners):
     stop = asyncio.Event()
     stop.set()
 
-    asyncio.run(serve(Service(routes=()), listeners, stop, log=Told()))
+    asyncio.run(serve(Service(routes=()), listeners, stop, log=CapturedLog()))
 
     assert listeners.calls.socket.fileno() == listeners.pages.socket.fileno() == -1

@@ -10,13 +10,13 @@ from tools.command_pages import (
     DOCS,
     commands,
     described,
-    faults,
+    find_problems,
     leaves,
     linked,
     options,
     pages,
     parts,
-    renewed,
+    regenerate,
 )
 
 MARKS = "<!-- made by tools/command_pages.py: {} -->\n{}<!-- end -->"
@@ -62,10 +62,10 @@ def test_help_becomes_paragraphs_and_examples() -> None:
 def test_only_what_stands_between_the_marks_is_written() -> None:
     page = f"# Title\n\n{MARKS.format('plan options', 'old')}\n\nMore.\n"
 
-    made = renewed(page)
+    made = regenerate(page)
 
     assert made == f"# Title\n\n{MARKS.format('plan options', new('plan', 'options'))}\n\nMore.\n"
-    assert renewed(made) == made
+    assert regenerate(made) == made
 
 
 @pytest.mark.parametrize(
@@ -77,11 +77,11 @@ def test_only_what_stands_between_the_marks_is_written() -> None:
     ],
 )
 def test_what_is_wrong_with_pages_is_told(page: str, sentence: str) -> None:
-    assert any(told.startswith(sentence) for _, told in faults({PAGE: page}))
+    assert any(told.startswith(sentence) for _, told in find_problems({PAGE: page}))
 
 
 def test_the_pages_of_this_tree_say_what_the_commands_say() -> None:
-    assert list(faults({page: page.read_text("utf-8") for page in pages(DOCS)})) == []
+    assert list(find_problems({page: page.read_text("utf-8") for page in pages(DOCS)})) == []
 
 
 def test_every_command_is_in_the_list() -> None:

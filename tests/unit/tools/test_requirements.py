@@ -4,7 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from tools.requirements import NOT_YET, STALE, claims, faults, page, rows, runs, told
+from tools.requirements import (
+    NOT_YET,
+    STALE,
+    claims,
+    find_problems,
+    format_ranges,
+    format_tests,
+    page,
+    rows,
+)
 
 TEST = '''
 ROWS = {"P-3": 1, "A-6 up": 2}
@@ -57,9 +66,9 @@ def test_tests_claim_requirements_whole_or_in_part(root: Path) -> None:
         55: {"test_w_8_somebody_loses": False, "test_another": False},
         7: {"test_w_8_somebody_loses": True},
     }
-    assert told(found, 7) == "`test_w_8_somebody_loses`"
-    assert told(found, 55) == "in part: `test_another`, `test_w_8_somebody_loses`"
-    assert told(found, 1) == NOT_YET
+    assert format_tests(found, 7) == "`test_w_8_somebody_loses`"
+    assert format_tests(found, 55) == "in part: `test_another`, `test_w_8_somebody_loses`"
+    assert format_tests(found, 1) == NOT_YET
 
 
 def test_rows_are_keys_of_tables_and_beginnings_of_names(root: Path) -> None:
@@ -86,22 +95,22 @@ def test_examples_of_the_tools_are_no_claims(root: Path) -> None:
 
 
 def test_a_page_that_is_made_is_not_stale(root: Path) -> None:
-    before = list(faults(root))
+    before = list(find_problems(root))
     (root / "docs/replicas-requirements.md").write_text(page(root), "utf-8")
 
     assert before == [STALE]
-    assert list(faults(root)) == []
+    assert list(find_problems(root)) == []
 
 
 def test_what_nobody_asks_for_is_found(root: Path) -> None:
     (root / "tests/unit/engine/replicas/test_b.py").write_text(WRONG, "utf-8")
 
-    assert list(faults(root))[:2] == [
+    assert list(find_problems(root))[:2] == [
         "A test covers R-99, which nobody asks for: correct its number.",
         "A test is named after P-99, which no table has: correct its number.",
     ]
 
 
 def test_numbers_that_follow_each_other_are_a_run() -> None:
-    assert runs([1, 2, 3, 5, 7, 8]) == "1–3, 5, 7–8"
-    assert runs([]) == ""
+    assert format_ranges([1, 2, 3, 5, 7, 8]) == "1–3, 5, 7–8"
+    assert format_ranges([]) == ""

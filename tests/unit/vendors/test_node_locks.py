@@ -2,19 +2,21 @@
 
 import pytest
 
-from springtide.engine.live import CreateBinding, LiveSettings
-from springtide.engine.placement.family import MUTEX_LOCK, NodeLockSpec
+from springtide.engine.devices.family import MUTEX_LOCK, NodeLockSpec
+from springtide.engine.extender import CreateBinding, DeviceSchedulerSettings
 from springtide.vendors.hygon import HygonDcu
 from springtide.vendors.nvidia import Nvidia
-from tests.builders import card, pod
-from tests.living import Cluster, broken, gpu_node
+from tests.support.builders.records import card, pod
+from tests.support.harness.device_scheduler import SchedulerCluster, gpu_node, server_error
 
 TIMED = NodeLockSpec("example.com/lock", names_owner=False, timeout_s=120)
 
 
 def cluster_with(lock, *, gpu=0):
     family = type("Locked", (HygonDcu,), {"lock": lock})()
-    cluster = Cluster(LiveSettings(single_wait_s=0), {"NVIDIA": Nvidia(), "DCU": family})
+    cluster = SchedulerCluster(
+        DeviceSchedulerSettings(single_wait_s=0), {"NVIDIA": Nvidia(), "DCU": family}
+    )
     registration = "a,4,1000,100,DCU,0,true:b,4,1000,100,DCU,0,true:"
     cluster.add(gpu_node("n1", card(), notes={"hami.io/node-dcu-register": registration}))
     for name in "pq":
@@ -32,7 +34,7 @@ def locks(cluster):
 )
 def test_a_bind_takes_its_locks_and_a_failed_one_releases_them(lock, gpu, taken):
     cluster = cluster_with(lock, gpu=gpu)
-    cluster.faults[CreateBinding] = [broken()]
+    cluster.faults[CreateBinding] = [server_error()]
 
     assert cluster.bind("default/p", "n1")
     assert locks(cluster) == set()

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from springtide.model.device import Allocation, Inventory, empty_view
 from springtide.vendors.ascend import Ascend
 from springtide.vendors.nvidia import Nvidia
-from tests.unit.vendors.nvidia.building import card, container, pod
+from tests.support.builders.nvidia import card, container, pod
 
 NVIDIA = (Nvidia(), "NVIDIA A10", "nvidia.com/gpu", "nvidia.com/gpumem")
 ASCEND = (Ascend(), "Ascend310P", "huawei.com/Ascend310P", "huawei.com/Ascend310P-memory")

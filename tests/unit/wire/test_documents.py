@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from springtide.wire.documents import Input, decode
-from springtide.wire.errors import DocumentFault, InvalidDocument, MalformedDocument
-from springtide.wire.source import Source
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.errors import DocumentError, InvalidDocumentError, MalformedDocumentError
+from springtide.wire.source import InputSource
 
 NODE = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n1"}}
 POD = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "p", "uid": "u"}}
@@ -25,16 +25,16 @@ extenders:
 DEVICE_CONFIG = "nvidia: {resourceCountName: nvidia.com/gpu}\nhygon: {}\n"
 
 
-def read(*texts: str | bytes, name: str = "in") -> Input:
-    return decode([Source(name, t if isinstance(t, bytes) else t.encode()) for t in texts])
+def read(*texts: str | bytes, name: str = "in") -> DecodedInput:
+    return decode([InputSource(name, t if isinstance(t, bytes) else t.encode()) for t in texts])
 
 
 def listed(*items: dict[str, Any], kind: str = "List", **fields: Any) -> str:
     return json.dumps({"apiVersion": "v1", "items": list(items), "kind": kind, **fields})
 
 
-def fault(text: str | bytes, name: str = "in") -> DocumentFault:
-    with pytest.raises(DocumentFault) as caught:
+def fault(text: str | bytes, name: str = "in") -> DocumentError:
+    with pytest.raises(DocumentError) as caught:
         read(text, name=name)
     return caught.value
 
@@ -165,7 +165,7 @@ def test_json_that_breaks_off_says_where_and_what_was_expected(
 ) -> None:
     found = fault(text)
 
-    assert isinstance(found, MalformedDocument)
+    assert isinstance(found, MalformedDocumentError)
     assert f"the JSON breaks off at byte {offset}, where {expected} was expected." in str(found)
 
 
@@ -188,7 +188,7 @@ def test_what_follows_a_complete_json_text_must_be_a_document() -> None:
 def test_json_that_is_nested_without_end_is_malformed() -> None:
     found = fault('{"items":' + "[" * 2_000_000)
 
-    assert isinstance(found, MalformedDocument)
+    assert isinstance(found, MalformedDocumentError)
     assert "nested too deeply" in str(found)
 
 
@@ -196,13 +196,13 @@ def test_json_that_is_nested_without_end_is_malformed() -> None:
 def test_a_document_without_a_kind_is_refused(text: str) -> None:
     found = fault(text)
 
-    assert isinstance(found, InvalidDocument)
+    assert isinstance(found, InvalidDocumentError)
     assert found.reason == "there is no kind; add apiVersion and kind."
 
 
 @pytest.mark.parametrize("text", ["hello", "- a\n", "[1]", "kind: 5\n"])
 def test_a_document_that_is_no_object_is_refused(text: str) -> None:
-    assert isinstance(fault(text), InvalidDocument)
+    assert isinstance(fault(text), InvalidDocumentError)
 
 
 def test_a_problem_in_a_yaml_stream_names_the_line_of_its_document() -> None:
@@ -211,7 +211,7 @@ def test_a_problem_in_a_yaml_stream_names_the_line_of_its_document() -> None:
     assert read(text, name="nodes.yaml").problems[0].source == "nodes.yaml:5"
 
 
-def ignored(found: Input) -> tuple[str, ...]:
+def ignored(found: DecodedInput) -> tuple[str, ...]:
     assert found.scheduler is not None
     return found.scheduler.configuration.ignored_by_scheduler
 
@@ -328,7 +328,7 @@ def test_keeping_objects_as_they_were_written_changes_nothing_else() -> None:
     broken = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": 1}}
     text = listed(node, unbound, bound, job, broken, {"kind": "Secret", "apiVersion": "v1"})
 
-    kept = decode([Source("in", text.encode())], keeps_raws=True)
+    kept = decode([InputSource("in", text.encode())], keeps_raws=True)
 
     assert replace(kept, raws={}) == read(text)
     assert {name: json.loads(bytes(raw)) for name, raw in kept.raws.items()} == {

@@ -2,9 +2,9 @@
 
 import msgspec
 
-from springtide.wire.openapi import TEXT, About, Content, Endpoint, Parameter, document
+from springtide.wire.openapi import TEXT, ApiInfo, Content, Endpoint, Parameter, build_openapi
 
-ABOUT = About(title="boats", version="v1", description="Where boats are.")
+ABOUT = ApiInfo(title="boats", version="v1", description="Where boats are.")
 
 
 class Boat(msgspec.Struct, rename="camel"):
@@ -28,7 +28,7 @@ OF_A_BOAT = Endpoint(
 
 
 def test_an_endpoint_is_told_with_its_bodies_and_parameters() -> None:
-    made = document(ABOUT, [OF_A_BOAT])
+    made = build_openapi(ABOUT, [OF_A_BOAT])
 
     sail = made["paths"]["/boats/{name}:sail"]["post"]
     reference = {"$ref": "#/components/schemas/Boat"}
@@ -54,7 +54,7 @@ def test_an_endpoint_is_told_with_its_bodies_and_parameters() -> None:
 def test_methods_of_one_path_stand_together() -> None:
     look = Endpoint(method="GET", path=OF_A_BOAT.path, summary="Look", replies={200: Content()})
 
-    made = document(ABOUT, [OF_A_BOAT, look])
+    made = build_openapi(ABOUT, [OF_A_BOAT, look])
 
     assert set(made["paths"][OF_A_BOAT.path]) == {"post", "get"}
     assert "requestBody" not in made["paths"][OF_A_BOAT.path]["get"]

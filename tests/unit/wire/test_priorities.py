@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from springtide.model.group import UNRANKED, PriorityRules
-from springtide.wire.documents import Input, decode
-from springtide.wire.errors import MalformedObject
+from springtide.model.node_group import UNRANKED, PriorityRules
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.priorities import CONFIG_MAP, read
-from springtide.wire.source import Source
+from springtide.wire.source import InputSource
 
 
 def config_map(text: str, *, name: str = CONFIG_MAP) -> dict[str, Any]:
@@ -21,9 +21,9 @@ def config_map(text: str, *, name: str = CONFIG_MAP) -> dict[str, Any]:
     }
 
 
-def found(*objects: dict[str, Any]) -> Input:
+def found(*objects: dict[str, Any]) -> DecodedInput:
     listed = {"apiVersion": "v1", "kind": "List", "items": objects}
-    return decode([Source("in.json", json.dumps(listed).encode())])
+    return decode([InputSource("in.json", json.dumps(listed).encode())])
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_the_highest_priority_with_a_pattern_counts(text: str, priorities: dict[
     ],
 )
 def test_a_text_that_makes_no_sense_is_refused(text: str, reason: str) -> None:
-    with pytest.raises(MalformedObject) as caught:
+    with pytest.raises(MalformedObjectError) as caught:
         read(text)
 
     assert caught.value.reason.startswith(reason)

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from springtide.wire.admission import creation, read_review
-from springtide.wire.extender import read_binding, read_candidates
-from springtide.wire.k8s import Parts
+from springtide.wire.admission import read_creation, read_review
+from springtide.wire.extender import read_binding, read_filter_arguments
+from springtide.wire.k8s import DecodeCache
 
 CALLS = Path(__file__).parents[2] / "recorded" / "kube-extender-calls"
 NODES = ["gpu-1", "gpu-2"]
@@ -19,7 +19,7 @@ def body(name: str) -> bytes:
 
 @pytest.mark.parametrize("form", ["names", "nodes"])
 def test_a_filter_call_is_understood(form: str) -> None:
-    candidates = read_candidates(body(f"{form}-filter"), Parts())
+    candidates = read_filter_arguments(body(f"{form}-filter"), DecodeCache())
 
     assert candidates.pod.key == f"default/{form}"
     assert sorted(candidates.names) == NODES
@@ -40,4 +40,4 @@ def test_a_review_is_understood(version: str) -> None:
 
     assert review.version == f"admission.k8s.io/{version}"
     assert review.is_creation
-    assert creation(review, Parts()).pod.key == "default/asking"
+    assert read_creation(review, DecodeCache()).pod.key == "default/asking"

@@ -2,20 +2,20 @@
 
 import pytest
 
-from springtide.wire.errors import MalformedDocument
-from springtide.wire.yaml import DEPTH_MAX, Plain, documents
+from springtide.wire.errors import MalformedDocumentError
+from springtide.wire.yaml import DEPTH_MAX, Plain, load_documents
 
 
 def value(text: str) -> Plain:
     """Return the value of the field `x` in a document of one line or more."""
-    root = documents(f"x: {text}\n".encode(), "a.yaml")[0].value
+    root = load_documents(f"x: {text}\n".encode(), "a.yaml")[0].value
     assert isinstance(root, dict)
     return root["x"]
 
 
 def fault(text: str) -> str:
-    with pytest.raises(MalformedDocument) as caught:
-        documents(text.encode(), "a.yaml")
+    with pytest.raises(MalformedDocumentError) as caught:
+        load_documents(text.encode(), "a.yaml")
     return str(caught.value)
 
 
@@ -98,7 +98,7 @@ def test_a_merge_key_applies_where_it_stands() -> None:
     base = "base: &b {a: 1, b: 2}\n"
     after, before = "after: {<<: *b, a: own}\n", "before: {a: own, <<: *b}\n"
 
-    root = documents((base + after + before).encode(), "a.yaml")[0].value
+    root = load_documents((base + after + before).encode(), "a.yaml")[0].value
 
     assert isinstance(root, dict)
     assert root["after"] == {"a": "own", "b": 2}
@@ -108,7 +108,7 @@ def test_a_merge_key_applies_where_it_stands() -> None:
 def test_of_several_merged_maps_the_first_wins() -> None:
     text = "x: &b {a: 1, b: 2}\ny: &c {a: 9, z: 3}\nz: {<<: [*b, *c]}\n"
 
-    root = documents(text.encode(), "a.yaml")[0].value
+    root = load_documents(text.encode(), "a.yaml")[0].value
 
     assert isinstance(root, dict)
     assert root["z"] == {"a": 1, "b": 2, "z": 3}
@@ -119,21 +119,21 @@ def test_a_quoted_merge_key_is_a_plain_key() -> None:
 
 
 def test_a_stream_has_many_documents_and_empty_ones_do_not_count() -> None:
-    found = documents(b"---\n# nothing\n---\na: 1\n---\n---\nb: 2\n...\n", "a.yaml")
+    found = load_documents(b"---\n# nothing\n---\na: 1\n---\n---\nb: 2\n...\n", "a.yaml")
 
     assert [each.value for each in found] == [{"a": 1}, {"b": 2}]
     assert [each.line for each in found] == [4, 7]
 
 
 def test_a_field_knows_its_line() -> None:
-    document = documents(b"a: 1\nb:\n  c:\n  - d\n  - e: 5\n", "a.yaml")[0]
+    document = load_documents(b"a: 1\nb:\n  c:\n  - d\n  - e: 5\n", "a.yaml")[0]
 
     assert document.line_of(("b", "c", 1, "e")) == 5
     assert document.line_of(("b", "c", 0)) == 4
 
 
 def test_a_field_that_is_not_there_has_the_line_of_what_is_around_it() -> None:
-    document = documents(b"a: 1\nb:\n  c: 1\n", "a.yaml")[0]
+    document = load_documents(b"a: 1\nb:\n  c: 1\n", "a.yaml")[0]
 
     assert document.line_of(("b", "missing", 5)) == 2
     assert document.line_of(("missing",)) == 1

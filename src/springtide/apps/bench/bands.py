@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 import numpy as np
 
-from springtide.apps.bench.jobs import Done
+from springtide.apps.bench.jobs import BenchJobResult
 from springtide.model.columns import Float64, Int64
 
 
@@ -16,7 +16,7 @@ class Band(msgspec.Struct, frozen=True, kw_only=True):
     sd: Float64
 
 
-class Bands(msgspec.Struct, frozen=True, kw_only=True):
+class PolicyBands(msgspec.Struct, frozen=True, kw_only=True):
     """What one policy comes to on one trace, in % of the GPU capacity."""
 
     trace: str
@@ -25,13 +25,13 @@ class Bands(msgspec.Struct, frozen=True, kw_only=True):
     frag_pct: Band
 
 
-def bands(answers: Sequence[Done]) -> tuple[Bands, ...]:
+def bands(answers: Sequence[BenchJobResult]) -> tuple[PolicyBands, ...]:
     """Return the bands of every trace and policy, in the order of the runs."""
-    together: dict[tuple[str, str], list[Done]] = {}
+    together: dict[tuple[str, str], list[BenchJobResult]] = {}
     for each in answers:
         together.setdefault((each.report.trace, each.report.policy), []).append(each)
     return tuple(
-        Bands(
+        PolicyBands(
             trace=trace,
             policy=policy,
             alloc_pct=band([each.curve.alloc_pct for each in done]),
@@ -47,12 +47,12 @@ def band(curves: Sequence[Float64]) -> Band:
     for row, curve in zip(rows, curves, strict=True):
         row[: len(curve)] = curve
     counts = np.isfinite(rows).sum(axis=0)
-    mean = _divided(np.nansum(rows, axis=0), counts)
+    mean = _divide(np.nansum(rows, axis=0), counts)
     squares = np.nansum((rows - mean) ** 2, axis=0)
-    return Band(mean=mean, sd=np.sqrt(_divided(squares, counts - 1, otherwise=0.0)))
+    return Band(mean=mean, sd=np.sqrt(_divide(squares, counts - 1, otherwise=0.0)))
 
 
-def _divided(sums: Float64, counts: Int64, *, otherwise: float = np.nan) -> Float64:
+def _divide(sums: Float64, counts: Int64, *, otherwise: float = np.nan) -> Float64:
     found = np.full(len(sums), otherwise)
     np.divide(sums, counts, out=found, where=counts > 0)
     return found

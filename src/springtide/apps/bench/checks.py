@@ -9,17 +9,17 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.bench.jobs import Done
-from springtide.apps.bench.published import GPUS, MEANS, SEEDS, TUNE, Within, within
+from springtide.apps.bench.jobs import BenchJobResult
+from springtide.apps.bench.published import GPUS, MEANS, SEEDS, TUNE, PublishedMean, published_mean
 from springtide.apps.bench.report import CheckReport, Spread, SpreadReport, State
 
-OURS: Final = "prod"
-BAR: Final = "first-fit"
+PRODUCTION_POLICY: Final = "prod"
+BASELINE_POLICY: Final = "first-fit"
 """The simplest policy there is, and on this trace a better one than most."""
 LAST_PCT: Final = max(MEANS)
 
 
-class Terms(msgspec.Struct, frozen=True, kw_only=True):
+class RunConditions(msgspec.Struct, frozen=True, kw_only=True):
     """On what terms the runs were made; published means hold on terms of their own."""
 
     seeds: range
@@ -38,20 +38,20 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True):
         return None
 
 
-def verdict(name: str, text: str, *, holds: bool) -> CheckReport:
+def check_result(name: str, text: str, *, holds: bool) -> CheckReport:
     """Return a check that passed or failed."""
     state: State = "passed" if holds else "failed"
     return CheckReport(name=name, state=state, text=text)
 
 
-def skipped(name: str, why: str) -> CheckReport:
+def skipped_check(name: str, why: str) -> CheckReport:
     """Return a check that does not apply."""
     return CheckReport(name=name, state="skipped", text=why)
 
 
-def invariants(answers: Iterable[Done]) -> Iterator[CheckReport]:
+def check_invariants(answers: Iterable[BenchJobResult]) -> Iterator[CheckReport]:
     """Yield for each trace whether everything that must hold of a run held at every step."""
-    by_trace: dict[str, list[Done]] = {}
+    by_trace: dict[str, list[BenchJobResult]] = {}
     for each in answers:
         by_trace.setdefault(each.report.trace, []).append(each)
     for trace, done in by_trace.items():
@@ -63,24 +63,30 @@ def invariants(answers: Iterable[Done]) -> Iterator[CheckReport]:
         runs = "1 run" if len(done) == 1 else f"{len(done):,} runs"
         fine = f"{runs}, {arrivals:,} arrivals: nothing out of bounds, all sums right"
         told = f"{len(broken):,} of {runs} break one, first {broken[0]}" if broken else fine
-        yield verdict(name, told, holds=not broken)
+        yield check_result(name, told, holds=not broken)
 
 
-def means(spreads: Iterable[SpreadReport], *, terms: Terms) -> Iterator[CheckReport]:
+def check_means(spreads: Iterable[SpreadReport], *, terms: RunConditions) -> Iterator[CheckReport]:
     """Yield whether means over seeds are as published, where something is published."""
     for each in spreads:
         name = f"mean allocation of {each.policy} on {each.trace}"
-        known = {at: within(each.trace, each.policy, at) for at in MEANS}
+        known = {at: published_mean(each.trace, each.policy, at) for at in MEANS}
         if None in known.values():
             continue
         if terms.obstacle is not None:
-            yield skipped(name, terms.obstacle)
+            yield skipped_check(name, terms.obstacle)
             continue
-        parts = [_held(each.alloc_pct[str(at)], at, bound) for at, bound in known.items() if bound]
-        yield verdict(name, "; ".join(told for told, _ in parts), holds=all(ok for _, ok in parts))
+        parts = [
+            _compare_mean(each.alloc_pct[str(at)], at, bound)
+            for at, bound in known.items()
+            if bound
+        ]
+        yield check_result(
+            name, "; ".join(told for told, _ in parts), holds=all(ok for _, ok in parts)
+        )
 
 
-def _held(found: Spread | None, at: int, bound: Within) -> tuple[str, bool]:
+def _compare_mean(found: Spread | None, at: int, bound: PublishedMean) -> tuple[str, bool]:
     published = f"published {bound.mean_pct:.2f} ± {bound.tolerance_pct:.2f}"
     if found is None:
         return f"no value at {at}% of arrivals, {published}", False
@@ -88,22 +94,27 @@ def _held(found: Spread | None, at: int, bound: Within) -> tuple[str, bool]:
     return f"{found.mean:.2f} at {at}% of arrivals, {published}", holds
 
 
-def ours(spreads: Iterable[SpreadReport]) -> Iterator[CheckReport]:
+def check_baseline(spreads: Iterable[SpreadReport]) -> Iterator[CheckReport]:
     """Yield for each trace whether what the live scheduler ships packs as well as the bar."""
     by_trace: dict[str, dict[str, SpreadReport]] = {}
     for each in spreads:
         by_trace.setdefault(each.trace, {})[each.policy] = each
     for trace, found in by_trace.items():
-        name = f"{OURS} against {BAR} on {trace}"
-        if OURS not in found or BAR not in found:
-            yield skipped(name, f"both have to run: --policy {OURS},{BAR}")
+        name = f"{PRODUCTION_POLICY} against {BASELINE_POLICY} on {trace}"
+        if PRODUCTION_POLICY not in found or BASELINE_POLICY not in found:
+            yield skipped_check(
+                name, f"both have to run: --policy {PRODUCTION_POLICY},{BASELINE_POLICY}"
+            )
             continue
-        (mine, at), (bar, _) = _reached(found[OURS]), _reached(found[BAR])
-        told = f"{mine:.2f} {at}, {BAR} {bar:.2f}"
-        yield verdict(name, told, holds=mine >= bar)
+        (mine, at), (bar, _) = (
+            _final_allocation(found[PRODUCTION_POLICY]),
+            _final_allocation(found[BASELINE_POLICY]),
+        )
+        told = f"{mine:.2f} {at}, {BASELINE_POLICY} {bar:.2f}"
+        yield check_result(name, told, holds=mine >= bar)
 
 
-def _reached(each: SpreadReport) -> tuple[float, str]:
+def _final_allocation(each: SpreadReport) -> tuple[float, str]:
     """Return the allocation at the arrivals of the published runs, else at the end."""
     last = each.alloc_pct[str(LAST_PCT)]
     if last is None:

@@ -5,7 +5,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.engine.trace import Run
+from springtide.engine.trace import TraceRun
 from springtide.engine.trace.metrics import allocation_pct, frag_pct
 from springtide.model.columns import Float64
 
@@ -13,7 +13,7 @@ REPORTED: Final = (90, 95, 100, 105, 110, 120, 130)
 """The arrivals at which the report has the allocation."""
 
 
-class Curve(msgspec.Struct, frozen=True, kw_only=True):
+class ArrivalCurve(msgspec.Struct, frozen=True, kw_only=True):
     """Values at 0, 1, 2, ... % of arrival, in % of the GPU capacity; NaN where no pod came near."""
 
     alloc_pct: Float64
@@ -27,10 +27,10 @@ class Curve(msgspec.Struct, frozen=True, kw_only=True):
         return None if np.isnan(found) else found
 
 
-def curve(run: Run) -> Curve:
+def arrival_curve(run: TraceRun) -> ArrivalCurve:
     """Return the curves of a run, up to the last arrival."""
     last_milli = int(run.arrived_milli.max(initial=0))
     last_pct = round(100 * last_milli / run.capacity.gpu_milli)
-    return Curve(
+    return ArrivalCurve(
         alloc_pct=allocation_pct(run, last_pct=last_pct), frag_pct=frag_pct(run, last_pct=last_pct)
     )

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from springtide.engine.trace import Run, Workload
+from springtide.engine.trace import TraceRun, TraceWorkload
 from springtide.model.columns import Int64
 from springtide.model.trace import GPU_MILLI, TracePod
 
@@ -18,7 +18,9 @@ UNLIMITED = 1 << 30
 ROUNDING = 1e-6
 
 
-def violation(workload: Workload, run: Run, *, pods_a_gpu: int = UNLIMITED) -> str | None:
+def first_violation(
+    workload: TraceWorkload, run: TraceRun, *, pods_a_gpu: int = UNLIMITED
+) -> str | None:
     """Return the first thing that does not hold, None if all does.
 
     A GPU may be given to so many pods at most.
@@ -26,12 +28,12 @@ def violation(workload: Workload, run: Run, *, pods_a_gpu: int = UNLIMITED) -> s
     return next(_violations(workload, run, pods_a_gpu), None)
 
 
-def _violations(workload: Workload, run: Run, pods_a_gpu: int) -> Iterator[str]:
+def _violations(workload: TraceWorkload, run: TraceRun, pods_a_gpu: int) -> Iterator[str]:
     pods = [workload.pods[index] for index in workload.arrivals.tolist()]
     if len(pods) != run.arrived:
         yield f"{len(pods):,} pods came, {run.arrived:,} were placed or failed"
         return
-    room = _Room(workload, pods_a_gpu)
+    room = _FreeCapacity(workload, pods_a_gpu)
     arrived_milli = used_milli = 0
     for number, (pod, row) in enumerate(zip(pods, run.nodes.tolist(), strict=True)):
         arrived_milli += pod.gpus * pod.gpu_milli
@@ -44,11 +46,11 @@ def _violations(workload: Workload, run: Run, pods_a_gpu: int) -> Iterator[str]:
             yield f"arrival {number:,}, pod {pod.name}: {told}"
         if (run.arrived_milli[number], run.used_milli[number]) != (arrived_milli, used_milli):
             yield f"arrival {number:,}: the GPU milli that arrived or are used are miscounted"
-    yield from _fragments(run)
-    yield from _at_the_end(run, room, used_milli)
+    yield from _check_fragmentation(run)
+    yield from _check_totals(run, room, used_milli)
 
 
-def _fragments(run: Run) -> Iterator[str]:
+def _check_fragmentation(run: TraceRun) -> Iterator[str]:
     """Yield where more is a fragment than is idle; labels that add up to what is idle prevent it."""
     slack = ROUNDING * run.capacity.gpu_milli
     idle_milli = run.capacity.gpu_milli - run.used_milli
@@ -58,7 +60,7 @@ def _fragments(run: Run) -> Iterator[str]:
         yield f"arrival {number:,}: of {idle:,} idle milli {frag:,.1f} are a fragment"
 
 
-def _at_the_end(run: Run, room: "_Room", used_milli: int) -> Iterator[str]:
+def _check_totals(run: TraceRun, room: "_FreeCapacity", used_milli: int) -> Iterator[str]:
     idle_milli = run.capacity.gpu_milli - used_milli
     if abs(sum(run.labels.values()) - idle_milli) > ROUNDING * run.capacity.gpu_milli:
         yield f"the labels add up to {sum(run.labels.values()):,.1f}, {idle_milli:,} milli are idle"
@@ -70,10 +72,10 @@ def _at_the_end(run: Run, room: "_Room", used_milli: int) -> Iterator[str]:
         yield f"{room.touched():,} GPUs hold something, {run.gpus_touched:,} are told"
 
 
-class _Room:
+class _FreeCapacity:
     """What is left on every node, in plain columns."""
 
-    def __init__(self, workload: Workload, pods_a_gpu: int) -> None:
+    def __init__(self, workload: TraceWorkload, pods_a_gpu: int) -> None:
         nodes = workload.nodes
         width = max((node.gpus for node in nodes), default=0)
         self.models = np.array([node.model for node in nodes])

@@ -4,29 +4,29 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.bench.curves import Curve
-from springtide.apps.bench.kept import Steps
+from springtide.apps.bench.curves import ArrivalCurve
 from springtide.apps.bench.report import RunReport
-from springtide.wire.source import Source
+from springtide.apps.bench.run_details import ArrivalSteps
+from springtide.wire.source import InputSource
 
 REPLAY_SEED: Final = 42
 """What a policy that draws draws from where order and ranks are recorded."""
 
 
-class Recording(msgspec.Struct, frozen=True, kw_only=True):
+class RecordedOrder(msgspec.Struct, frozen=True, kw_only=True):
     """An order of arrival and ranks of nodes that were recorded."""
 
     name: str
-    arrivals: Source
-    ranks: Source
+    arrivals: InputSource
+    ranks: InputSource
 
 
-class Order(msgspec.Struct, frozen=True, kw_only=True):
+class ArrivalOrder(msgspec.Struct, frozen=True, kw_only=True):
     """Where the order comes from: a seed and the share of GPUs to tune to, or a recording."""
 
     seed: int = REPLAY_SEED
     tune: float = 0.0
-    recording: Recording | None = None
+    recording: RecordedOrder | None = None
 
     @property
     def name(self) -> str:
@@ -34,7 +34,7 @@ class Order(msgspec.Struct, frozen=True, kw_only=True):
         return f"seed {self.seed}" if self.recording is None else self.recording.name
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class JobOutputs(msgspec.Struct, frozen=True, kw_only=True):
     """What is to come back beside the report."""
 
     has_steps: bool = False
@@ -42,16 +42,16 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     is_checked: bool = False
 
 
-class Job(msgspec.Struct, frozen=True, kw_only=True):
+class BenchJob(msgspec.Struct, frozen=True, kw_only=True):
     """One policy on one trace in one order; of the repetitions the fastest counts."""
 
     trace: str
     policy: str
-    order: Order
-    nodes: Source
-    pods: Source
+    order: ArrivalOrder
+    nodes: InputSource
+    pods: InputSource
     repeat: int = 1
-    wanted: Wanted = Wanted()
+    wanted: JobOutputs = JobOutputs()
 
     @property
     def name(self) -> str:
@@ -59,11 +59,11 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.policy} on {self.trace}, {self.order.name}"
 
 
-class Done(msgspec.Struct, frozen=True, kw_only=True):
+class BenchJobResult(msgspec.Struct, frozen=True, kw_only=True):
     """What a job came to; `violation` is the first thing that does not hold, None if all does."""
 
     report: RunReport
-    curve: Curve
-    steps: Steps | None = None
+    curve: ArrivalCurve
+    steps: ArrivalSteps | None = None
     cells: tuple[str, ...] | None = None
     violation: str | None = None

@@ -6,30 +6,30 @@ placed exactly by its device family and held by the ledger, as a pod of a live c
 
 from msgspec.structs import replace
 
-from springtide.apps.bench.registered import kind_of, node_of, numbered, pods_of
-from springtide.apps.planner.families import SHIPPED, Policies
-from springtide.apps.planner.stage import build_cluster_state
+from springtide.apps.bench.trace_objects import node_of, numbered_pod, pod_template, pods_of
 from springtide.base.clock import Rng
-from springtide.engine.placement.choice import best_fit
-from springtide.engine.placement.placing import Placement, holding
-from springtide.engine.trace import NOWHERE, Placed, Run, Workload, measured
+from springtide.engine.placement.best_fit import best_fit
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.trace import NOWHERE, TraceAssignment, TraceRun, TraceWorkload, measure_run
 from springtide.model.pod import Pod
-from springtide.wire.documents import Input
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.registry import RECOMMENDED_POLICIES, PlacementPolicies
+from springtide.wire.documents import DecodedInput
 
 
 class LivePath:
     """The live scheduler's path over the empty cluster of a workload, under these policies."""
 
-    def __init__(self, workload: Workload, policies: Policies) -> None:
+    def __init__(self, workload: TraceWorkload, policies: PlacementPolicies) -> None:
         state = build_cluster_state(
-            Input(nodes=tuple(map(node_of, workload.nodes))),
+            DecodedInput(nodes=tuple(map(node_of, workload.nodes))),
             policies=replace(policies, device_model="hami"),
         )
         self.ledger = state.picture.ledger
         self._classifier = state.classifier
         self._policies = state.policies
         self._tables = state.tables
-        self._kinds = [kind_of(pod) for pod in workload.pods]
+        self._kinds = [pod_template(pod) for pod in workload.pods]
 
     def schedule(self, pod: Pod) -> Placement | None:
         """Return where a pod goes, and hold it there."""
@@ -37,12 +37,12 @@ class LivePath:
         self._policies.see(pod_class)
         placement = best_fit(pod_class, self._tables)
         if placement is not None:
-            self.ledger.hold(holding(pod.uid, pod_class, placement))
+            self.ledger.hold(holding_of(pod.uid, pod_class, placement))
         return placement
 
     def place(self, pod: int, uid: int) -> bool:
         """Place the pod with this index in the workload's list, under this number."""
-        return self.schedule(numbered(self._kinds[pod], uid)) is not None
+        return self.schedule(numbered_pod(self._kinds[pod], uid)) is not None
 
     def leave(self, uid: int) -> None:
         """Take the pod with this number off its node."""
@@ -52,32 +52,32 @@ class LivePath:
 class LiveReplay:
     """One workload through the live path under these policies, from the empty cluster on."""
 
-    def __init__(self, workload: Workload, policies: Policies) -> None:
+    def __init__(self, workload: TraceWorkload, policies: PlacementPolicies) -> None:
         self._workload = workload
         self.path = LivePath(workload, policies)
         self._waiting = iter(pods_of(workload.pods, workload.arrivals.tolist()))
-        self.placed: list[Placed] = []
+        self.placed: list[TraceAssignment] = []
 
-    def place(self) -> Placed:
+    def place(self) -> TraceAssignment:
         """Place the next pod that comes."""
         placement = self.path.schedule(next(self._waiting))
         found = (
-            Placed(NOWHERE, ())
+            TraceAssignment(NOWHERE, ())
             if placement is None
-            else Placed(placement.row, _positions(placement))
+            else TraceAssignment(placement.row, _positions(placement))
         )
         self.placed.append(found)
         return found
 
-    def run(self) -> Run:
+    def run(self) -> TraceRun:
         """Return what the replay has come to."""
-        return measured(self._workload, self.placed)
+        return measure_run(self._workload, self.placed)
 
 
-def shipped(workload: Workload, rng: Rng) -> LiveReplay:
+def start_production_replay(workload: TraceWorkload, rng: Rng) -> LiveReplay:
     """Start a replay under the policies that are recommended, which leave nothing to chance."""
     del rng
-    return LiveReplay(workload, SHIPPED)
+    return LiveReplay(workload, RECOMMENDED_POLICIES)
 
 
 def _positions(placement: Placement) -> tuple[int, ...]:

@@ -6,21 +6,23 @@ another order of summation, and is told as a difference too.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from springtide.apps.bench.checks import verdict
-from springtide.apps.bench.jobs import Done
-from springtide.apps.bench.kept import FAILED, cell
-from springtide.apps.bench.published import PRINTED, PRINTED_AT, Printed
+from springtide.apps.bench.checks import check_result
+from springtide.apps.bench.csv_export import column
+from springtide.apps.bench.jobs import BenchJobResult
+from springtide.apps.bench.published import PRINTED, PRINTED_AT, PublishedReplay
 from springtide.apps.bench.report import CheckReport, RunReport
-from springtide.apps.bench.written import column
+from springtide.apps.bench.run_details import FAILED, format_placement
 from springtide.wire.trace import TracePlacement
 
-Recorded = Mapping[str, Sequence[TracePlacement | None]]
+RecordedPlacements = Mapping[str, Sequence[TracePlacement | None]]
 """By the names of columns where every arrival went."""
 HALF_A_DIGIT = 0.005
 ROUNDING = 1e-9
 
 
-def placements(answers: Iterable[Done], recorded: Mapping[str, Recorded]) -> Iterator[CheckReport]:
+def check_placements(
+    answers: Iterable[BenchJobResult], recorded: Mapping[str, RecordedPlacements]
+) -> Iterator[CheckReport]:
     """Yield for each replay whether it met the recorded placements of its trace."""
     for each in answers:
         policy, trace = each.report.policy, each.report.trace
@@ -28,43 +30,45 @@ def placements(answers: Iterable[Done], recorded: Mapping[str, Recorded]) -> Ite
         name = f"placements of {policy} on {trace}"
         if there is None or each.cells is None:
             continue
-        yield _equal(name, each.cells, there)
+        yield _compare_placements(name, each.cells, there)
 
 
-def _equal(
+def _compare_placements(
     name: str, cells: Sequence[str], recorded: Sequence[TracePlacement | None]
 ) -> CheckReport:
     if len(cells) != len(recorded):
         told = f"{len(cells):,} pods came, {len(recorded):,} placements are recorded"
-        return verdict(name, told, holds=False)
-    expected = [FAILED if each is None else cell(each.node, each.gpus) for each in recorded]
+        return check_result(name, told, holds=False)
+    expected = [
+        FAILED if each is None else format_placement(each.node, each.gpus) for each in recorded
+    ]
     unequal = [number for number, cell in enumerate(cells) if cell != expected[number]]
     if not unequal:
         told = f"{len(cells):,} of {len(cells):,} nodes and GPU indices are equal"
-        return verdict(name, told, holds=True)
+        return check_result(name, told, holds=True)
     first = unequal[0]
     told = (
         f"{len(unequal):,} of {len(cells):,} differ, first arrival {first:,}: "
         f"{cells[first]} for {expected[first]}"
     )
-    return verdict(name, told, holds=False)
+    return check_result(name, told, holds=False)
 
 
-def numbers(runs: Iterable[RunReport]) -> Iterator[CheckReport]:
+def check_numbers(runs: Iterable[RunReport]) -> Iterator[CheckReport]:
     """Yield for each replay whether its numbers are those that are printed, to two decimals."""
     for run in runs:
         printed = PRINTED.get((run.trace, run.policy))
         if printed is not None:
-            unequal = list(_unequal(run, printed))
+            unequal = list(_mismatches(run, printed))
             right = f"allocation at {_listed(PRINTED_AT)}%, fragment and failed pods are as printed"
-            yield verdict(
+            yield check_result(
                 f"numbers of {run.policy} on {run.trace}",
                 "; ".join(unequal) or right,
                 holds=not unequal,
             )
 
 
-def _unequal(run: RunReport, printed: Printed) -> Iterator[str]:
+def _mismatches(run: RunReport, printed: PublishedReplay) -> Iterator[str]:
     for at, expected in zip(PRINTED_AT, printed.alloc_pct, strict=True):
         found = run.alloc_pct[str(at)]
         if found is None or not _is_as_printed(found, expected):

@@ -18,14 +18,14 @@ GPUS: Final = 6212
 """The GPUs of the cluster that everything here is about."""
 
 
-class Within(msgspec.Struct, frozen=True, kw_only=True):
+class PublishedMean(msgspec.Struct, frozen=True, kw_only=True):
     """A published mean, and how far a mean over other seeds may be from it."""
 
     mean_pct: float
     tolerance_pct: float
 
 
-class Printed(msgspec.Struct, frozen=True, kw_only=True):
+class PublishedReplay(msgspec.Struct, frozen=True, kw_only=True):
     """What is printed of the replay of seed 42, to two decimals.
 
     `alloc_pct` stands at `PRINTED_AT`.
@@ -36,32 +36,32 @@ class Printed(msgspec.Struct, frozen=True, kw_only=True):
     frag_pct_of_capacity: float
 
 
-class Reference(msgspec.Struct, frozen=True, kw_only=True):
+class ReferenceThroughput(msgspec.Struct, frozen=True, kw_only=True):
     """Pods a second of the published simulator: as it is shipped, and without its report a pod."""
 
     as_shipped: float
     report_off: float
 
 
-CARRIES: Final = (
+REFERENCE_CAVEAT: Final = (
     "The reference is a whole scheduler on an in-memory API server, so a bare engine is flattered by "
     "the ratio; its rates were measured on two cores of another machine."
 )
 REFERENCES: Final = {
-    "fgd": Reference(as_shipped=6.6, report_off=58.1),
-    "bestfit": Reference(as_shipped=7.9, report_off=87.8),
-    "random": Reference(as_shipped=6.8, report_off=57.1),
+    "fgd": ReferenceThroughput(as_shipped=6.6, report_off=58.1),
+    "bestfit": ReferenceThroughput(as_shipped=7.9, report_off=87.8),
+    "random": ReferenceThroughput(as_shipped=6.8, report_off=57.1),
 }
 REFERENCE: Final = REFERENCES["fgd"]
 
 
-def within(trace: str, policy: str, arrival_pct: int) -> Within | None:
+def published_mean(trace: str, policy: str, arrival_pct: int) -> PublishedMean | None:
     """Return what is published of a policy's mean allocation at this arrival, if anything is."""
     table = MEANS.get(arrival_pct, {}).get(trace)
     if table is None or policy not in POLICIES:
         return None
     place = POLICIES.index(policy)
-    return Within(mean_pct=table[place], tolerance_pct=TOLERANCES[place])
+    return PublishedMean(mean_pct=table[place], tolerance_pct=TOLERANCES[place])
 
 
 POLICIES: Final = ("random", "dotprod", "gpu-clustering", "gpu-packing", "bestfit", "fgd")
@@ -109,22 +109,22 @@ MEANS: Final = {100: AT_100, 130: AT_130}
 PRINTED_REPLAY: Final = "default_t13_s42"
 PRINTED_AT: Final = (90, 95, 100, 110, 120, 130)
 PRINTED: Final = {
-    ("default", "fgd"): Printed(
+    ("default", "fgd"): PublishedReplay(
         alloc_pct=(89.98, 94.92, 95.14, 95.19, 95.24, 95.29), failed=2532, frag_pct_of_capacity=4.69
     ),
-    ("default", "bestfit"): Printed(
+    ("default", "bestfit"): PublishedReplay(
         alloc_pct=(89.98, 92.87, 92.94, 93.00, 93.07, 93.13), failed=2676, frag_pct_of_capacity=6.80
     ),
-    ("default", "gpu-packing"): Printed(
+    ("default", "gpu-packing"): PublishedReplay(
         alloc_pct=(89.98, 91.30, 91.37, 91.42, 91.49, 91.57), failed=2794, frag_pct_of_capacity=8.35
     ),
-    ("default", "gpu-clustering"): Printed(
+    ("default", "gpu-clustering"): PublishedReplay(
         alloc_pct=(89.98, 91.26, 91.33, 91.39, 91.45, 91.53), failed=2797, frag_pct_of_capacity=8.36
     ),
-    ("default", "dotprod"): Printed(
+    ("default", "dotprod"): PublishedReplay(
         alloc_pct=(89.95, 90.27, 90.34, 90.39, 90.46, 90.54), failed=2874, frag_pct_of_capacity=9.41
     ),
-    ("gpuspec33", "fgd"): Printed(
+    ("gpuspec33", "fgd"): PublishedReplay(
         alloc_pct=(80.72, 84.46, 87.87, 94.29, 94.34, 94.39), failed=2510, frag_pct_of_capacity=5.53
     ),
 }

@@ -1,94 +1,107 @@
 """The benchmark: makes a job of every trace, policy and order, has them done, and composes the report."""
 
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 import msgspec
 
 from springtide.apps.bench import checks, parity
-from springtide.apps.bench.compose import summary
-from springtide.apps.bench.jobs import Done, Job, Order, Recording, Wanted
-from springtide.apps.bench.performing import made, perform, read
-from springtide.apps.bench.published import CARRIES, PRINTED_REPLAY
-from springtide.apps.bench.report import BenchReport, CheckReport, RunReport, SpreadReport
-from springtide.apps.bench.spreads import spreads
-from springtide.apps.planner.onlooker import NOBODY, Onlooker
+from springtide.apps.bench.jobs import (
+    ArrivalOrder,
+    BenchJob,
+    BenchJobResult,
+    JobOutputs,
+    RecordedOrder,
+)
+from springtide.apps.bench.published import (
+    DEFAULT,
+    GPUS,
+    PRINTED_REPLAY,
+    REFERENCE_CAVEAT,
+    REFERENCES,
+)
+from springtide.apps.bench.report import BenchReport, CheckReport, RunReport, Spread, SpreadReport
+from springtide.apps.bench.worker import build_workload, read_trace, run_job
 from springtide.base.errors import SpringtideError
-from springtide.base.telling import Level
+from springtide.base.verbosity import LogLevel
 from springtide.edge.sweep import Sweep
-from springtide.wire.source import Source
+from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.wire.source import InputSource
 from springtide.wire.trace import read_placements
 
 JOBS_MAX: Final = 100_000
-BAR: Final = 20
+BAR_WIDTH: Final = 20
 
 
-class TooMany(SpringtideError):
+class TooManyRunsError(SpringtideError):
     """More runs are asked for than one sweep may have."""
 
 
-class Trace(msgspec.Struct, frozen=True, kw_only=True):
+class BenchTrace(msgspec.Struct, frozen=True, kw_only=True):
     """A list of pods, and placements of it that were recorded, if there are any."""
 
     name: str
-    pods: Source
-    placements: Source | None = None
+    pods: InputSource
+    placements: InputSource | None = None
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class BenchRequest(msgspec.Struct, frozen=True, kw_only=True):
     """What to measure: every policy on every trace, in the orders of the seeds or as recorded.
 
     `done_by` says who does it, as people are told.
     """
 
-    nodes: Source
-    traces: tuple[Trace, ...]
+    nodes: InputSource
+    traces: tuple[BenchTrace, ...]
     policies: tuple[str, ...]
     tune: float
     seeds: range
-    recording: Recording | None = None
+    recording: RecordedOrder | None = None
     repeat: int = 1
-    wanted: Wanted = Wanted()
+    wanted: JobOutputs = JobOutputs()
     done_by: str = "this process"
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class BenchResult(msgspec.Struct, frozen=True, kw_only=True):
     """The report, and what every run came to, in its order."""
 
     report: BenchReport
-    answers: tuple[Done, ...]
+    answers: tuple[BenchJobResult, ...]
 
 
-def run(request: Request, sweep: Sweep, *, onlooker: Onlooker = NOBODY) -> Outcome:
+def run(request: BenchRequest, sweep: Sweep, *, onlooker: Reporter = NULL_REPORTER) -> BenchResult:
     """Return what was measured.
 
     Raises what reading a trace raises, UnusableTrace, TooMany and SweepFault.
     """
     onlooker.progress.begin("Reading the traces")
     jobs = _jobs(request)
-    _tried(request)
-    answers = _answers(jobs, sweep, onlooker)
+    _validate_input(request)
+    answers = _run_jobs(jobs, sweep, onlooker)
     runs = tuple(each.report for each in answers)
-    means = spreads(runs)
+    means = aggregate_runs(runs)
     checked = tuple(_checks(request, answers, means)) if request.wanted.is_checked else ()
     report = BenchReport(
-        summary=summary(runs, means, checked),
-        reference=CARRIES,
+        summary=summarize(runs, means, checked),
+        reference=REFERENCE_CAVEAT,
         done_by=request.done_by,
         runs=runs,
         spreads=means,
         checks=checked,
     )
-    return Outcome(report=report, answers=answers)
+    return BenchResult(report=report, answers=answers)
 
 
-def _jobs(request: Request) -> list[Job]:
+def _jobs(request: BenchRequest) -> list[BenchJob]:
     orders = _orders(request)
     asked = len(request.traces) * len(request.policies) * len(orders)
     if asked > JOBS_MAX:
-        raise TooMany(f"These are {asked:,} runs, and {JOBS_MAX:,} is the most. Give fewer seeds.")
+        raise TooManyRunsError(
+            f"These are {asked:,} runs, and {JOBS_MAX:,} is the most. Give fewer seeds."
+        )
     return [
-        Job(
+        BenchJob(
             trace=trace.name,
             policy=policy,
             order=order,
@@ -103,29 +116,31 @@ def _jobs(request: Request) -> list[Job]:
     ]
 
 
-def _orders(request: Request) -> list[Order]:
+def _orders(request: BenchRequest) -> list[ArrivalOrder]:
     if request.recording is not None:
-        return [Order(recording=request.recording)]
-    return [Order(seed=seed, tune=request.tune) for seed in request.seeds]
+        return [ArrivalOrder(recording=request.recording)]
+    return [ArrivalOrder(seed=seed, tune=request.tune) for seed in request.seeds]
 
 
-def _tried(request: Request) -> None:
+def _validate_input(request: BenchRequest) -> None:
     """Read everything once, so that what is wrong with it is told before anybody is put to work."""
     first = _orders(request)[0]
     for trace in request.traces:
-        made(first, *read(request.nodes, trace.pods))
+        build_workload(first, *read_trace(request.nodes, trace.pods))
         _recorded(trace)
 
 
-def _answers(jobs: Sequence[Job], sweep: Sweep, onlooker: Onlooker) -> tuple[Done, ...]:
-    onlooker.progress.begin(bar(0, len(jobs)))
-    found: dict[int, Done] = {}
-    for number, done in sweep.each(perform, jobs):
+def _run_jobs(
+    jobs: Sequence[BenchJob], sweep: Sweep, onlooker: Reporter
+) -> tuple[BenchJobResult, ...]:
+    onlooker.progress.begin(progress_bar(0, len(jobs)))
+    found: dict[int, BenchJobResult] = {}
+    for number, done in sweep.each(run_job, jobs):
         found[number] = done
-        onlooker.progress.begin(bar(len(found), len(jobs)))
+        onlooker.progress.begin(progress_bar(len(found), len(jobs)))
         report = done.report
         onlooker.tell(
-            Level.DECISION,
+            LogLevel.DECISION,
             "replayed",
             run=jobs[number].name,
             allocated_pct=round(report.gpu_pct, 2),
@@ -135,44 +150,134 @@ def _answers(jobs: Sequence[Job], sweep: Sweep, onlooker: Onlooker) -> tuple[Don
     return tuple(found[number] for number in range(len(jobs)))
 
 
-def bar(done: int, total: int) -> str:
+def progress_bar(done: int, total: int) -> str:
     """Return how far the runs are, as a bar of plain characters that every terminal has."""
-    drawn = ("#" * (BAR * done // total)).ljust(BAR, ".")
+    drawn = ("#" * (BAR_WIDTH * done // total)).ljust(BAR_WIDTH, ".")
     return f"Replaying [{drawn}] {done:,} of {total:,} runs"
 
 
 def _checks(
-    request: Request, answers: Sequence[Done], means: Sequence[SpreadReport]
+    request: BenchRequest, answers: Sequence[BenchJobResult], means: Sequence[SpreadReport]
 ) -> Iterator[CheckReport]:
     runs = [each.report for each in answers]
     recording = request.recording
     if recording is not None:
         yield from _parity(request, answers)
         if recording.name == PRINTED_REPLAY:
-            yield from parity.numbers(runs)
+            yield from parity.check_numbers(runs)
     else:
-        yield from checks.means(means, terms=_terms(request, runs))
-    yield from checks.invariants(answers)
-    yield from checks.ours(means)
+        yield from checks.check_means(means, terms=_conditions(request, runs))
+    yield from checks.check_invariants(answers)
+    yield from checks.check_baseline(means)
 
 
-def _parity(request: Request, answers: Sequence[Done]) -> Iterator[CheckReport]:
+def _parity(request: BenchRequest, answers: Sequence[BenchJobResult]) -> Iterator[CheckReport]:
     recorded = {}
     for trace in request.traces:
         if trace.placements is None:
-            yield checks.skipped(
+            yield checks.skipped_check(
                 f"placements on {trace.name}", "none are recorded beside the order"
             )
         else:
             source = trace.placements
             recorded[trace.name] = read_placements(source.data, source=source.name)
-    yield from parity.placements(answers, recorded)
+    yield from parity.check_placements(answers, recorded)
 
 
-def _recorded(trace: Trace) -> parity.Recorded | None:
+def _recorded(trace: BenchTrace) -> parity.RecordedPlacements | None:
     source = trace.placements
     return None if source is None else read_placements(source.data, source=source.name)
 
 
-def _terms(request: Request, runs: Sequence[RunReport]) -> checks.Terms:
-    return checks.Terms(seeds=request.seeds, tune=request.tune, gpus=runs[0].gpus)
+def _conditions(request: BenchRequest, runs: Sequence[RunReport]) -> checks.RunConditions:
+    return checks.RunConditions(seeds=request.seeds, tune=request.tune, gpus=runs[0].gpus)
+
+
+def summarize(
+    runs: Sequence[RunReport], spreads: Sequence[SpreadReport], checks: Sequence[CheckReport]
+) -> str:
+    """Return what the report comes to."""
+    sentences = [_describe_run(runs[0])] if len(runs) == 1 else list(_describe_best(spreads))
+    if checks:
+        held = sum(check.state == "passed" for check in checks)
+        failed = sum(check.state == "failed" for check in checks)
+        sentences.append(f"{held} of {held + failed} checks passed.")
+    return " ".join(sentences)
+
+
+def _describe_run(run: RunReport) -> str:
+    return (
+        f"{run.policy} places {run.placed:,} of {run.pods:,} pods of {run.trace} and allocates "
+        f"{run.gpu_pct:.2f}% of its GPUs."
+    )
+
+
+def _describe_best(spreads: Sequence[SpreadReport]) -> Iterator[str]:
+    by_trace: dict[str, list[SpreadReport]] = {}
+    for each in spreads:
+        by_trace.setdefault(each.trace, []).append(each)
+    for trace, found in by_trace.items():
+        best, *rest = sorted(found, key=lambda each: -each.gpu_pct.mean)
+        told = f"{best.policy} allocates {best.gpu_pct.mean:.2f}% of the GPUs of {trace}"
+        if rest:
+            lead = best.gpu_pct.mean - rest[0].gpu_pct.mean
+            told += f", {lead:.2f} points more than {rest[0].policy}, the next"
+        yield f"{told}."
+
+
+def aggregate_runs(runs: Sequence[RunReport]) -> tuple[SpreadReport, ...]:
+    """Return what the runs come to."""
+    together: dict[tuple[str, str], list[RunReport]] = {}
+    for run in runs:
+        together.setdefault((run.trace, run.policy), []).append(run)
+    return tuple(map(_aggregate, together.values()))
+
+
+def mean_and_sd(values: Sequence[float]) -> Spread:
+    """Return the mean and the standard deviation of a sample."""
+    mean = math.fsum(values) / len(values)
+    if len(values) == 1:
+        return Spread(mean=mean, sd=None)
+    squares = math.fsum((value - mean) ** 2 for value in values)
+    return Spread(mean=mean, sd=math.sqrt(squares / (len(values) - 1)))
+
+
+def _aggregate(runs: Sequence[RunReport]) -> SpreadReport:
+    def over(value: Callable[[RunReport], float]) -> Spread:
+        return mean_and_sd([value(run) for run in runs])
+
+    first = runs[0]
+    pods_per_s = over(lambda run: run.pods_per_s)
+    reference = REFERENCES.get(first.policy) if is_published(first) else None
+    return SpreadReport(
+        trace=first.trace,
+        policy=first.policy,
+        runs=len(runs),
+        pods=over(lambda run: run.pods),
+        alloc_pct={at: _allocation_at(at, runs) for at in first.alloc_pct},
+        gpu_pct=over(lambda run: run.gpu_pct),
+        cpu_pct=over(lambda run: run.cpu_pct),
+        mem_pct=over(lambda run: run.mem_pct),
+        gpus_touched_pct=over(lambda run: run.gpus_touched_pct),
+        frag_pct_of_capacity=over(lambda run: run.frag_pct_of_capacity),
+        frag_pct_of_idle=over(lambda run: run.frag_pct_of_idle),
+        failed=over(lambda run: run.failed),
+        schedule_s=over(lambda run: run.schedule_s),
+        pods_per_s=pods_per_s,
+        pods_per_cpu_s=over(lambda run: run.pods_per_cpu_s),
+        decision_us_p50=over(lambda run: run.decision_us.p50),
+        decision_us_p99=over(lambda run: run.decision_us.p99),
+        peak_rss_mib=over(lambda run: run.peak_rss_mib),
+        times_as_shipped=pods_per_s.mean / reference.as_shipped if reference else None,
+        times_report_off=pods_per_s.mean / reference.report_off if reference else None,
+    )
+
+
+def is_published(run: RunReport) -> bool:
+    """Return whether the run is on the trace and the cluster on which the reference was timed."""
+    return run.trace == DEFAULT and run.gpus == GPUS
+
+
+def _allocation_at(arrival_pct: str, runs: Sequence[RunReport]) -> Spread | None:
+    found = [value for run in runs if (value := run.alloc_pct[arrival_pct]) is not None]
+    return mean_and_sd(found) if len(found) == len(runs) else None

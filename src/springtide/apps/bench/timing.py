@@ -10,33 +10,33 @@ from contextlib import contextmanager
 import msgspec
 import numpy as np
 
-from springtide.apps.bench.policies import Start, Started
+from springtide.apps.bench.policies import ReplayFactory, RunningReplay
 from springtide.base.clock import Rng
 from springtide.edge.machine import MachineClock
-from springtide.engine.trace import Run, Workload
+from springtide.engine.trace import TraceRun, TraceWorkload
 from springtide.model.columns import Float64
 
 
-class Timed(msgspec.Struct, frozen=True, kw_only=True):
+class TimedRun(msgspec.Struct, frozen=True, kw_only=True):
     """A run, and what it took: to start it, to place all pods, and to place each."""
 
-    run: Run
+    run: TraceRun
     start_s: float
     schedule_s: float
     cpu_s: float
     decisions_s: Float64
 
 
-def timed(start: Start, workload: Workload, rng: Rng) -> Timed:
+def time_replay(start: ReplayFactory, workload: TraceWorkload, rng: Rng) -> TimedRun:
     """Return a replay of the workload, timed."""
     clock = MachineClock()
-    with _undisturbed():
+    with _gc_disabled():
         before_s = clock.monotonic_s()
         started = start(workload, rng)
         cpu_s = clock.processor_s()
-        marks_s = _marks(started, len(workload.arrivals), clock)
+        marks_s = _place_all(started, len(workload.arrivals), clock)
         cpu_s = clock.processor_s() - cpu_s
-    return Timed(
+    return TimedRun(
         run=started.run(),
         start_s=float(marks_s[0]) - before_s,
         schedule_s=float(marks_s[-1] - marks_s[0]),
@@ -45,7 +45,7 @@ def timed(start: Start, workload: Workload, rng: Rng) -> Timed:
     )
 
 
-def _marks(started: Started, count: int, clock: MachineClock) -> Float64:
+def _place_all(started: RunningReplay, count: int, clock: MachineClock) -> Float64:
     """Place all pods; return the time before the first, and after each."""
     place, now_s = started.place, clock.monotonic_s
     marks_s = [now_s()]
@@ -56,7 +56,7 @@ def _marks(started: Started, count: int, clock: MachineClock) -> Float64:
 
 
 @contextmanager
-def _undisturbed() -> Iterator[None]:
+def _gc_disabled() -> Iterator[None]:
     gc.collect()
     was_enabled = gc.isenabled()
     gc.disable()

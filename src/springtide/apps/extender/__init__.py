@@ -7,14 +7,19 @@ decides. `endpoints` is the API that callers see, `surface` what is behind it. `
 `explaining` answers why a pod has no node, by a process beside this one that is told its `knowledge`.
 """
 
-from springtide.apps.extender.process import Process, Times
-from springtide.apps.extender.settings import Choosing, Deadlines, Settings, Sizes
+from springtide.apps.extender.server import ExtenderClocks, ExtenderServer
+from springtide.apps.extender.settings import (
+    ExtenderDeadlines,
+    ExtenderLimits,
+    ExtenderSettings,
+    PlacementSettings,
+)
 
 __all__ = [
-    "Choosing",
-    "Deadlines",
-    "Process",
-    "Settings",
-    "Sizes",
-    "Times",
+    "ExtenderClocks",
+    "ExtenderDeadlines",
+    "ExtenderLimits",
+    "ExtenderServer",
+    "ExtenderSettings",
+    "PlacementSettings",
 ]

@@ -5,23 +5,56 @@ time, and others have their turn in between.
 """
 
 import asyncio
+import re
 from collections.abc import Iterable, Mapping
 from typing import Final
 
 from springtide import __version__
-from springtide.apps.extender.legacy_metrics import LEGACY, to_legacy
-from springtide.engine.live import Live
-from springtide.engine.placement.collapse import collapse
-from springtide.model.device import Device, Use
+from springtide.engine.devices.peak_usage import collapse
+from springtide.engine.extender import DeviceScheduler
+from springtide.model.device import Device, DeviceUsage
 from springtide.model.pod import Pod
-from springtide.vendors.nvidia.codec import MIG_ALLOCATIONS, realised
+from springtide.vendors.nvidia.codec import MIG_ALLOCATIONS, created_mig_instances
 from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.vendors.nvidia.mig import MODE
-from springtide.wire.hami.mig import Reservation
+from springtide.wire.hami.mig import MigReservation
+
+_LABEL: Final = re.compile(r'(\w+)="((?:[^"\\]+|\\.)*+)"')
+_DEVICE: Final = 'nodeid="{node}",deviceuuid="{device_uuid}",deviceidx="{device_index}"'
+_TYPED: Final = _DEVICE + ',devicetype="{device_type}"'
+_CORES: Final = _TYPED + ',devicecores="{device_cores}"'
+_CONTAINER: Final = (
+    'podnamespace="{namespace}",nodename="{node}",podname="{pod}",'
+    'containeridx="{container_index}",deviceuuid="{device_uuid}"'
+)
+
+LEGACY: Final = {
+    "hami_gpu_memory_limit_bytes": ("GPUDeviceMemoryLimit", _TYPED),
+    "hami_gpu_core_limit_ratio": ("GPUDeviceCoreLimit", _TYPED),
+    "hami_gpu_memory_allocated_bytes": ("GPUDeviceMemoryAllocated", _CORES),
+    "hami_gpu_shared_count": ("GPUDeviceSharedNum", _TYPED),
+    "hami_gpu_core_allocated_ratio": ("GPUDeviceCoreAllocated", _TYPED),
+    "hami_node_gpu_overview": (
+        "nodeGPUOverview",
+        _CORES + ',devicememorylimit="{device_memory_limit}"',
+    ),
+    "hami_node_gpu_memory_allocated_ratio": ("nodeGPUMemoryPercentage", _DEVICE),
+    "hami_node_gpu_mig_instance_info": (
+        "nodeGPUMigInstance",
+        _DEVICE + ',migname="{profile}-{gpu_instance_id}"',
+    ),
+    "hami_resource_quota_used": (
+        "QuotaUsed",
+        'quotanamespace="{namespace}",quotaName="{quota_name}",limit="{limit}"',
+    ),
+    "hami_vgpu_memory_allocated_bytes": ("vGPUMemoryAllocated", _CONTAINER),
+    "hami_vgpu_core_allocated_ratio": ("vGPUCoreAllocated", _CONTAINER),
+}
+"""For each current metric, its old name and a template of its old labels."""
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
-ROWS_AT_ONCE: Final = 100
-PODS_AT_ONCE: Final = 500
+ROWS_PER_BATCH: Final = 100
+PODS_PER_BATCH: Final = 500
 MIB: Final = 1 << 20
 _ZONE: Final = 'zone="vGPU"'
 
@@ -43,7 +76,7 @@ _HELP: Final = {
 }
 
 
-class _Text:
+class _Exposition:
     """Lines by metric, for the format wants those of one together."""
 
     def __init__(self, *, with_legacy: bool) -> None:
@@ -65,23 +98,25 @@ class _Text:
         return "".join(parts).encode()
 
 
-async def exposition(live: Live, pods: Mapping[str, Pod], *, with_legacy: bool = False) -> bytes:
+async def render_device_metrics(
+    live: DeviceScheduler, pods: Mapping[str, Pod], *, with_legacy: bool = False
+) -> bytes:
     """Return the metrics as text; `pods` are those that are known, by uid."""
-    text = _Text(with_legacy=with_legacy)
+    text = _Exposition(with_legacy=with_legacy)
     for family in live.families:
-        for first in range(0, live.ledger.count, ROWS_AT_ONCE):
-            _add_nodes(text, live, family, range(first, first + ROWS_AT_ONCE))
+        for first in range(0, live.ledger.count, ROWS_PER_BATCH):
+            _add_nodes(text, live, family, range(first, first + ROWS_PER_BATCH))
             await asyncio.sleep(0)
     uids = [each.uid for each in live.holders.all()]
-    for first in range(0, len(uids), PODS_AT_ONCE):
-        _add_pods(text, live, uids[first : first + PODS_AT_ONCE], pods)
+    for first in range(0, len(uids), PODS_PER_BATCH):
+        _add_pods(text, live, uids[first : first + PODS_PER_BATCH], pods)
         await asyncio.sleep(0)
     _add_quotas(text, live)
     text.add("hami_build_info", _build(), 1)
     return text.bytes()
 
 
-def _add_nodes(text: _Text, live: Live, family: str, rows: Iterable[int]) -> None:
+def _add_nodes(text: _Exposition, live: DeviceScheduler, family: str, rows: Iterable[int]) -> None:
     for row in rows:
         # Rows may have come and gone since.
         view = live.ledger.view(row, family) if row < live.ledger.count else None
@@ -92,9 +127,9 @@ def _add_nodes(text: _Text, live: Live, family: str, rows: Iterable[int]) -> Non
             _add_device(text, node, device, use)
 
 
-def _add_device(text: _Text, node: str, device: Device, use: Use) -> None:
-    kind = f'device_type="{_safe(device.type)}"'
-    named = f'node="{node}",device_uuid="{_safe(device.id)}",device_index="{device.index}"'
+def _add_device(text: _Exposition, node: str, device: Device, use: DeviceUsage) -> None:
+    kind = f'device_type="{_escape_label(device.type)}"'
+    named = f'node="{node}",device_uuid="{_escape_label(device.id)}",device_index="{device.index}"'
     plain, cores = f"{named},{kind},{_ZONE}", f'device_cores="{device.cores}"'
     limit = f'device_memory_limit="{device.memory_mib}"'
     used_bytes = use.memory_mib * MIB
@@ -109,7 +144,9 @@ def _add_device(text: _Text, node: str, device: Device, use: Use) -> None:
         text.add("hami_node_gpu_memory_allocated_ratio", plain, ratio)
 
 
-def _add_pods(text: _Text, live: Live, uids: Iterable[str], pods: Mapping[str, Pod]) -> None:
+def _add_pods(
+    text: _Exposition, live: DeviceScheduler, uids: Iterable[str], pods: Mapping[str, Pod]
+) -> None:
     for uid in uids:
         held, record = live.holders.get(uid), pods.get(uid)
         if held is None or record is None:
@@ -120,7 +157,7 @@ def _add_pods(text: _Text, live: Live, uids: Iterable[str], pods: Mapping[str, P
             for charge in collapse(
                 allocation.containers, allocation.init_count, allocation.sidecars
             ):
-                labels = f'{pod},device_uuid="{_safe(charge.device_id)}",{_ZONE}'
+                labels = f'{pod},device_uuid="{_escape_label(charge.device_id)}",{_ZONE}'
                 text.add("hami_vgpu_memory_allocated_bytes", labels, charge.memory_mib * MIB)
                 text.add("hami_vgpu_core_allocated_ratio", labels, charge.cores)
 
@@ -128,30 +165,30 @@ def _add_pods(text: _Text, live: Live, uids: Iterable[str], pods: Mapping[str, P
             _add_instances(text, live, held.node, record)
 
 
-def _add_instances(text: _Text, live: Live, node: str, pod: Pod) -> None:
+def _add_instances(text: _Exposition, live: DeviceScheduler, node: str, pod: Pod) -> None:
     """Add the MIG instances of a pod that its device plugin has made."""
     row = live.ledger.rows.get(node)
     view = None if row is None else live.ledger.view(row, FAMILY_NAME)
     if view is None:
         return
     cards = {each.id: each for each in view.inventory.devices if each.mode == MODE}
-    for made in realised(pod):
+    for made in created_mig_instances(pod):
         card = cards.get(made.device_id)
         if card is not None:
             text.add("hami_node_gpu_mig_instance_info", _instance(node, card, made), 1)
 
 
-def _instance(node: str, card: Device, made: Reservation) -> str:
+def _instance(node: str, card: Device, made: MigReservation) -> str:
     return (
-        f'node="{node}",device_uuid="{_safe(card.id)}",device_index="{card.index}",'
-        f'mig_uuid="{_safe(made.mig_id)}",profile="{_safe(made.profile)}",'
+        f'node="{node}",device_uuid="{_escape_label(card.id)}",device_index="{card.index}",'
+        f'mig_uuid="{_escape_label(made.mig_id)}",profile="{_escape_label(made.profile)}",'
         f'gpu_instance_id="{made.gpu_instance_id}",'
         f'compute_instance_id="{made.compute_instance_id}",'
         f'placement_start="{made.placement.start}",placement_size="{made.placement.size}",{_ZONE}'
     )
 
 
-def _add_quotas(text: _Text, live: Live) -> None:
+def _add_quotas(text: _Exposition, live: DeviceScheduler) -> None:
     used: dict[tuple[str, str], int] = {}
     for held in live.holders.all():
         for resource, amount in live.holders.charges(held.allocations):
@@ -160,13 +197,13 @@ def _add_quotas(text: _Text, live: Live) -> None:
     limits = _limits(live)
     for (namespace, resource), amount in sorted({**dict.fromkeys(limits, 0), **used}.items()):
         limit = limits.get((namespace, resource))
-        labels = f'namespace="{namespace}",quota_name="{_safe(resource)}"'
+        labels = f'namespace="{namespace}",quota_name="{_escape_label(resource)}"'
         text.add("hami_resource_quota_used", f'{labels},limit="{limit or 0}",{_ZONE}', amount)
         if limit is not None:
             text.add("hami_resource_quota_limit", f"{labels},{_ZONE}", limit)
 
 
-def _limits(live: Live) -> dict[tuple[str, str], int]:
+def _limits(live: DeviceScheduler) -> dict[tuple[str, str], int]:
     """Return the limits as they are written, by namespace and resource."""
     factors = {
         name: factor
@@ -186,6 +223,12 @@ def _build() -> str:
     )
 
 
-def _safe(text: str) -> str:
+def _escape_label(text: str) -> str:
     """Return a text as a label's value: devices name themselves as they like."""
     return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
+
+
+def to_legacy(name: str, labels: str) -> tuple[str, str]:
+    """Return the old name and labels of a sample."""
+    old_name, template = LEGACY[name]
+    return old_name, (template + ',zone="{zone}"').format_map(dict(_LABEL.findall(labels)))

@@ -9,20 +9,20 @@ from typing import Any, Final
 import msgspec
 
 from springtide.apps.extender.device_metrics import CONTENT_TYPE
-from springtide.apps.extender.explaining import WhyFault
+from springtide.apps.extender.why_handler import WhyFault
 from springtide.apps.why import WhyReport
-from springtide.edge.serving import CROWDED, STRANGER
-from springtide.wire.admission import shapes as reviews
-from springtide.wire.extender import shapes as calls
+from springtide.edge.serving import CLIENT_CERT_RESPONSES, OVERLOAD_RESPONSES
+from springtide.wire.admission import api_schema as reviews
+from springtide.wire.extender import api_schema as calls
 from springtide.wire.extender.result import (
     ExtenderBindingResult,
     ExtenderFilterResult,
     ExtenderPreemptionResult,
     HostPriority,
 )
-from springtide.wire.openapi import TEXT, About, Content, Endpoint, Parameter, document
+from springtide.wire.openapi import TEXT, ApiInfo, Content, Endpoint, Parameter, build_openapi
 
-ABOUT: Final = About(
+ABOUT: Final = ApiInfo(
     title="springtide extender",
     version="v1",
     description=(
@@ -32,7 +32,7 @@ ABOUT: Final = About(
         "is answered with status 200 as well, and says what is wrong in its body."
     ),
 )
-_BESIDES: Final = {**STRANGER, **CROWDED}
+_COMMON_ERRORS: Final = {**CLIENT_CERT_RESPONSES, **OVERLOAD_RESPONSES}
 
 
 class Version(msgspec.Struct, frozen=True):
@@ -49,9 +49,9 @@ FILTER: Final = Endpoint(
         "The devices are held, and written on the pod. A pod that asks for no devices keeps all its nodes."
     ),
     body=Content(holds=calls.ExtenderArgs),
-    replies={200: Content(holds=ExtenderFilterResult), **_BESIDES},
+    replies={200: Content(holds=ExtenderFilterResult), **_COMMON_ERRORS},
 )
-_REFUSED: Final = {
+_REQUEST_ERRORS: Final = {
     400: Content(media_type=TEXT, description="The call makes no sense."),
     408: Content(media_type=TEXT, description="The body did not come in time."),
     413: Content(media_type=TEXT, description="The body is too large."),
@@ -68,28 +68,32 @@ PRIORITIZE: Final = Endpoint(
         "that it is told by the status."
     ),
     body=Content(holds=calls.ExtenderArgs),
-    replies={200: Content(holds=list[HostPriority]), **STRANGER, **_REFUSED},
+    replies={200: Content(holds=list[HostPriority]), **CLIENT_CERT_RESPONSES, **_REQUEST_ERRORS},
 )
 PREEMPT: Final = Endpoint(
     method="POST",
     path="/preempt",
     summary="Keep the preemption candidates on which the pod's devices would fit",
     body=Content(holds=calls.ExtenderPreemptionArgs),
-    replies={200: Content(holds=ExtenderPreemptionResult), **STRANGER, **_REFUSED},
+    replies={
+        200: Content(holds=ExtenderPreemptionResult),
+        **CLIENT_CERT_RESPONSES,
+        **_REQUEST_ERRORS,
+    },
 )
 BIND: Final = Endpoint(
     method="POST",
     path="/bind",
     summary="Lock the node and bind the pod to it",
     body=Content(holds=calls.ExtenderBindingArgs),
-    replies={200: Content(holds=ExtenderBindingResult), **_BESIDES},
+    replies={200: Content(holds=ExtenderBindingResult), **_COMMON_ERRORS},
 )
 WEBHOOK: Final = Endpoint(
     method="POST",
     path="/webhook",
     summary="Review a pod that is to be created",
     body=Content(holds=reviews.AdmissionReviewRequest),
-    replies={200: Content(holds=reviews.AdmissionReviewResponse), **_BESIDES},
+    replies={200: Content(holds=reviews.AdmissionReviewResponse), **_COMMON_ERRORS},
 )
 
 
@@ -97,7 +101,7 @@ _FAILING: Final = {503: Content(media_type=TEXT, description="Which check fails,
 _VERBOSE: Final = (Parameter(name="verbose", description="Lists the checks.", is_flag=True),)
 
 
-def _page(path: str, summary: str, content: Content, *, is_probe: bool = False) -> Endpoint:
+def _get_endpoint(path: str, summary: str, content: Content, *, is_probe: bool = False) -> Endpoint:
     return Endpoint(
         method="GET",
         path=path,
@@ -108,14 +112,22 @@ def _page(path: str, summary: str, content: Content, *, is_probe: bool = False) 
     )
 
 
-_WORDS: Final = Content(media_type=TEXT)
+_PLAIN_TEXT: Final = Content(media_type=TEXT)
 
-HEALTHZ: Final = _page("/healthz", "Say whether the process answers", _WORDS, is_probe=True)
-LIVEZ: Final = _page("/livez", "Say whether the process answers", _WORDS, is_probe=True)
-READYZ: Final = _page("/readyz", "Say whether it knows the cluster", _WORDS, is_probe=True)
-VERSION: Final = _page("/version", "Say which version runs", Content(holds=Version))
-METRICS: Final = _page("/metrics", "Show HAMi's metrics and ours", Content(media_type=CONTENT_TYPE))
-OPENAPI: Final = _page("/openapi.json", "Show this document", Content(holds=dict[str, Any]))
+HEALTHZ: Final = _get_endpoint(
+    "/healthz", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
+)
+LIVEZ: Final = _get_endpoint(
+    "/livez", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
+)
+READYZ: Final = _get_endpoint(
+    "/readyz", "Say whether it knows the cluster", _PLAIN_TEXT, is_probe=True
+)
+VERSION: Final = _get_endpoint("/version", "Say which version runs", Content(holds=Version))
+METRICS: Final = _get_endpoint(
+    "/metrics", "Show HAMi's metrics and ours", Content(media_type=CONTENT_TYPE)
+)
+OPENAPI: Final = _get_endpoint("/openapi.json", "Show this document", Content(holds=dict[str, Any]))
 
 WHY: Final = Endpoint(
     method="GET",
@@ -141,10 +153,10 @@ WHY: Final = Endpoint(
     is_public=True,
 )
 
-PAGES: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
-ENDPOINTS: Final = (FILTER, PRIORITIZE, PREEMPT, BIND, WEBHOOK, WHY, OPENAPI, *PAGES)
+STATUS_ENDPOINTS: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
+ENDPOINTS: Final = (FILTER, PRIORITIZE, PREEMPT, BIND, WEBHOOK, WHY, OPENAPI, *STATUS_ENDPOINTS)
 
 
 def openapi() -> dict[str, Any]:
     """Return the document of the API."""
-    return document(ABOUT, ENDPOINTS)
+    return build_openapi(ABOUT, ENDPOINTS)

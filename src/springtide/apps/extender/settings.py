@@ -5,12 +5,12 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.planner.families import Policies
+from springtide.state.registry import PlacementPolicies
 
 MIB: Final = 1 << 20
 
 
-class Deadlines(msgspec.Struct, frozen=True, kw_only=True):
+class ExtenderDeadlines(msgspec.Struct, frozen=True, kw_only=True):
     """How long things may take, in seconds.
 
     `request_s` bounds one request to the API server, `bind_s` a bind with its wait for the node,
@@ -27,7 +27,7 @@ class Deadlines(msgspec.Struct, frozen=True, kw_only=True):
     drain_s: float = 25.0
 
 
-class Sizes(msgspec.Struct, frozen=True, kw_only=True):
+class ExtenderLimits(msgspec.Struct, frozen=True, kw_only=True):
     """How much may be at once.
 
     `body_bytes` bounds the body of a filter call, `bodies_bytes` those of all calls together, and
@@ -41,14 +41,14 @@ class Sizes(msgspec.Struct, frozen=True, kw_only=True):
     commands: int = 100_000
 
 
-class Choosing(msgspec.Struct, frozen=True, kw_only=True):
+class PlacementSettings(msgspec.Struct, frozen=True, kw_only=True):
     """How devices are chosen, as it is configured; whoever explains choices needs it, too."""
 
-    policies: Policies = Policies()
+    policies: PlacementPolicies = PlacementPolicies()
     device_config: Mapping[str, object] | None = None
 
 
-class Settings(msgspec.Struct, frozen=True, kw_only=True):
+class ExtenderSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The settings of one process.
 
     `component` is whose events these are. `pod_name` and `pod_namespace` name our own pod, if we are one:
@@ -64,6 +64,6 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     needs_client_certificate: bool = False
     keeps_profiles: bool = False
     legacy_metrics: bool = False
-    deadlines: Deadlines = Deadlines()
-    sizes: Sizes = Sizes()
-    choosing: Choosing = Choosing()
+    deadlines: ExtenderDeadlines = ExtenderDeadlines()
+    sizes: ExtenderLimits = ExtenderLimits()
+    choosing: PlacementSettings = PlacementSettings()

@@ -1,33 +1,40 @@
 """From what is configured to what decides: the live scheduler with its families and settings."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from ipaddress import ip_address
 from typing import Final
 
 import msgspec
 
-from springtide.apps.extender.leading import Candidacy
-from springtide.apps.extender.settings import MIB, Choosing, Deadlines, Settings, Sizes
-from springtide.apps.planner.families import Policies, families
+from springtide.apps.extender.settings import (
+    MIB,
+    ExtenderDeadlines,
+    ExtenderLimits,
+    ExtenderSettings,
+    PlacementSettings,
+)
 from springtide.base.errors import SpringtideError
-from springtide.engine.live import Live, LiveSettings
-from springtide.engine.live.unsupported import configured_resources
-from springtide.engine.placement.configured import InvalidConfig
+from springtide.engine.devices.config import DeviceConfigError
+from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
+from springtide.engine.extender.unsupported import configured_resources
+from springtide.runtime.leader_election import LeaderElectionConfig
+from springtide.state.registry import PlacementPolicies, build_families
 from springtide.wire import yaml
-from springtide.wire.crd.extender import BY_SCHEDULER, ExtenderDocument, durations
-from springtide.wire.errors import DocumentFault
+from springtide.wire.config.extender import BY_SCHEDULER, ExtenderDocument, parse_timeouts
+from springtide.wire.errors import DocumentError
 from springtide.wire.origin import Origin
-from springtide.wire.strict import remedy
+from springtide.wire.strict import suggest_name
 
 DEVICE_CONFIG: Final = "the device configuration"
 NODE_POLICIES: Final = ("binpack", "spread")
 DEVICE_POLICIES: Final = ("binpack", "spread", "numa", "mutex", "topology-aware")
 
 
-class InvalidSetup(SpringtideError):
+class InvalidSetupError(SpringtideError):
     """What is configured cannot be; the message names the field and the remedy."""
 
 
-class Whereabouts(msgspec.Struct, frozen=True, kw_only=True):
+class HostEnvironment(msgspec.Struct, frozen=True, kw_only=True):
     """What the machine says of itself: our pod, if it is one, the host, and the local time.
 
     `run` is a word that no other run of the process has.
@@ -40,35 +47,35 @@ class Whereabouts(msgspec.Struct, frozen=True, kw_only=True):
     utc_offset_s: int = 0
 
 
-def device_config(data: bytes, source: str) -> Mapping[str, object]:
+def parse_device_config(data: bytes, source: str) -> Mapping[str, object]:
     """Return HAMi's device configuration, or raise InvalidSetup."""
     try:
-        found = yaml.documents(data, source)
-    except DocumentFault as fault:
-        raise InvalidSetup(str(fault)) from fault
+        found = yaml.load_documents(data, source)
+    except DocumentError as fault:
+        raise InvalidSetupError(str(fault)) from fault
     value = found[0].value if found else None
     if not isinstance(value, dict) or not value:
-        raise InvalidSetup(
+        raise InvalidSetupError(
             f"{source}: all configurations are empty. Give the device configuration of HAMi's chart."
         )
     return value
 
 
-def live(
+def build_scheduler(
     document: ExtenderDocument,
     config: Mapping[str, object] | None,
     *,
     origin: Origin,
     config_source: str,
-    whereabouts: Whereabouts,
-) -> Live:
+    whereabouts: HostEnvironment,
+) -> DeviceScheduler:
     """Return the live scheduler, or raise InvalidSetup or InvalidDocument."""
-    times = durations(document, origin=origin)
+    times = parse_timeouts(document, origin=origin)
     try:
-        known = families(config, policies(document, origin=origin))
-    except InvalidConfig as fault:
-        raise InvalidSetup(f"{config_source}: {fault}") from fault
-    settings = LiveSettings(
+        known = build_families(config, parse_policies(document, origin=origin))
+    except DeviceConfigError as fault:
+        raise InvalidSetupError(f"{config_source}: {fault}") from fault
+    settings = DeviceSchedulerSettings(
         scheduler_name=document.scheduler_name,
         forces_default_scheduler=document.force_overwrite_default_scheduler,
         node_selector=document.node_selector,
@@ -82,54 +89,60 @@ def live(
         evicts=document.preemption.evict,
         unsupported_resources=configured_resources(config),
     )
-    return Live(known, settings)
+    return DeviceScheduler(known, settings)
 
 
-def policies(document: ExtenderDocument, *, origin: Origin) -> Policies:
+def parse_policies(document: ExtenderDocument, *, origin: Origin) -> PlacementPolicies:
     """Return how nodes and devices are chosen, or raise InvalidDocument."""
-    said = Policies(node=document.node_scheduler_policy, device=document.gpu_scheduler_policy)
+    said = PlacementPolicies(
+        node=document.node_scheduler_policy, device=document.gpu_scheduler_policy
+    )
     if said.node not in NODE_POLICIES:
-        reason = f'"{said.node}" is no policy for nodes; {remedy(said.node, [*NODE_POLICIES])}'
+        reason = (
+            f'"{said.node}" is no policy for nodes; {suggest_name(said.node, [*NODE_POLICIES])}'
+        )
         raise origin.fault(("nodeSchedulerPolicy",), reason)
     for word in (each.strip() for each in said.device.split(",")):
         if word not in DEVICE_POLICIES:
-            reason = f'"{word}" is no policy for devices; {remedy(word, [*DEVICE_POLICIES])}'
+            reason = f'"{word}" is no policy for devices; {suggest_name(word, [*DEVICE_POLICIES])}'
             raise origin.fault(("gpuSchedulerPolicy",), reason)
     return said
 
 
-def settings(
+def build_settings(
     document: ExtenderDocument,
     config: Mapping[str, object] | None,
     *,
     origin: Origin,
-    whereabouts: Whereabouts,
-) -> Settings:
+    whereabouts: HostEnvironment,
+) -> ExtenderSettings:
     """Return the settings of the process around it."""
-    times = durations(document, origin=origin)
+    times = parse_timeouts(document, origin=origin)
     body_bytes = document.limits.body_mib * MIB
-    return Settings(
+    return ExtenderSettings(
         component=document.scheduler_name or "springtide",
         pod_name=whereabouts.pod_name,
         pod_namespace=whereabouts.pod_namespace,
         keeps_profiles=document.device_profiles.enabled,
         legacy_metrics=document.legacy_metrics,
         needs_client_certificate=bool(document.tls.client_ca_file),
-        deadlines=Deadlines(
+        deadlines=ExtenderDeadlines(
             request_s=times.request_s, bind_s=times.bind_wait_s + 1.0, leave_s=times.leave_s
         ),
-        sizes=Sizes(
+        sizes=ExtenderLimits(
             body_bytes=body_bytes,
             bodies_bytes=3 * body_bytes,
             requests=document.limits.requests,
         ),
-        choosing=Choosing(policies=policies(document, origin=origin), device_config=config),
+        choosing=PlacementSettings(
+            policies=parse_policies(document, origin=origin), device_config=config
+        ),
     )
 
 
-def candidacy(
-    document: ExtenderDocument, *, origin: Origin, whereabouts: Whereabouts
-) -> Candidacy | None:
+def leader_election_config(
+    document: ExtenderDocument, *, origin: Origin, whereabouts: HostEnvironment
+) -> LeaderElectionConfig | None:
     """Return by which lease it is decided who leads, None if there is only this process."""
     election = document.leader_election
     if not election.enabled:
@@ -139,9 +152,32 @@ def candidacy(
             reason = "leader election is on, but this part of the lease is not said; say it."
             raise origin.fault(("leaderElection", name), reason)
     is_beside = not election.own
-    return Candidacy(
+    return LeaderElectionConfig(
         namespace=election.namespace,
         name=election.name,
         identity=whereabouts.host if is_beside else f"{whereabouts.host}_{whereabouts.run}",
         is_beside=is_beside,
     )
+
+
+def startup_warnings(
+    document: ExtenderDocument, settings: ExtenderSettings, *, host: str
+) -> Iterator[tuple[str, str]]:
+    """Yield each field with its warning; `host` is the IP address that the extender listens on."""
+    if document.access.mode == "open" and not ip_address(host).is_loopback:
+        risk = "" if document.tls.client_ca_file else "reserve devices, bind pods and "
+        yield (
+            "access.mode",
+            (
+                f"Any client that reaches {document.bind_address} can {risk}read pod details. "
+                "Set --access-mode=restricted."
+            ),
+        )
+    if document.enable_ascend is None and (settings.choosing.device_config or {}).get("vnpus"):
+        yield (
+            "enableAscend",
+            (
+                "Ascend pods are scheduled although --enable-ascend is not set; HAMi would ignore them. "
+                "Set --enable-ascend=false to ignore them too, or --enable-ascend=true to confirm."
+            ),
+        )

@@ -6,10 +6,10 @@ Commands read the discovered document like one that a user wrote, so the output 
 
 from msgspec.structs import replace
 
-from springtide.wire.documents import Input
+from springtide.wire.documents import DecodedInput
 
 
-def resolve_groups(found: Input, *, label: str = "") -> Input:
+def resolve_groups(found: DecodedInput, *, label: str = "") -> DecodedInput:
     """Return the input with its node groups, and with the assumptions behind them as notes.
 
     `NodeGroups` in the input turn discovery off, unless a `label` to group by is given.

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-from springtide.apps.planner.words import joined
+from springtide.state.text import join_words
 
 ASSUMED_GROWTH: Final = 1000
 _NAMES_SHOWN: Final = 6
@@ -46,4 +46,4 @@ class Assumptions:
 def _abridge(names: Iterable[str]) -> str:
     ordered = sorted(names)
     hidden = len(ordered) - _NAMES_SHOWN
-    return joined([*ordered[:_NAMES_SHOWN], f"{hidden} more"] if hidden > 1 else ordered)
+    return join_words([*ordered[:_NAMES_SHOWN], f"{hidden} more"] if hidden > 1 else ordered)

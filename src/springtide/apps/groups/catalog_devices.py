@@ -6,22 +6,22 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.groups.assumptions import Assumptions
-from springtide.apps.planner.device_models import HAMI_SCHEDULER
-from springtide.apps.planner.families import Policies
-from springtide.apps.planner.setting import families_of
 from springtide.base import quantity
-from springtide.engine.framework.requests import resource_names
-from springtide.engine.placement.family import DeviceFamily
-from springtide.engine.simulation.profiled import profile_of
-from springtide.engine.simulation.templates import members
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.scheduler.framework.requests import resource_names
+from springtide.engine.templates.builder import group_nodes
+from springtide.engine.templates.device_profiles import profile_of
 from springtide.model.device import Device, Inventory
+from springtide.model.device_profile import with_unknown_numa
 from springtide.model.node import Node
 from springtide.model.node_labels import INSTANCE_TYPE
-from springtide.model.profile import on_unknown_numa
+from springtide.state.device_models import HAMI_SCHEDULER
+from springtide.state.inputs import families_of
+from springtide.state.registry import PlacementPolicies
 from springtide.vendors.nvidia.codec import REGISTER
 from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.wire import catalog
-from springtide.wire.documents import Input
+from springtide.wire.documents import DecodedInput
 from springtide.wire.hami import register
 
 _DEFAULT_SLOTS: Final = 10
@@ -31,9 +31,9 @@ _ESTIMATED: Final = "Node resources are estimated from the instance catalog"
 _SHARED: Final = "HAMi is assumed to manage the GPUs (a DeviceProfile gives exact values)"
 
 
-def add_catalog_devices(found: Input) -> Input:
+def add_catalog_devices(found: DecodedInput) -> DecodedInput:
     """Return the input with devices on the templates of empty groups that have an `instanceType`."""
-    family = families_of(found, Policies())[FAMILY_NAME]
+    family = families_of(found, PlacementPolicies())[FAMILY_NAME]
     samples: dict[str, Device] = {}
     has_plain_gpus = False
     for node in sorted(found.nodes, key=lambda node: node.name):
@@ -47,7 +47,7 @@ def add_catalog_devices(found: Input) -> Input:
     groups = list(found.groups)
     for index, group in enumerate(groups):
         template = group.template
-        if not group.instance_type or template is None or members(group, found.nodes):
+        if not group.instance_type or template is None or group_nodes(group, found.nodes):
             continue
         instance = catalog.instance_types()[group.instance_type]
         assumptions.add(_ESTIMATED, instance.name)
@@ -61,7 +61,7 @@ def add_catalog_devices(found: Input) -> Input:
     return replace(found, groups=tuple(groups), notes=(*found.notes, *assumptions.sentences()))
 
 
-def _requests_hami(found: Input, family: DeviceFamily) -> bool:
+def _requests_hami(found: DecodedInput, family: DeviceFamily) -> bool:
     """Return whether the input shows HAMi although no node has registered a GPU."""
     hami_only = set(family.resource_names()) - {each.count for each in family.registrations()}
     return found.device_config is not None or any(
@@ -85,7 +85,7 @@ def _devices(instance: catalog.InstanceType, samples: dict[str, Device]) -> list
         mode="hami-core",
     )
     return [
-        on_unknown_numa(
+        with_unknown_numa(
             replace(sample, id=f"GPU-{index}", index=index, is_healthy=True, links=()), index
         )
         for index in range(instance.gpus)
@@ -93,7 +93,7 @@ def _devices(instance: catalog.InstanceType, samples: dict[str, Device]) -> list
 
 
 def _register(node: Node, devices: Sequence[Device]) -> Node:
-    slots = {catalog.GPU: quantity.of(sum(each.slots for each in devices))}
+    slots = {catalog.GPU: quantity.from_int(sum(each.slots for each in devices))}
     return replace(
         node,
         annotations={**node.annotations, REGISTER: register.encode(devices)},

@@ -11,17 +11,17 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.groups import assumptions
-from springtide.apps.groups.membership import Pool, assign_nodes, exact_selector
+from springtide.apps.groups.membership import DiscoveredPool, assign_nodes, exact_selector
 from springtide.apps.groups.variants import TRANSIENT_TAINTS, Variant, homogeneity, running_variants
-from springtide.apps.planner.families import Policies
-from springtide.apps.planner.setting import InvalidInput, families_of
-from springtide.apps.planner.words import joined
-from springtide.base.nearest import nearest
-from springtide.engine.capacity.quotas import NODES
-from springtide.model.group import NodeGroup
+from springtide.base.suggestions import closest_match
+from springtide.engine.scaleup.quotas import NODES
 from springtide.model.node import Node
-from springtide.model.problem import Problem
-from springtide.wire.crd.nodegroups import (
+from springtide.model.node_group import NodeGroup
+from springtide.model.problem import InputProblem
+from springtide.state.inputs import InvalidInputError, families_of
+from springtide.state.registry import PlacementPolicies
+from springtide.state.text import join_words
+from springtide.wire.config.nodegroups import (
     API_VERSION,
     KIND,
     GroupEntry,
@@ -29,8 +29,8 @@ from springtide.wire.crd.nodegroups import (
     NodeGroupsDocument,
     read_node_groups,
 )
-from springtide.wire.crd.selector import NodeSelector
-from springtide.wire.documents import Input
+from springtide.wire.config.selector import NodeSelectorEntry
+from springtide.wire.documents import DecodedInput
 from springtide.wire.origin import Origin
 from springtide.wire.pools import STATUS_CONFIG_MAP
 from springtide.wire.pools.spec import PoolSpec
@@ -40,26 +40,26 @@ if TYPE_CHECKING:
     from springtide.wire.pools.autoscaler_status import GroupStatus
 
 
-class Discovery(msgspec.Struct, frozen=True, kw_only=True):
+class DiscoveredGroups(msgspec.Struct, frozen=True, kw_only=True):
     """A `NodeGroups` document as plain data; `notes` state its sources and assumptions."""
 
     document: dict[str, Any]
     notes: tuple[str, ...]
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[InputProblem, ...] = ()
 
     def groups(self) -> tuple[NodeGroup, ...]:
         """Return the groups of the document."""
         return read_node_groups(self.document, origin=Origin(source="discovered node groups"))
 
 
-def discover(found: Input, *, label: str = "") -> Discovery:
+def discover(found: DecodedInput, *, label: str = "") -> DiscoveredGroups:
     """Discover node groups, grouping by `label` first. Raises `InvalidInput` if no node has it."""
     if label and not any(node.labels.get(label) for node in found.nodes):
-        close = nearest(
+        close = closest_match(
             label, sorted({key for node in found.nodes for key in node.labels} - {label})
         )
         remedy = f"Did you mean {close}?" if close else "See kubectl get nodes --show-labels."
-        raise InvalidInput(
+        raise InvalidInputError(
             f"--group-by-label {label}: no node has a value for this label. {remedy}"
         )
     if not found.pool_objects:
@@ -74,16 +74,16 @@ def discover(found: Input, *, label: str = "") -> Discovery:
 class _DocumentBuilder:
     """Turns each pool into node groups and the limits that they share."""
 
-    def __init__(self, found: Input, label: str) -> None:
+    def __init__(self, found: DecodedInput, label: str) -> None:
         self._found = found
         self._label = label
         self._nodes = sorted(found.nodes, key=lambda node: node.name)
-        self._families = families_of(found, Policies())
+        self._families = families_of(found, PlacementPolicies())
         self._assumptions = assumptions.Assumptions()
         self._groups: dict[str, GroupEntry] = {}
         self._limits: list[LimitEntry] = []
 
-    def build(self, specs: Sequence[PoolSpec], statuses: Sequence[GroupStatus]) -> Discovery:
+    def build(self, specs: Sequence[PoolSpec], statuses: Sequence[GroupStatus]) -> DiscoveredGroups:
         pools = assign_nodes(self._nodes, specs, self._label, self._assumptions)
         unmatched = {each.name for each in statuses}
         for pool in pools:
@@ -97,7 +97,7 @@ class _DocumentBuilder:
         notes = self._assumptions.sentences()
         if self._groups:
             sources = sorted({pool.spec.source for pool in pools})
-            origin = joined([*sources, STATUS_CONFIG_MAP] if statuses else sources)
+            origin = join_words([*sources, STATUS_CONFIG_MAP] if statuses else sources)
             notes = (
                 f"Node groups were discovered from {origin}; 'springtide groups' prints them for editing.",
                 *notes,
@@ -108,7 +108,9 @@ class _DocumentBuilder:
             groups=tuple(self._groups.values()),
             limits=tuple(self._limits),
         )
-        return Discovery(document=msgspec.json.decode(msgspec.json.encode(document)), notes=notes)
+        return DiscoveredGroups(
+            document=msgspec.json.decode(msgspec.json.encode(document)), notes=notes
+        )
 
     @cached_property
     def _offerings(self) -> Offerings:
@@ -116,7 +118,7 @@ class _DocumentBuilder:
 
         return Offerings(self._found, self._assumptions)
 
-    def _apply_status(self, pool: Pool, statuses: Sequence[GroupStatus]) -> None:
+    def _apply_status(self, pool: DiscoveredPool, statuses: Sequence[GroupStatus]) -> None:
         """Override the sizes of the definition with those that Cluster Autoscaler enforces."""
         if not statuses:
             return
@@ -133,7 +135,7 @@ class _DocumentBuilder:
             statement = "Cluster Autoscaler reports a failing scale-up, which is assumed to recover"
             self._assumptions.add(statement, pool.spec.name)
 
-    def _add_pool(self, pool: Pool, statuses: Sequence[GroupStatus]) -> None:
+    def _add_pool(self, pool: DiscoveredPool, statuses: Sequence[GroupStatus]) -> None:
         spec = pool.spec
         variants = running_variants(pool, self._families)
         if spec.chooses_type or not variants:
@@ -155,15 +157,15 @@ class _DocumentBuilder:
             limits[NODES] = spec.max_size
         if limits and base:
             self._limits.append(
-                LimitEntry(name=spec.name, node_selector=NodeSelector(base), resources=limits)
+                LimitEntry(name=spec.name, node_selector=NodeSelectorEntry(base), resources=limits)
             )
 
     def _entry(
         self,
         name: str,
-        pool: Pool,
+        pool: DiscoveredPool,
         variant: Variant,
-        selector: NodeSelector | None,
+        selector: NodeSelectorEntry | None,
         statuses: Sequence[GroupStatus],
     ) -> GroupEntry:
         spec, nodes = pool.spec, variant.nodes
@@ -195,7 +197,7 @@ class _DocumentBuilder:
         return unique
 
 
-def _statements(pool: Pool, variants: Sequence[Variant], label: str) -> Iterator[str]:
+def _statements(pool: DiscoveredPool, variants: Sequence[Variant], label: str) -> Iterator[str]:
     """Yield the assumptions that apply to a whole pool."""
     spec = pool.spec
     key = spec.label[0] if spec.label else None
@@ -231,7 +233,7 @@ def _name_variants(
         yield variant, own, f"{name}-like-{variant.nodes[0].name}" if is_ambiguous else name
 
 
-def _max_size(pool: Pool, variant: Variant, statuses: Sequence[GroupStatus]) -> int:
+def _max_size(pool: DiscoveredPool, variant: Variant, statuses: Sequence[GroupStatus]) -> int:
     size = len(variant.nodes)
     if _is_drifted(variant, pool.spec):
         return size
@@ -246,7 +248,7 @@ def _is_drifted(variant: Variant, spec: PoolSpec) -> bool:
     return any(each.key in labels and not each.matches(labels) for each in spec.requirements)
 
 
-def _describes(status: GroupStatus, pool: Pool) -> bool:
+def _describes(status: GroupStatus, pool: DiscoveredPool) -> bool:
     names = {pool.spec.name, pool.spec.owner}
     is_named = status.name in names or status.pool_name in names
     return not pool.is_karpenter and (is_named or _has_instances(status, pool.nodes))

@@ -6,10 +6,10 @@ from typing import Final
 import msgspec
 
 from springtide.apps.groups.assumptions import OTHER_CLUSTER, UNGROUPED, Assumptions
-from springtide.base.labels import key_faults, value_faults
+from springtide.base.labels import label_key_errors, label_value_errors
 from springtide.model import node_labels
 from springtide.model.node import Node
-from springtide.wire.crd.selector import Expression, NodeSelector
+from springtide.wire.config.selector import NodeSelectorEntry, SelectorExpression
 from springtide.wire.pools.spec import PoolSpec
 
 _CLUSTER_API: Final = "cluster.x-k8s.io/"
@@ -21,7 +21,7 @@ _DISTINGUISHING_LABELS: Final = (
 )
 
 
-class Pool(msgspec.Struct):
+class DiscoveredPool(msgspec.Struct):
     """A pool and its nodes."""
 
     spec: PoolSpec
@@ -40,9 +40,9 @@ class Pool(msgspec.Struct):
 
 def assign_nodes(
     nodes: Sequence[Node], specs: Collection[PoolSpec], label: str, assumptions: Assumptions
-) -> list[Pool]:
+) -> list[DiscoveredPool]:
     """Return the defined pools and those that only nodes reveal, sorted by name."""
-    pools = {spec.label or spec.owner: Pool(spec) for spec in specs}
+    pools = {spec.label or spec.owner: DiscoveredPool(spec) for spec in specs}
     by_provider_id = {each: spec for spec in specs for each in spec.provider_ids}
     for node in filter(_is_worker, nodes):
         spec = (
@@ -53,7 +53,7 @@ def assign_nodes(
             or _by_hardware(node)
         )
         if spec is not None:
-            pools.setdefault(spec.label or spec.owner, Pool(spec)).nodes.append(node)
+            pools.setdefault(spec.label or spec.owner, DiscoveredPool(spec)).nodes.append(node)
     if pools:
         grouped = {node.name for pool in pools.values() for node in pool.nodes}
         rest = (node.name for node in nodes if node.name not in grouped and _is_worker(node))
@@ -71,9 +71,11 @@ def assign_nodes(
 
 def exact_selector(
     labels: Mapping[str, str], members: Sequence[Node], nodes: Sequence[Node]
-) -> NodeSelector | None:
+) -> NodeSelectorEntry | None:
     """Return a selector with these labels that matches only `members` of `nodes`, if one exists."""
-    if not labels or any(key_faults(key) or value_faults(labels[key]) for key in labels):
+    if not labels or any(
+        label_key_errors(key) or label_value_errors(labels[key]) for key in labels
+    ):
         return None
     names = {node.name for node in members}
     others = [
@@ -87,9 +89,9 @@ def exact_selector(
             and key not in labels
             and all(key not in node.labels for node in members)
         ):
-            absent.append(Expression(key=key, operator="DoesNotExist"))
+            absent.append(SelectorExpression(key=key, operator="DoesNotExist"))
             others = rest
-    return None if others else NodeSelector(dict(labels), tuple(absent))
+    return None if others else NodeSelectorEntry(dict(labels), tuple(absent))
 
 
 def _is_worker(node: Node) -> bool:

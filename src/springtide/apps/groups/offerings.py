@@ -12,9 +12,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.groups.assumptions import Assumptions
-from springtide.apps.groups.membership import Pool
+from springtide.apps.groups.membership import DiscoveredPool
 from springtide.apps.groups.variants import Variant
-from springtide.base.names import CPU, MEMORY
+from springtide.base.resource_names import CPU, MEMORY
 from springtide.base.selectors import Operator, Requirement
 from springtide.model.node_labels import (
     ARCH,
@@ -25,7 +25,7 @@ from springtide.model.node_labels import (
     ZONE,
 )
 from springtide.wire import catalog
-from springtide.wire.documents import Input
+from springtide.wire.documents import DecodedInput
 from springtide.wire.pools.spec import PoolSpec
 
 _COMBINATIONS_MAX: Final = 12
@@ -37,7 +37,7 @@ _GENERAL_PURPOSE_MIB_PER_CPU: Final = 4096
 class Offerings:
     """Builds the variants without nodes for the pools of one input."""
 
-    def __init__(self, found: Input, assumptions: Assumptions) -> None:
+    def __init__(self, found: DecodedInput, assumptions: Assumptions) -> None:
         self._assumptions = assumptions
         self._selected = _selected_labels(found)
         self._locations = {
@@ -45,7 +45,7 @@ class Offerings:
             for key in (ZONE, REGION)
         }
 
-    def variants(self, pool: Pool, running: Sequence[Variant]) -> Iterator[Variant]:
+    def variants(self, pool: DiscoveredPool, running: Sequence[Variant]) -> Iterator[Variant]:
         """Yield the variants that the pool can launch in addition to the running ones."""
         spec, template = pool.spec, pool.spec.template
         if not spec.uses_catalog:
@@ -158,7 +158,7 @@ def _preference(each: catalog.InstanceType) -> tuple[object, ...]:
     )
 
 
-def _selected_labels(found: Input) -> Mapping[str, set[str]]:
+def _selected_labels(found: DecodedInput) -> Mapping[str, set[str]]:
     """Return the node label keys that unscheduled pods depend on, with the values they name."""
     selected: defaultdict[str, set[str]] = defaultdict(set)
     for spec in {pod.spec for pod in (*found.pods, *found.manifests) if not pod.node_name}:

@@ -6,15 +6,15 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.groups.membership import Pool
-from springtide.base.names import CPU, MEMORY
-from springtide.engine.placement.family import DeviceFamily
-from springtide.engine.simulation.sanitise import sanitised
+from springtide.apps.groups.membership import DiscoveredPool
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.templates.sanitize import sanitize_node
 from springtide.model.device import Inventory
+from springtide.model.device_profile import Homogeneity
 from springtide.model.node import Node
 from springtide.model.node_labels import ARCH, GPU_PRODUCT, VARIANT_LABELS
-from springtide.model.profile import Homogeneity
-from springtide.wire.crd.nodegroups import TemplateEntry
+from springtide.wire.config.nodegroups import TemplateEntry
 
 TRANSIENT_TAINTS: Final = (
     "karpenter.sh/disrupted",
@@ -36,7 +36,7 @@ class Variant(msgspec.Struct, frozen=True, kw_only=True):
     template: TemplateEntry | None = None
 
 
-def running_variants(pool: Pool, families: Mapping[str, DeviceFamily]) -> list[Variant]:
+def running_variants(pool: DiscoveredPool, families: Mapping[str, DeviceFamily]) -> list[Variant]:
     """Return the variants that have nodes."""
     # A limit that variants share needs a label, so Cluster API pools are not split.
     keys = (*VARIANT_LABELS, *(each.key for each in pool.spec.requirements if _is_custom(each.key)))
@@ -72,7 +72,7 @@ def _hardware(node: Node, families: Mapping[str, DeviceFamily]) -> Hashable:
         frozenset((name, count) for name, count in capacity.items() if "/" in name and count),
         node.labels.get(ARCH),
         node.labels.get(GPU_PRODUCT),
-        frozenset(sanitised(node, "", ignored_taints=TRANSIENT_TAINTS).taints),
+        frozenset(sanitize_node(node, "", ignored_taints=TRANSIENT_TAINTS).taints),
         _devices(node, families),
     )
 

@@ -4,8 +4,8 @@
 what their devices hold, `compose` turns the engine's answers into the versioned `report`.
 """
 
-from springtide.apps.headroom.choosing import About, Request
+from springtide.apps.headroom.query_selection import HeadroomRequest, QueryKind
 from springtide.apps.headroom.report import HeadroomReport
 from springtide.apps.headroom.run import run
 
-__all__ = ["About", "HeadroomReport", "Request", "run"]
+__all__ = ["HeadroomReport", "HeadroomRequest", "QueryKind", "run"]

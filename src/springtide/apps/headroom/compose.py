@@ -6,37 +6,37 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.apps.headroom import words
-from springtide.apps.headroom.asks import Asked
+from springtide.apps.headroom import display_names
 from springtide.apps.headroom.limits import limits_by_pool
 from springtide.apps.headroom.occupancy import occupancy
-from springtide.apps.headroom.pools import Pools
+from springtide.apps.headroom.pools import PoolAssignment
+from springtide.apps.headroom.queries import HeadroomQuery
 from springtide.apps.headroom.report import AskReport, HeadroomReport, PoolReport, PoolRoom
-from springtide.apps.planner.shared_report import GangPlaces, InputReport, problem_reports
-from springtide.engine.headroom import Room
+from springtide.engine.headroom import ClassHeadroom
 from springtide.model.ledger import Ledger
-from springtide.model.problem import Problem
+from springtide.model.problem import InputProblem
+from springtide.state.report import GangPlaces, InputReport, problem_reports
 
 
-class Answered(msgspec.Struct, frozen=True, kw_only=True):
+class HeadroomResult(msgspec.Struct, frozen=True, kw_only=True):
     """An ask with the room for it, None if there can be no such pod."""
 
-    asked: Asked
-    room: Room | None
+    asked: HeadroomQuery
+    room: ClassHeadroom | None
 
 
 def compose(
-    answers: Sequence[Answered],
+    answers: Sequence[HeadroomResult],
     ledger: Ledger,
-    pools: Pools,
+    pools: PoolAssignment,
     *,
     left_out: int,
     gangs: Iterable[GangPlaces],
     read: InputReport,
-    problems: Iterable[Problem],
+    problems: Iterable[InputProblem],
 ) -> HeadroomReport:
     """Return the report; `left_out` asks of pods were not answered for."""
-    asks = tuple(_ask(each, ledger, pools) for each in answers)
+    asks = tuple(_query_report(each, ledger, pools) for each in answers)
     found = occupancy(ledger, pools)
     return HeadroomReport(
         summary=summary(asks, found),
@@ -50,13 +50,13 @@ def compose(
     )
 
 
-def _ask(answered: Answered, ledger: Ledger, pools: Pools) -> AskReport:
+def _query_report(answered: HeadroomResult, ledger: Ledger, pools: PoolAssignment) -> AskReport:
     asked, room = answered.asked, answered.room
     report = AskReport(
         name=asked.name,
         source=asked.source,
         text=asked.text,
-        requests=words.requests_of(asked.pod.spec),
+        requests=display_names.requests_of(asked.pod.spec),
         workloads=asked.workloads,
         running=asked.running,
         waiting=asked.waiting,
@@ -99,10 +99,10 @@ def summary(asks: Sequence[AskReport], pools: Sequence[PoolReport]) -> str:
     nodes = sum(pool.nodes for pool in pools)
     if not nodes:
         return "There is no node in the input, so nothing fits."
-    return " ".join([*_given(asks), _cluster(pools, nodes)])
+    return " ".join([*_explicit_summaries(asks), _cluster(pools, nodes)])
 
 
-def _given(asks: Iterable[AskReport]) -> list[str]:
+def _explicit_summaries(asks: Iterable[AskReport]) -> list[str]:
     """Return one sentence a given ask."""
     return [_sentence(ask) for ask in asks if ask.source == "Given"]
 
@@ -111,14 +111,14 @@ def _sentence(ask: AskReport) -> str:
     if ask.denied:
         return f"There can be no pod with {ask.text}: {ask.denied}."
     if not ask.more:
-        return f"No pod with {ask.text} fits{_because(ask)}."
+        return f"No pod with {ask.text} fits{_main_limit(ask)}."
     least = "At least " if ask.is_at_least else ""
     fit = "fits" if ask.more == 1 else "fit"
     most = f", at most {ask.on_one_node} on one node" if ask.nodes > 1 else " on one node"
     return f"{least}{ask.more} more with {ask.text} {fit}{most}."
 
 
-def _because(ask: AskReport) -> str:
+def _main_limit(ask: AskReport) -> str:
     first = next(iter(ask.limits), None)
     return "" if first is None else f": {first.reason} on {_count(first.nodes, 'node')}"
 

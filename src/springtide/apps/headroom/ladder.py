@@ -7,21 +7,21 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.apps.headroom import words
-from springtide.apps.headroom.asks import Asked
-from springtide.apps.headroom.written import Making, made
+from springtide.apps.headroom import display_names
+from springtide.apps.headroom.queries import HeadroomQuery
+from springtide.apps.headroom.synthetic_pods import SyntheticPodContext, build_query
 from springtide.base.quantity import parse
-from springtide.engine.placement.family import Portion, Spelling
+from springtide.engine.devices.family import DevicePortion, PodResources
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 
 PARTS: Final = (8, 4, 2)
 WHOLE: Final = (1, 2, 4, 8)
 PLAIN: Final = (("1", "4Gi"), ("2", "8Gi"), ("4", "16Gi"), ("8", "32Gi"), ("16", "64Gi"))
 
 
-def ladder(ledger: Ledger, making: Making) -> list[Asked]:
+def ladder(ledger: Ledger, making: SyntheticPodContext) -> list[HeadroomQuery]:
     """Return the ladder of every device type; more devices than a node has are left out."""
     plain_rows = making.plain.rows
     if not making.types and not plain_rows:
@@ -30,7 +30,7 @@ def ladder(ledger: Ledger, making: Making) -> list[Asked]:
         replace(ask, rows=_registered_rows(ledger, family)) if plain_rows else ask
         for family, types in making.types.items()
         for name in types
-        for ask in _of_type(ledger.devices[family], name, making)
+        for ask in _type_ladder(ledger.devices[family], name, making)
     ]
     return [*hami, *_extended_resources(making.without_hami())]
 
@@ -39,7 +39,7 @@ def _registered_rows(ledger: Ledger, family: str) -> frozenset[int]:
     return frozenset(np.flatnonzero(ledger.is_registered(family, np.arange(ledger.count))).tolist())
 
 
-def _extended_resources(making: Making) -> Iterator[Asked]:
+def _extended_resources(making: SyntheticPodContext) -> Iterator[HeadroomQuery]:
     """Yield the ladders of plain accelerators and of extended resources that DRA provides."""
     plain = making.plain
     limits: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
@@ -54,8 +54,8 @@ def _extended_resources(making: Making) -> Iterator[Asked]:
     for (title, resource), by_row in limits.items():
         for count in WHOLE:
             if count <= max(by_row.values()):
-                asked = _asked(
-                    f"{count} {title}", Spelling(((resource, parse(str(count))),)), making
+                asked = _ladder_query(
+                    f"{count} {title}", PodResources(((resource, parse(str(count))),)), making
                 )
                 yield replace(asked, device=title, portion=str(count), rows=frozenset(by_row))
 
@@ -74,16 +74,18 @@ def _present(columns: DeviceColumns) -> tuple[str, ...]:
     )
 
 
-def _of_type(columns: DeviceColumns, name: str, making: Making) -> Iterator[Asked]:
+def _type_ladder(
+    columns: DeviceColumns, name: str, making: SyntheticPodContext
+) -> Iterator[HeadroomQuery]:
     is_there = np.arange(columns.width) < columns.count[:, None]
     mine = is_there & (columns.model == columns.types.code(name))
     sizes = np.sort(columns.memory_total[mine])
     memory = int(sizes[len(sizes) // 2])
     most = int(mine.sum(axis=1).max())
-    title = words.model(columns.family, name)
+    title = display_names.model(columns.family, name)
     parts = [(f"1/{part}", memory // part) for part in PARTS if memory // part]
     others = tuple(other for other in making.types[columns.family] if other != name)
-    kept_to = Portion(types=(name,), other_types=others)
+    kept_to = DevicePortion(types=(name,), other_types=others)
     steps = [
         *(
             (label, f"{label} of {title} ({mib} MiB)", replace(kept_to, memory_mib=mib))
@@ -97,13 +99,13 @@ def _of_type(columns: DeviceColumns, name: str, making: Making) -> Iterator[Aske
     ]
     for label, text, portion in steps:
         spelling = making.families[columns.family].spell(portion)
-        if not isinstance(spelling, Refusal):
-            yield replace(_asked(text, spelling, making), device=title, portion=label)
+        if not isinstance(spelling, Rejection):
+            yield replace(_ladder_query(text, spelling, making), device=title, portion=label)
 
 
-def _asked(text: str, spelling: Spelling, making: Making) -> Asked:
-    return made(
-        words.slug(text.partition(" (")[0]),
+def _ladder_query(text: str, spelling: PodResources, making: SyntheticPodContext) -> HeadroomQuery:
+    return build_query(
+        display_names.slug(text.partition(" (")[0]),
         "Ladder",
         text,
         dict(spelling.requests),
@@ -112,7 +114,7 @@ def _asked(text: str, spelling: Spelling, making: Making) -> Asked:
     )
 
 
-def _plain(cpu: str, memory: str, making: Making) -> Asked:
+def _plain(cpu: str, memory: str, making: SyntheticPodContext) -> HeadroomQuery:
     text = f"cpu={cpu} memory={memory}"
     amounts = {"cpu": parse(cpu), "memory": parse(memory)}
-    return made(words.slug(text), "Ladder", text, amounts, making, annotations={})
+    return build_query(display_names.slug(text), "Ladder", text, amounts, making, annotations={})

@@ -6,9 +6,9 @@ import msgspec
 import numpy as np
 
 from springtide.apps.headroom.report import LimitReport
-from springtide.engine.placement.reasons import Reason, parse
+from springtide.engine.devices.reasons import DeviceReason, parse_reasons
 from springtide.model.columns import Rows
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 
 
 class _Key(msgspec.Struct, frozen=True):
@@ -28,36 +28,38 @@ Counts = dict[_Key, _Count]
 
 
 def limits_by_pool(
-    refusals: Iterable[tuple[Refusal, Rows]], of_row: Rows, *, pools: int
+    refusals: Iterable[tuple[Rejection, Rows]], of_row: Rows, *, pools: int
 ) -> tuple[tuple[LimitReport, ...], list[tuple[LimitReport, ...]]]:
     """Return the reasons of all nodes, and those of each pool's."""
     every: Counts = {}
     each: Sequence[Counts] = [{} for _ in range(pools)]
     for refusal, rows in refusals:
-        named = list(_named(refusal))
+        named = list(_reasons(refusal))
         in_pools = np.bincount(of_row[rows], minlength=pools)
         for pool in np.flatnonzero(in_pools).tolist():
             for counts in (every, each[pool]):
                 _add(counts, named, refusal, nodes=int(in_pools[pool]))
-    return _told(every), [_told(counts) for counts in each]
+    return _limit_reports(every), [_limit_reports(counts) for counts in each]
 
 
-def _named(refusal: Refusal) -> list[tuple[str, int]]:
+def _reasons(refusal: Rejection) -> list[tuple[str, int]]:
     """Return the reasons of a refusal, each with the number of devices that give it."""
-    counted = parse(refusal.text)
+    counted = parse_reasons(refusal.text)
     if counted:
         return list(counted.items())
     return [(reason, 0) for reason in refusal.reasons]
 
 
-def _add(counts: Counts, named: Iterable[tuple[str, int]], refusal: Refusal, *, nodes: int) -> None:
+def _add(
+    counts: Counts, named: Iterable[tuple[str, int]], refusal: Rejection, *, nodes: int
+) -> None:
     for reason, devices in named:
         count = counts.setdefault(_Key(reason, refusal.is_unresolvable), _Count())
         count.nodes += nodes
         count.devices += nodes * devices
 
 
-def _told(counts: Counts) -> tuple[LimitReport, ...]:
+def _limit_reports(counts: Counts) -> tuple[LimitReport, ...]:
     found = [
         LimitReport(
             reason=key.reason,
@@ -72,5 +74,5 @@ def _told(counts: Counts) -> tuple[LimitReport, ...]:
 
 def _rank(limit: LimitReport) -> tuple[bool, bool, int, int, str]:
     # Devices that would do, but are too few, are not what is in the way.
-    is_rest = limit.reason == Reason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST
+    is_rest = limit.reason == DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST
     return limit.is_lasting, is_rest, -limit.nodes, -limit.devices, limit.reason

@@ -7,7 +7,7 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.apps.headroom.plain_devices import UnitsByRow, allocatable_units
-from springtide.apps.headroom.pools import Pools
+from springtide.apps.headroom.pools import PoolAssignment
 from springtide.apps.headroom.report import DevicesReport, PoolReport
 from springtide.model.accelerators import PlainAccelerator
 from springtide.model.columns import Bool, Int64
@@ -18,7 +18,7 @@ QUARTERS: Final = 4
 BINS: Final = QUARTERS + 2
 
 
-def occupancy(ledger: Ledger, pools: Pools) -> tuple[PoolReport, ...]:
+def occupancy(ledger: Ledger, pools: PoolAssignment) -> tuple[PoolReport, ...]:
     """Return every pool with its devices."""
     plain = allocatable_units(ledger)
     return tuple(
@@ -34,7 +34,7 @@ def occupancy(ledger: Ledger, pools: Pools) -> tuple[PoolReport, ...]:
     )
 
 
-def _devices(ledger: Ledger, pools: Pools, pool: int) -> Iterator[DevicesReport]:
+def _devices(ledger: Ledger, pools: PoolAssignment, pool: int) -> Iterator[DevicesReport]:
     rows = np.flatnonzero(pools.of_row == pool)
     for columns in ledger.devices.values():
         is_there = np.arange(columns.width) < columns.count[rows][:, None]

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from springtide.engine.dynamic_resources.copies import slices_by_node
+from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.model.accelerators import (
     PlainAccelerator,
     accelerator_family,
@@ -13,7 +13,7 @@ from springtide.model.accelerators import (
     plain_accelerators,
 )
 from springtide.model.ledger import Ledger
-from springtide.model.resource_claims import DeviceObjects
+from springtide.model.resource_claims import DraObjects
 
 UnitsByRow = Mapping[PlainAccelerator, Mapping[int, int]]
 
@@ -31,7 +31,7 @@ class PlainDevices(msgspec.Struct, frozen=True, kw_only=True):
         return self.dra_rows.union(*self.units.values())
 
 
-def plain_devices(ledger: Ledger, objects: DeviceObjects) -> PlainDevices:
+def plain_devices(ledger: Ledger, objects: DraObjects) -> PlainDevices:
     """Return the accelerators that pods can request as ordinary extended resources."""
     names = {each.extended_resource for each in objects.classes.values()}
     resources = sorted(filter(accelerator_family, names))

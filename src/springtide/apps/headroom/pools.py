@@ -8,11 +8,11 @@ import numpy as np
 
 from springtide.apps.headroom.plain_devices import UnitsByRow, allocatable_units
 from springtide.base.errors import SpringtideError
-from springtide.base.nearest import nearest
-from springtide.engine.simulation.templates import members
+from springtide.base.suggestions import closest_match
+from springtide.engine.templates.builder import group_nodes
 from springtide.model.columns import Interner, Rows
-from springtide.model.group import NodeGroup
 from springtide.model.ledger import Ledger
+from springtide.model.node_group import NodeGroup
 
 GROUP: Final = "group"
 DEVICES: Final = "devices"
@@ -22,17 +22,17 @@ NO_LABEL: Final = "(no label)"
 NO_DEVICES: Final = "(no devices)"
 
 
-class UnknownLabel(SpringtideError):
+class UnknownLabelError(SpringtideError):
     """A label that no node has cannot tell them apart."""
 
     def __init__(self, label: str, known: Sequence[str]) -> None:
         longer = (name for name in known if name.endswith(f"/{label}"))
-        close = next(longer, None) or nearest(label, known)
+        close = next(longer, None) or closest_match(label, known)
         offer = f" Did you mean {close}?" if close else " Name a label of the nodes."
         super().__init__(f"--by {label}: no node has this label.{offer}")
 
 
-class Pools(msgspec.Struct, frozen=True, kw_only=True):
+class PoolAssignment(msgspec.Struct, frozen=True, kw_only=True):
     """The pools by name, and each row's; `by` says what tells them apart."""
 
     by: str
@@ -40,36 +40,36 @@ class Pools(msgspec.Struct, frozen=True, kw_only=True):
     of_row: Rows
 
 
-def pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -> Pools:
+def assign_pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -> PoolAssignment:
     """Return the pools: by the label that is asked for, or else by the best that nodes have.
 
     Raises `UnknownLabel` for one that no node has.
     """
     if by == GROUP or (not by and groups):
-        return _named(GROUP, _groups(ledger, groups), order=[each.name for each in groups])
+        return _index(GROUP, _groups(ledger, groups), order=[each.name for each in groups])
     labelled = any(INSTANCE_TYPE in node.labels for node in ledger.nodes)
     if by == DEVICES or (not by and not labelled):
         plain = allocatable_units(ledger)
-        return _named(DEVICES, [_types(ledger, row, plain) for row in range(ledger.count)])
+        return _index(DEVICES, [_types(ledger, row, plain) for row in range(ledger.count)])
     label = by or INSTANCE_TYPE
     known = {key for node in ledger.nodes for key in node.labels}
     if ledger.count and label not in known:
-        raise UnknownLabel(label, (GROUP, DEVICES, *sorted(known)))
-    return _named(label, [node.labels.get(label, NO_LABEL) for node in ledger.nodes])
+        raise UnknownLabelError(label, (GROUP, DEVICES, *sorted(known)))
+    return _index(label, [node.labels.get(label, NO_LABEL) for node in ledger.nodes])
 
 
-def _named(by: str, name_of_row: Sequence[str], order: Sequence[str] = ()) -> Pools:
+def _index(by: str, name_of_row: Sequence[str], order: Sequence[str] = ()) -> PoolAssignment:
     names: Interner[str] = Interner()
     for name in filter(set(name_of_row).__contains__, order):
         names.code(name)
     of_row = np.array([names.code(name) for name in name_of_row], np.intp)
-    return Pools(by=by, names=tuple(names.values), of_row=of_row)
+    return PoolAssignment(by=by, names=tuple(names.values), of_row=of_row)
 
 
 def _groups(ledger: Ledger, groups: Sequence[NodeGroup]) -> list[str]:
     owners: dict[str, str] = {}
     for group in groups:
-        for node in members(group, ledger.nodes):
+        for node in group_nodes(group, ledger.nodes):
             owners.setdefault(node.name, group.name)
     return [owners.get(node.name, NO_GROUP) for node in ledger.nodes]
 

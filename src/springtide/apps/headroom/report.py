@@ -8,7 +8,7 @@ from typing import Literal
 
 import msgspec
 
-from springtide.apps.planner.shared_report import GangPlaces, InputReport, ProblemReport
+from springtide.state.report import GangPlaces, InputReport, ProblemReport
 
 Source = Literal["Given", "Pods", "Ladder"]
 

@@ -11,43 +11,48 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.apps.planner.families import Policies
-from springtide.apps.planner.setting import families_of
-from springtide.apps.profiles.checking import registered
+from springtide.apps.profiles.comparison import registered_devices
 from springtide.base.errors import SpringtideError
-from springtide.base.nearest import nearest
 from springtide.base.selectors import (
-    MalformedSelector,
+    MalformedSelectorError,
     Selector,
     compile_selector,
     label_selector,
     parse_selector,
 )
-from springtide.engine.placement.family import DeviceFamily
-from springtide.engine.profiles.comparing import Registered
-from springtide.engine.simulation.homogeneity import agreed
-from springtide.engine.simulation.templates import members
+from springtide.base.suggestions import closest_match
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.profiles.comparison import RegisteredDevices
+from springtide.engine.templates.builder import group_nodes
+from springtide.engine.templates.homogeneity import common_inventory
 from springtide.model.device import Inventory
-from springtide.model.group import NodeGroup
+from springtide.model.device_profile import (
+    FamilyDevices,
+    Homogeneity,
+    OnMismatch,
+    unrepresentable_reason,
+)
 from springtide.model.node import Node
-from springtide.model.profile import FamilyDevices, Homogeneity, OnMismatch, unsayable
-from springtide.model.refusal import Refusal
-from springtide.wire.crd.profiles import read_device_profile
-from springtide.wire.crd.writing import NotWritable, profile_object
-from springtide.wire.documents import Input
-from springtide.wire.errors import InvalidDocument
+from springtide.model.node_group import NodeGroup
+from springtide.model.rejection import Rejection
+from springtide.state.inputs import families_of
+from springtide.state.registry import PlacementPolicies
+from springtide.wire.config.profile_encoder import UnrepresentableError, profile_object
+from springtide.wire.config.profiles import read_device_profile
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 NAME_CHARS_MAX: Final = 253
-ALONE: Final = "Capture these nodes by themselves, with -l and --name."
+NAME_CLASH_HINT: Final = "Capture these nodes by themselves, with -l and --name."
 
 
-class NotCaptured(SpringtideError):
+class CaptureError(SpringtideError):
     """What was asked for makes no sense for this input; the message says what to ask for instead."""
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class CaptureRequest(msgspec.Struct, frozen=True, kw_only=True):
     """Which nodes to capture and how: those of a selector, of a group, or all of them by a label."""
 
     selector: str = ""
@@ -58,7 +63,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     on_mismatch: OnMismatch = OnMismatch.QUARANTINE
 
 
-class Captured(msgspec.Struct, frozen=True, kw_only=True):
+class CaptureResult(msgspec.Struct, frozen=True, kw_only=True):
     """The profiles as documents, each node set that gave none with the reason, and what to know besides."""
 
     documents: tuple[dict[str, Any], ...]
@@ -66,7 +71,7 @@ class Captured(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
 
 
-class _Set(msgspec.Struct, frozen=True, kw_only=True):
+class _NodeSet(msgspec.Struct, frozen=True, kw_only=True):
     """Nodes that one profile is to describe."""
 
     name: str
@@ -74,29 +79,35 @@ class _Set(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[Node, ...]
 
 
-def run(found: Input, request: Request) -> Captured:
+def run(found: DecodedInput, request: CaptureRequest) -> CaptureResult:
     """Return what was captured, or raise NotCaptured."""
-    families = families_of(found, Policies())
-    own = {node.name: registered(node, families) for node in found.nodes}
+    families = families_of(found, PlacementPolicies())
+    own = {node.name: registered_devices(node, families) for node in found.nodes}
     sets, notes = _sets(found, request, own)
     documents: dict[str, dict[str, Any]] = {}
     refused = []
     for each in sets:
         samples = [(node.name, own[node.name]) for node in each.nodes if _is_sample(node, own)]
-        answer = _agreed(each.name, samples, families, request.homogeneity) if samples else ()
+        answer = (
+            _common_devices(each.name, samples, families, request.homogeneity) if samples else ()
+        )
         if not samples:
             refused.append(_unregistered(each))
         elif isinstance(answer, str):
             refused.append(f"{each.name}: {answer}. Select fewer nodes, or set --homogeneity.")
         elif each.name in documents:
-            refused.append(f"{each.name}: {each.selector} would have the same name. {ALONE}")
+            refused.append(
+                f"{each.name}: {each.selector} would have the same name. {NAME_CLASH_HINT}"
+            )
         else:
             documents[each.name] = _document(each, answer, request)
-            notes += _about(each, samples, found.nodes)
-    return Captured(documents=(*documents.values(),), refused=tuple(refused), notes=tuple(notes))
+            notes += _notes(each, samples, found.nodes)
+    return CaptureResult(
+        documents=(*documents.values(),), refused=tuple(refused), notes=tuple(notes)
+    )
 
 
-def _unregistered(each: _Set) -> str:
+def _unregistered(each: _NodeSet) -> str:
     counted = "1 node" if len(each.nodes) == 1 else f"{len(each.nodes)} nodes"
     return (
         f"{each.name}: of {counted} none is ready and has registered devices that can be read. Wait for "
@@ -104,7 +115,7 @@ def _unregistered(each: _Set) -> str:
     )
 
 
-def _is_sample(node: Node, own: Mapping[str, Registered]) -> bool:
+def _is_sample(node: Node, own: Mapping[str, RegisteredDevices]) -> bool:
     answers = own[node.name]
     return (
         node.is_ready
@@ -117,44 +128,46 @@ def _is_sample(node: Node, own: Mapping[str, Registered]) -> bool:
 
 
 def _sets(
-    found: Input, request: Request, own: Mapping[str, Registered]
-) -> tuple[list[_Set], list[str]]:
+    found: DecodedInput, request: CaptureRequest, own: Mapping[str, RegisteredDevices]
+) -> tuple[list[_NodeSet], list[str]]:
     if request.selector and request.group:
-        raise NotCaptured("-l and --group exclude each other: give one.")
+        raise CaptureError("-l and --group exclude each other: give one.")
     if request.selector:
-        return [_selected(found.nodes, request)], []
+        return [_set_by_selector(found.nodes, request)], []
     if request.group:
-        return [_grouped(found, request)], []
+        return [_set_by_group(found, request)], []
     if request.name:
-        raise NotCaptured("--name names one profile: say with -l or --group which nodes it is of.")
-    return _labelled(found.nodes, request.by, own)
+        raise CaptureError("--name names one profile: say with -l or --group which nodes it is of.")
+    return _sets_by_label(found.nodes, request.by, own)
 
 
-def _selected(nodes: Sequence[Node], request: Request) -> _Set:
+def _set_by_selector(nodes: Sequence[Node], request: CaptureRequest) -> _NodeSet:
     try:
         selector = parse_selector(request.selector)
-    except MalformedSelector as fault:
-        raise NotCaptured(f"-l: {fault.reason}; write it like pool=a.") from fault
+    except MalformedSelectorError as fault:
+        raise CaptureError(f"-l: {fault.reason}; write it like pool=a.") from fault
     chosen = tuple(node for node in nodes if selector.matches(node.labels))
     if not chosen:
-        raise NotCaptured(f'-l: no node has the labels "{request.selector}". Correct the selector.')
+        raise CaptureError(
+            f'-l: no node has the labels "{request.selector}". Correct the selector.'
+        )
     values = [value for each in selector.requirements for value in each.values]
     name = request.name or _slug("-".join(values) or "nodes")
-    return _Set(name=name, selector=selector, nodes=chosen)
+    return _NodeSet(name=name, selector=selector, nodes=chosen)
 
 
-def _grouped(found: Input, request: Request) -> _Set:
+def _set_by_group(found: DecodedInput, request: CaptureRequest) -> _NodeSet:
     group = next((each for each in found.groups if each.name == request.group), None)
     if group is None:
         known = [each.name for each in found.groups]
-        close = nearest(request.group, known)
+        close = closest_match(request.group, known)
         offer = f"Did you mean {close}?" if close else "Name one with --groups FILE."
-        raise NotCaptured(f'--group: no node group is called "{request.group}". {offer}')
-    nodes = members(group, found.nodes)
+        raise CaptureError(f'--group: no node group is called "{request.group}". {offer}')
+    nodes = group_nodes(group, found.nodes)
     if not nodes:
-        raise NotCaptured(f"The group {group.name} has no node to capture. Select others.")
+        raise CaptureError(f"The group {group.name} has no node to capture. Select others.")
     name = request.name or _slug(group.name)
-    return _Set(name=name, selector=_selector_of(group, nodes, request.by), nodes=nodes)
+    return _NodeSet(name=name, selector=_selector_of(group, nodes, request.by), nodes=nodes)
 
 
 def _selector_of(group: NodeGroup, nodes: Sequence[Node], by: str) -> Selector:
@@ -163,16 +176,16 @@ def _selector_of(group: NodeGroup, nodes: Sequence[Node], by: str) -> Selector:
         return group.selector
     values = {node.labels.get(by, "") for node in nodes}
     if len(values) != 1 or "" in values:
-        raise NotCaptured(
+        raise CaptureError(
             f"The nodes of the group {group.name} do not share one value of the label {by}, by which the "
             "profile would select them. Name one that they share with --by."
         )
     return _by_label(by, values.pop())
 
 
-def _labelled(
-    nodes: Sequence[Node], by: str, own: Mapping[str, Registered]
-) -> tuple[list[_Set], list[str]]:
+def _sets_by_label(
+    nodes: Sequence[Node], by: str, own: Mapping[str, RegisteredDevices]
+) -> tuple[list[_NodeSet], list[str]]:
     """Return the nodes with devices in sets of one value of a label."""
     sets: dict[str, list[Node]] = {}
     without = []
@@ -185,13 +198,13 @@ def _labelled(
         else:
             without.append(node.name)
     if not sets:
-        raise NotCaptured(
+        raise CaptureError(
             f"No node with registered devices has the label {by}. Name another one with --by, or "
             "select nodes with -l."
         )
     notes = [f"{name} has no label {by} and is left out." for name in without]
     return [
-        _Set(name=_slug(value), selector=_by_label(by, value), nodes=tuple(own_nodes))
+        _NodeSet(name=_slug(value), selector=_by_label(by, value), nodes=tuple(own_nodes))
         for value, own_nodes in sorted(sets.items())
     ], notes
 
@@ -209,9 +222,9 @@ def _slug(text: str) -> str:
 # What they agree on
 
 
-def _agreed(
+def _common_devices(
     name: str,
-    samples: Sequence[tuple[str, Registered]],
+    samples: Sequence[tuple[str, RegisteredDevices]],
     families: Mapping[str, DeviceFamily],
     policy: Homogeneity,
 ) -> FamilyDevices | str:
@@ -227,11 +240,13 @@ def _agreed(
         if not there or not _is_shared(len(there), len(samples), policy):
             continue
         inventories = [(node, each) for node, each in there if isinstance(each, Inventory)]
-        answer = agreed(name, inventories, policy)
-        if isinstance(answer, Refusal):
+        answer = common_inventory(name, inventories, policy)
+        if isinstance(answer, Rejection):
             return answer.text.removeprefix("device profile heterogeneous: ")
         devices = (*devices, (family, answer.devices))
-    return unsayable(devices) or devices or "no kind of device is on enough of the nodes"
+    return (
+        unrepresentable_reason(devices) or devices or "no kind of device is on enough of the nodes"
+    )
 
 
 def _is_shared(there: int, samples: int, policy: Homogeneity) -> bool:
@@ -239,7 +254,7 @@ def _is_shared(there: int, samples: int, policy: Homogeneity) -> bool:
     return 2 * there > samples if policy is Homogeneity.MAJORITY else there == samples
 
 
-def _document(each: _Set, devices: FamilyDevices, request: Request) -> dict[str, Any]:
+def _document(each: _NodeSet, devices: FamilyDevices, request: CaptureRequest) -> dict[str, Any]:
     try:
         made = profile_object(
             each.name,
@@ -249,13 +264,13 @@ def _document(each: _Set, devices: FamilyDevices, request: Request) -> dict[str,
             on_mismatch=request.on_mismatch,
         )
         read_device_profile(made, origin=Origin(source=each.name))
-    except (NotWritable, InvalidDocument) as fault:
-        raise NotCaptured(f"No profile can say this: {fault}") from fault
+    except (UnrepresentableError, InvalidDocumentError) as fault:
+        raise CaptureError(f"No profile can say this: {fault}") from fault
     return made
 
 
-def _about(
-    each: _Set, samples: Sequence[tuple[str, Registered]], nodes: Sequence[Node]
+def _notes(
+    each: _NodeSet, samples: Sequence[tuple[str, RegisteredDevices]], nodes: Sequence[Node]
 ) -> Iterator[str]:
     """Yield what to know of a profile: which nodes were no samples, and which it describes besides."""
     sampled = {name for name, _ in samples}

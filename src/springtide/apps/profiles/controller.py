@@ -8,34 +8,34 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final, Never
 
-from springtide.apps.profiles.performing import Performer
-from springtide.base.clock import Calendar
+from springtide.apps.profiles.api_writer import ProfileApiWriter
+from springtide.base.clock import WallClock
 from springtide.edge.cluster import (
     PROFILES,
     Added,
-    Change,
     Cluster,
     Deleted,
+    InformerEvent,
     Interrupted,
-    Kind,
     Skipped,
     Synced,
+    TypedResource,
     Updated,
 )
-from springtide.edge.lines import Log, log_exception
-from springtide.engine.placement.family import DeviceFamily
-from springtide.engine.profiles.verification import Verification
+from springtide.edge.json_log import Log, log_exception
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.profiles.verification import ProfileVerifier
+from springtide.model.device_profile import StoredProfile
 from springtide.model.node import Node
-from springtide.model.profile import StoredProfile
-from springtide.wire.crd.profiles import decode_stored_profile
+from springtide.wire.config.profiles import decode_stored_profile
 
 TICK_S: Final = 1.0
 """Changes are judged so often, and told together."""
 
-_PROFILE: Final = Kind(PROFILES, decode_stored_profile)
+_PROFILE: Final = TypedResource(PROFILES, decode_stored_profile)
 
 
-class Controller:
+class ProfileController:
     """Keeps the status of profiles; `may_act` says whether this process leads and knows all nodes."""
 
     def __init__(
@@ -43,13 +43,13 @@ class Controller:
         cluster: Cluster,
         families: Mapping[str, DeviceFamily],
         *,
-        calendar: Calendar,
+        calendar: WallClock,
         component: str,
         request_s: float,
         log: Log,
     ) -> None:
-        self.verification = Verification(families)
-        self.performer = Performer(
+        self.verification = ProfileVerifier(families)
+        self.performer = ProfileApiWriter(
             cluster, calendar, component=component, request_s=request_s, log=log
         )
         self.may_act: Callable[[], bool] = lambda: False
@@ -78,7 +78,7 @@ class Controller:
         """Forget a node that is gone."""
         self.verification.roster.node_gone(name)
 
-    async def _hear(self, change: Change[StoredProfile]) -> None:
+    async def _hear(self, change: InformerEvent[StoredProfile]) -> None:
         match change:
             case Added(record=profile) | Updated(record=profile):
                 self.verification.roster.profile_seen(profile)

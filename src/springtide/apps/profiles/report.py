@@ -9,7 +9,7 @@ from typing import Literal
 
 import msgspec
 
-from springtide.apps.planner.shared_report import InputReport, ProblemReport
+from springtide.state.report import InputReport, ProblemReport
 
 
 class Verdict(StrEnum):

@@ -6,6 +6,6 @@ the versioned `report`.
 """
 
 from springtide.apps.replay.report import ReplayReport
-from springtide.apps.replay.run import Request, Stay, run
+from springtide.apps.replay.run import PodLifetime, ReplayRequest, run
 
-__all__ = ["ReplayReport", "Request", "Stay", "run"]
+__all__ = ["PodLifetime", "ReplayReport", "ReplayRequest", "run"]

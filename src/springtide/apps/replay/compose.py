@@ -6,12 +6,8 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.planner.shared_report import (
-    ApartPod,
-    InputReport,
-    not_evaluated,
-    problem_reports,
-)
+from springtide.apps.replay.policies import RECORDED
+from springtide.apps.replay.policy_run import PolicyRun
 from springtide.apps.replay.report import (
     ChangesReport,
     DecisionReport,
@@ -22,24 +18,26 @@ from springtide.apps.replay.report import (
     ReplayReport,
     RunReport,
 )
-from springtide.apps.replay.runs import Run
-from springtide.apps.replay.words import summary
-from springtide.engine.replay import Change, Fragments, change
+from springtide.engine.replay import FamilyFragmentation, OutcomeChange, compare_outcomes
 from springtide.model.pod import Pod
-from springtide.model.problem import Problem
+from springtide.model.problem import InputProblem
+from springtide.state.report import ApartPod, InputReport, not_evaluated, problem_reports
+from springtide.state.text import join_words, pluralize
 
 DIGITS: Final = 4
 
 
-class Told(msgspec.Struct, frozen=True, kw_only=True):
+class ReplayDiagnostics(msgspec.Struct, frozen=True, kw_only=True):
     """What is said around the runs: pods that could not come, problems, and what was read."""
 
     apart: Sequence[tuple[Pod, str]]
-    problems: Sequence[Problem]
+    problems: Sequence[InputProblem]
     read: InputReport
 
 
-def compose(pods: Sequence[Pod], runs: Sequence[Run], told: Told) -> ReplayReport:
+def compose(
+    pods: Sequence[Pod], runs: Sequence[PolicyRun], told: ReplayDiagnostics
+) -> ReplayReport:
     """Return the report; the first two runs are compared."""
     first, second = runs[:2]
     differences = tuple(_differences(pods, runs))
@@ -64,7 +62,7 @@ def compose(pods: Sequence[Pod], runs: Sequence[Run], told: Told) -> ReplayRepor
 # Runs
 
 
-def _run(run: Run, emptied: tuple[str, ...]) -> RunReport:
+def _run(run: PolicyRun, emptied: tuple[str, ...]) -> RunReport:
     placed = sum(each.is_placed for each in run.fates)
     reasons = Counter(limits[0].reason for limits in run.limits.values())
     return RunReport(
@@ -81,17 +79,17 @@ def _run(run: Run, emptied: tuple[str, ...]) -> RunReport:
     )
 
 
-def _emptied(run: Run, first: Run, second: Run) -> tuple[str, ...]:
+def _emptied(run: PolicyRun, first: PolicyRun, second: PolicyRun) -> tuple[str, ...]:
     others = {first.name: second, second.name: first}.get(run.name)
     if others is None:
         return ()
     return tuple(sorted(run.names[row] for row in others.used - run.used))
 
 
-def _families(run: Run) -> Iterator[FamilyReport]:
+def _families(run: PolicyRun) -> Iterator[FamilyReport]:
     by_family = {each.family: each for each in run.fragments}
     for use in run.devices:
-        none = Fragments(family=use.family, free_mib=0, unusable_mib=0.0)
+        none = FamilyFragmentation(family=use.family, free_mib=0, unusable_mib=0.0)
         found = by_family.get(use.family, none)
         yield FamilyReport(
             family=use.family,
@@ -110,10 +108,10 @@ def _families(run: Run) -> Iterator[FamilyReport]:
 # Pods
 
 
-def _differences(pods: Sequence[Pod], runs: Sequence[Run]) -> Iterator[DifferenceReport]:
+def _differences(pods: Sequence[Pod], runs: Sequence[PolicyRun]) -> Iterator[DifferenceReport]:
     first, second = runs[:2]
     for number, (one, other) in enumerate(zip(first.fates, second.fates, strict=True)):
-        found = change(one, other)
+        found = compare_outcomes(one, other)
         if found is not None:
             pod = pods[number]
             yield DifferenceReport(
@@ -125,7 +123,7 @@ def _differences(pods: Sequence[Pod], runs: Sequence[Run]) -> Iterator[Differenc
             )
 
 
-def _decision(number: int, run: Run) -> DecisionReport:
+def _decision(number: int, run: PolicyRun) -> DecisionReport:
     fate = run.fates[number]
     if not fate.is_placed:
         limits = run.limits[number]
@@ -142,8 +140,63 @@ def _decision(number: int, run: Run) -> DecisionReport:
 def _changes(differences: Sequence[DifferenceReport]) -> ChangesReport:
     counts = Counter(each.change for each in differences)
     return ChangesReport(
-        placed=counts[Change.PLACED.value],
-        refused=counts[Change.REFUSED.value],
-        node=counts[Change.NODE.value],
-        devices=counts[Change.DEVICES.value],
+        placed=counts[OutcomeChange.PLACED.value],
+        refused=counts[OutcomeChange.REFUSED.value],
+        node=counts[OutcomeChange.NODE.value],
+        devices=counts[OutcomeChange.DEVICES.value],
     )
+
+
+def summary(
+    runs: Sequence[RunReport],
+    changes: ChangesReport,
+    differences: Sequence[DifferenceReport],
+    *,
+    pods: int,
+) -> str:
+    """Return what differs between the first two runs."""
+    first, second = runs[:2]
+    names = f"{_subject(first)} and {_subject(second)}"
+    if not pods:
+        return "There is no pod to replay."
+    if not differences:
+        return f"{pluralize(pods, 'pod')} replayed: {names} do not differ."
+    count = len(differences)
+    verb = "differs" if count == 1 else "differ"
+    how = _describe_changes(changes, first, second)
+    opening = f"{count} of {pluralize(pods, 'pod')} {verb} between {names}: {how}."
+    return " ".join([opening, _outcome(first, second)])
+
+
+def _subject(run: RunReport) -> str:
+    return "the record" if run.policy == RECORDED else run.policy
+
+
+def _where(run: RunReport) -> str:
+    return "in the record" if run.policy == RECORDED else f"under {run.policy}"
+
+
+def _describe_changes(changes: ChangesReport, first: RunReport, second: RunReport) -> str:
+    parts = (
+        (changes.refused, f"placed only {_where(first)}"),
+        (changes.placed, f"placed only {_where(second)}"),
+        (changes.node, "on another node"),
+        (changes.devices, "on other devices of the same node"),
+    )
+    return join_words([f"{count} {text}" for count, text in parts if count])
+
+
+def _outcome(first: RunReport, second: RunReport) -> str:
+    """Return which policy places more and needs fewer nodes."""
+    where = _where(second)
+    placed = _describe_delta(second.placed - first.placed, "pod")
+    used = _describe_delta(second.nodes_in_use - first.nodes_in_use, "node")
+    return f"{where[0].upper()}{where[1:]}, {placed} placed and {used} in use."
+
+
+def _describe_delta(change: int, noun: str) -> str:
+    """Return the beginning of a sentence such as `2 pods fewer are`."""
+    if not change:
+        return f"as many {noun}s are"
+    count, more = abs(change), "more" if change > 0 else "fewer"
+    return f"{pluralize(count, noun)} {more} {'is' if count == 1 else 'are'}"

@@ -2,13 +2,13 @@
 
 from typing import Final
 
-from springtide.apps.planner.families import Policies
+from springtide.state.registry import PlacementPolicies
 
 RECORDED: Final = "recorded"
 """No policy but the placement that the input has."""
 
 
-def policies(name: str) -> Policies:
+def parse_policy_pair(name: str) -> PlacementPolicies:
     """Return the policies of a name such as `binpack/spread`."""
     node, _, device = name.partition("/")
-    return Policies(node=node, device=device)
+    return PlacementPolicies(node=node, device=device)

@@ -9,7 +9,7 @@ from typing import Literal
 import msgspec
 
 from springtide.apps.headroom.report import LimitReport
-from springtide.apps.planner.shared_report import ApartPod, InputReport, NotEvaluated, ProblemReport
+from springtide.state.report import ApartPod, InputReport, NotEvaluated, ProblemReport
 
 
 class ReasonPods(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -1,31 +1,35 @@
 """One replay: decoded input in, report out."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from types import MappingProxyType
 from typing import Final
 
 import msgspec
 
-from springtide.apps.planner.families import Policies
-from springtide.apps.planner.onlooker import NOBODY, Onlooker
-from springtide.apps.planner.setting import InvalidInput, families_of, input_report
-from springtide.apps.planner.stage import Stage, staged
-from springtide.apps.replay import runs
-from springtide.apps.replay.compose import Told, compose
-from springtide.apps.replay.notes import notes
-from springtide.apps.replay.policies import RECORDED, policies
+from springtide.apps.replay import policy_run
+from springtide.apps.replay.compose import ReplayDiagnostics, compose
+from springtide.apps.replay.policies import RECORDED, parse_policy_pair
+from springtide.apps.replay.policy_run import PodSequence, PolicyRun
 from springtide.apps.replay.report import ReplayReport
-from springtide.apps.replay.runs import Cast, Run
-from springtide.apps.replay.script import Script, in_order, script
-from springtide.apps.replay.trace import Stay
+from springtide.apps.replay.scenario import ReplayScenario, build_scenario, sort_by_creation
+from springtide.apps.replay.trace import PodLifetime
 from springtide.base.clock import Clock
-from springtide.engine.replay import Turn, arrivals, turns
+from springtide.engine.replay import TimelineEvent, arrivals_only, build_timeline
 from springtide.model.pod import Pod
-from springtide.model.problem import Problem
-from springtide.wire.documents import Input
+from springtide.model.problem import InputProblem
+from springtide.state.cluster_state import ClusterState, open_cluster_state
+from springtide.state.inputs import InvalidInputError, families_of, input_report
+from springtide.state.registry import PlacementPolicies
+from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.state.schedulers import scheduler_notes
+from springtide.state.text import pluralize
+from springtide.wire.documents import DecodedInput
+from springtide.wire.hami import keys
 
-__all__ = ["Request", "Stay", "run"]
+_POLICY_ANNOTATIONS: Final = frozenset({keys.NODE_POLICY, keys.DEVICE_POLICY})
+
+__all__ = ["PodLifetime", "ReplayRequest", "run"]
 
 NOT_RECORDED: Final = (
     "No pod that would be replayed is on a node of the input, so nothing is recorded to compare with. "
@@ -36,7 +40,7 @@ TWICE_RECORDED: Final = (
 )
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class ReplayRequest(msgspec.Struct, frozen=True, kw_only=True):
     """What the caller may choose: two policies by name, and whether pods without devices stay.
 
     `stays` says by `namespace/name` when pods came and went, if those that go are to go.
@@ -45,43 +49,43 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     policy: str = "binpack/spread"
     against: str = RECORDED
     is_devices_only: bool = False
-    stays: Mapping[str, Stay] = MappingProxyType({})
+    stays: Mapping[str, PodLifetime] = MappingProxyType({})
 
 
-class Act(msgspec.Struct, frozen=True, kw_only=True):
+class ReplayPass(msgspec.Struct, frozen=True, kw_only=True):
     """One run, who came in it and who could not, and what is said of the input."""
 
-    run: Run
-    cast: Cast
+    run: PolicyRun
+    cast: PodSequence
     apart: tuple[tuple[Pod, str], ...]
     notes: tuple[str, ...]
-    problems: tuple[Problem, ...]
+    problems: tuple[InputProblem, ...]
 
 
 def run(
-    found: Input, request: Request, *, clock: Clock, onlooker: Onlooker = NOBODY
+    found: DecodedInput, request: ReplayRequest, *, clock: Clock, onlooker: Reporter = NULL_REPORTER
 ) -> ReplayReport:
     """Return the report for the input.
 
     Raises `InvalidInput` if nothing is there to compare with, and what planning raises for its input.
     """
-    ready = script(found, managed=_managed(found), is_devices_only=request.is_devices_only)
+    ready = build_scenario(found, managed=_managed(found), is_devices_only=request.is_devices_only)
     compared = (request.policy, request.against)
     _check(compared, ready)
-    scene = _Scene(ready, request, clock, onlooker)
+    scene = _ReplayRunner(ready, request, clock, onlooker)
     acts = {name: scene.act(name) for name in dict.fromkeys(compared) if name != RECORDED}
     first = next(iter(acts.values()))
     problems = [problem for act in acts.values() for problem in act.problems]
     played = {name: act.run for name, act in acts.items()}
     if ready.is_recorded:
         with scene.staged(RECORDED) as stage:
-            played[RECORDED] = runs.recorded(first.cast, stage)
+            played[RECORDED] = policy_run.recorded_run(first.cast, stage)
             problems.extend(stage.problems)
     others = [each for name, each in played.items() if name not in compared]
     return compose(
         first.cast.pods,
         [*(played[name] for name in compared), *others],
-        Told(
+        ReplayDiagnostics(
             apart=first.apart,
             problems=tuple(dict.fromkeys(problems)),
             read=input_report(found, (*ready.notes, *first.notes)),
@@ -89,59 +93,97 @@ def run(
     )
 
 
-def _managed(found: Input) -> frozenset[str]:
-    families = families_of(found, Policies()).values()
+def _managed(found: DecodedInput) -> frozenset[str]:
+    families = families_of(found, PlacementPolicies()).values()
     return frozenset(name for each in families for name in each.resource_names())
 
 
-def _check(compared: tuple[str, str], ready: Script) -> None:
+def _check(compared: tuple[str, str], ready: ReplayScenario) -> None:
     if compared == (RECORDED, RECORDED):
-        raise InvalidInput(TWICE_RECORDED)
+        raise InvalidInputError(TWICE_RECORDED)
     if RECORDED in compared and not ready.is_recorded:
-        raise InvalidInput(NOT_RECORDED)
+        raise InvalidInputError(NOT_RECORDED)
 
 
-class _Scene:
+class _ReplayRunner:
     """Sets up the stage of every run, and lets the pods come on it."""
 
-    def __init__(self, ready: Script, request: Request, clock: Clock, onlooker: Onlooker) -> None:
+    def __init__(
+        self, ready: ReplayScenario, request: ReplayRequest, clock: Clock, onlooker: Reporter
+    ) -> None:
         self._script = ready
         self._request = request
         self._clock = clock
         self._onlooker = onlooker
 
     @contextmanager
-    def staged(self, name: str) -> Iterator[Stage]:
+    def staged(self, name: str) -> Iterator[ClusterState]:
         """Give the stage of a policy, or of what is recorded."""
         is_recorded = name == RECORDED
-        with staged(
+        with open_cluster_state(
             self._script.recorded if is_recorded else self._script.cleared,
-            policies=Policies() if is_recorded else policies(name),
+            policies=PlacementPolicies() if is_recorded else parse_policy_pair(name),
             calls=None,
             clock=self._clock,
             onlooker=self._onlooker,
         ) as stage:
             yield stage
 
-    def act(self, name: str) -> Act:
+    def act(self, name: str) -> ReplayPass:
         """Return what becomes of the pods under a policy."""
         with self.staged(name) as stage:
             picture = stage.picture
-            cast = self._cast(tuple(in_order(picture.waiting)))
-            return Act(
-                run=runs.under(name, cast, stage, self._onlooker),
+            cast = self._cast(tuple(sort_by_creation(picture.waiting)))
+            return ReplayPass(
+                run=policy_run.run_policy(name, cast, stage, self._onlooker),
                 cast=cast,
                 apart=(*picture.apart, *picture.denied),
-                notes=notes(cast.pods, stage, self._script.cleared),
+                notes=replay_notes(cast.pods, stage, self._script.cleared),
                 problems=stage.problems,
             )
 
-    def _cast(self, pods: tuple[Pod, ...]) -> Cast:
-        return Cast(pods=pods, order=self._order(pods))
+    def _cast(self, pods: tuple[Pod, ...]) -> PodSequence:
+        return PodSequence(pods=pods, order=self._order(pods))
 
-    def _order(self, pods: tuple[Pod, ...]) -> tuple[Turn, ...]:
+    def _order(self, pods: tuple[Pod, ...]) -> tuple[TimelineEvent, ...]:
         stays = self._request.stays
         if not stays:
-            return arrivals(len(pods))
+            return arrivals_only(len(pods))
         times = [stays[pod.key] for pod in pods]
-        return turns([came for came, _ in times], [went for _, went in times])
+        return build_timeline([came for came, _ in times], [went for _, went in times])
+
+
+def replay_notes(pods: Sequence[Pod], stage: ClusterState, found: DecodedInput) -> tuple[str, ...]:
+    """Return the sentences for these pods, which come on this stage."""
+    return (
+        *_policy_notes(pods),
+        *_no_device_notes(pods, stage),
+        *_gang_notes(pods),
+        *scheduler_notes(stage.judges, pods, found.selecting),
+        *stage.heard.account().notes,
+    )
+
+
+def _policy_notes(pods: Sequence[Pod]) -> tuple[str, ...]:
+    count = sum(not _POLICY_ANNOTATIONS.isdisjoint(pod.annotations) for pod in pods)
+    if not count:
+        return ()
+    who = f"{pluralize(count, 'pod')} {'names a policy' if count == 1 else 'name policies'}"
+    return (f"{who} in annotations, which count under every policy.",)
+
+
+def _no_device_notes(pods: Sequence[Pod], stage: ClusterState) -> tuple[str, ...]:
+    count = sum(not stage.classifier.classify(pod).asks for pod in pods)
+    if not count:
+        return ()
+    who = f"{pluralize(count, 'pod')} {'asks' if count == 1 else 'ask'} for no devices"
+    what = "binpack and spread go by devices and give such pods the first node that fits"
+    return (f"{who}: {what}; --devices-only leaves them where they are.",)
+
+
+def _gang_notes(pods: Sequence[Pod]) -> tuple[str, ...]:
+    count = sum(bool(pod.gang_links) for pod in pods)
+    if not count:
+        return ()
+    who = f"{pluralize(count, 'pod')} of gangs {'is' if count == 1 else 'are'}"
+    return (f"{who} placed one by one, as if they were in none.",)

@@ -6,22 +6,27 @@ DeviceProfiles, `live_nodes` caches the usage of existing nodes, `figures` are i
 What is answered is decided in `apps.sessions`.
 """
 
-from springtide.apps.simulation.access import Review, Times
-from springtide.apps.simulation.learning import Follow
+from springtide.apps.simulation.access import ReviewToken, SimulationClocks
+from springtide.apps.simulation.dispatch import context_factory
 from springtide.apps.simulation.live_nodes import LiveNodeCache
-from springtide.apps.simulation.process import Process
-from springtide.apps.simulation.service import rule_maker
-from springtide.apps.simulation.settings import Access, Limits, Settings, settings
+from springtide.apps.simulation.profile_informer import WatchProfiles
+from springtide.apps.simulation.server import SimulationServer
+from springtide.apps.simulation.settings import (
+    AccessPolicy,
+    SimulationServerLimits,
+    SimulationSettings,
+    build_settings,
+)
 
 __all__ = [
-    "Access",
-    "Follow",
-    "Limits",
+    "AccessPolicy",
     "LiveNodeCache",
-    "Process",
-    "Review",
-    "Settings",
-    "Times",
-    "rule_maker",
-    "settings",
+    "ReviewToken",
+    "SimulationClocks",
+    "SimulationServer",
+    "SimulationServerLimits",
+    "SimulationSettings",
+    "WatchProfiles",
+    "build_settings",
+    "context_factory",
 ]

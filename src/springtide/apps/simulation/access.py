@@ -16,15 +16,15 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.simulation.rates import Rates
-from springtide.apps.simulation.settings import Access
-from springtide.base.clock import Calendar, Clock
-from springtide.edge.cluster import ClusterFault
-from springtide.edge.serving import Asked, Reply, Route
+from springtide.apps.simulation.rate_limit import RateLimiter
+from springtide.apps.simulation.settings import AccessPolicy
+from springtide.base.clock import Clock, WallClock
+from springtide.edge.cluster import ClusterError
+from springtide.edge.serving import HttpRequest, HttpResponse, Route
 
-KNOWN_S: Final = 60.0
+VALID_TTL_S: Final = 60.0
 """So long a token that was good is taken for good."""
-UNKNOWN_S: Final = 10.0
+INVALID_TTL_S: Final = 10.0
 """So long one that was not is not asked about again."""
 TOKENS_MAX: Final = 1024
 """About so many tokens it is remembered what was said of them."""
@@ -39,18 +39,18 @@ EXPIRED: Final = "The client certificate has expired. Connect anew with one that
 ALTERNATIVE: Final = ", or send a bearer token"
 
 
-Review = Callable[[str], Awaitable[str]]
+ReviewToken = Callable[[str], Awaitable[str]]
 """Asks whose a token is and returns the user, empty if it is nobody's; or raises ClusterFault."""
 
 
-class Times(msgspec.Struct, frozen=True):
+class SimulationClocks(msgspec.Struct, frozen=True):
     """What tells the time."""
 
     clock: Clock
-    calendar: Calendar
+    calendar: WallClock
 
 
-class Denial(msgspec.Struct, frozen=True, kw_only=True):
+class AccessDenial(msgspec.Struct, frozen=True, kw_only=True):
     """Why somebody may not call, and what that is in HTTP."""
 
     why: str
@@ -58,17 +58,17 @@ class Denial(msgspec.Struct, frozen=True, kw_only=True):
     retry_s: float | None = None
 
 
-class Tokens:
+class TokenCache:
     """Whose tokens are, as far as it was asked lately."""
 
-    def __init__(self, review: Review, clock: Clock) -> None:
+    def __init__(self, review: ReviewToken, clock: Clock) -> None:
         self._review = review
         self._clock = clock
-        self._rates = Rates(per_s=REVIEWS_PER_S, burst=REVIEWS_BURST)
+        self._rates = RateLimiter(per_s=REVIEWS_PER_S, burst=REVIEWS_BURST)
         self._known: OrderedDict[bytes, tuple[str, float]] = OrderedDict()
         self._asking: dict[bytes, asyncio.Future[str]] = {}
 
-    async def user(self, token: str) -> str | Denial:
+    async def user(self, token: str) -> str | AccessDenial:
         """Return the user, empty if the token is nobody's."""
         key = hashlib.sha256(token.encode()).digest()
         known = self._known.get(key)
@@ -78,11 +78,11 @@ class Tokens:
             wait_s = self._rates.wait_s("", self._clock.monotonic_s())
             if wait_s:
                 why = "Too many unknown tokens are being reviewed. Try again."
-                return Denial(why=why, status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=wait_s)
+                return AccessDenial(why=why, status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=wait_s)
         try:
             return await self._asked(key, token)
-        except ClusterFault as fault:
-            return Denial(why=str(fault), status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=1.0)
+        except ClusterError as fault:
+            return AccessDenial(why=str(fault), status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=1.0)
 
     async def _asked(self, key: bytes, token: str) -> str:
         """Ask once, however many callers wait for it."""
@@ -98,90 +98,92 @@ class Tokens:
         if done.cancelled() or done.exception() is not None:
             return
         user = done.result()
-        lasts_s = KNOWN_S if user else UNKNOWN_S
+        lasts_s = VALID_TTL_S if user else INVALID_TTL_S
         self._known[key] = user, self._clock.monotonic_s() + lasts_s
         self._known.move_to_end(key)
         if len(self._known) > TOKENS_MAX:
             self._known.popitem(last=False)
 
 
-class Doorkeeper:
+class AccessControl:
     """Lets callers in by their names, so often and no more."""
 
-    def __init__(self, access: Access, times: Times, *, review: Review | None = None) -> None:
+    def __init__(
+        self, access: AccessPolicy, times: SimulationClocks, *, review: ReviewToken | None = None
+    ) -> None:
         clock = times.clock
         self._access = access
         self._clock = clock
         self._calendar = times.calendar
-        self._tokens = None if review is None else Tokens(review, clock)
-        self._rates = Rates(per_s=access.calls_per_s, burst=access.burst)
+        self._tokens = None if review is None else TokenCache(review, clock)
+        self._rates = RateLimiter(per_s=access.calls_per_s, burst=access.burst)
 
-    async def __call__(self, route: Route, asked: Asked) -> str | Reply:
+    async def __call__(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
         """Return who calls, or what it is answered."""
         return "" if route.endpoint.is_public else await self.authorize(route, asked)
 
-    async def authorize(self, route: Route, asked: Asked) -> str | Reply:
+    async def authorize(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
         """Return the client's name, or the rejection, even for a public endpoint."""
         client = await self._client(asked)
-        if isinstance(client, Denial):
-            return _told(route, client)
+        if isinstance(client, AccessDenial):
+            return _denial_response(route, client)
         wait_s = self._rates.wait_s(client, self._clock.monotonic_s())
         if wait_s:
             why = f"{client} calls too often: try again in {wait_s:.2f} s, or raise limits.callsPerSecond."
-            return _told(
-                route, Denial(why=why, status=HTTPStatus.TOO_MANY_REQUESTS, retry_s=wait_s)
+            return _denial_response(
+                route, AccessDenial(why=why, status=HTTPStatus.TOO_MANY_REQUESTS, retry_s=wait_s)
             )
         return client
 
-    async def _client(self, asked: Asked) -> str | Denial:
+    async def _client(self, asked: HttpRequest) -> str | AccessDenial:
         names: list[str] = []
         if asked.peer:
             # It was good when the connection began, which may be long ago.
-            if expired(asked.peer, self._calendar.unix_s()):
-                return Denial(why=EXPIRED, status=HTTPStatus.UNAUTHORIZED)
-            names = list(certified(asked.peer))
+            if is_expired(asked.peer, self._calendar.unix_s()):
+                return AccessDenial(why=EXPIRED, status=HTTPStatus.UNAUTHORIZED)
+            names = list(certificate_names(asked.peer))
         elif self._tokens is not None and (token := _token(asked)):
             user = await self._tokens.user(token)
-            if isinstance(user, Denial):
+            if isinstance(user, AccessDenial):
                 return user
             if not user:
-                return Denial(
+                return AccessDenial(
                     why="The token is not one that the API server knows.",
                     status=HTTPStatus.UNAUTHORIZED,
                 )
             names = [user]
         if not names:
             how = ALTERNATIVE if self._tokens is not None else ""
-            return Denial(why=f"{NO_CERTIFICATE}{how}.", status=HTTPStatus.UNAUTHORIZED)
+            return AccessDenial(why=f"{NO_CERTIFICATE}{how}.", status=HTTPStatus.UNAUTHORIZED)
         listed = next((each for each in names if each in self._access.identities), None)
         if listed is None:
             why = (
                 f"{', '.join(names)} may not call; have one of these added to {self._access.field}."
             )
-            return Denial(why=why, status=HTTPStatus.FORBIDDEN)
+            return AccessDenial(why=why, status=HTTPStatus.FORBIDDEN)
         return listed
 
 
-def certified(peer: Mapping[str, Any]) -> Iterator[str]:
+def certificate_names(peer: Mapping[str, Any]) -> Iterator[str]:
     """Yield the names in a certificate that was verified: its common names, then its SANs."""
     for part in peer.get("subject", ()):
         yield from (value for key, value in part if key == "commonName")
     yield from (str(value) for _, value in peer.get("subjectAltName", ()))
 
 
-def expired(peer: Mapping[str, Any], unix_s: float) -> bool:
+def is_expired(peer: Mapping[str, Any], unix_s: float) -> bool:
     """Return whether a certificate that was verified has run out since."""
     return ssl.cert_time_to_seconds(peer["notAfter"]) <= unix_s
 
 
-def _token(asked: Asked) -> str:
+def _token(asked: HttpRequest) -> str:
     header = asked.header("authorization")
     if header[: len(BEARER)].lower() != BEARER or len(header) > TOKEN_BYTES_MAX:
         return ""
     return header[len(BEARER) :].strip()
 
 
-def _told(route: Route, denial: Denial) -> Reply:
+def _denial_response(route: Route, denial: AccessDenial) -> HttpResponse:
     reply = route.refuse(denial.why, denial.status)
     headers = reply.headers
     if denial.status == HTTPStatus.UNAUTHORIZED:

@@ -8,10 +8,12 @@ from typing import Any, Final
 
 from springtide.apps.extender.device_metrics import CONTENT_TYPE
 from springtide.apps.extender.endpoints import Version
-from springtide.apps.sessions.replies import PROBLEM_JSON
-from springtide.wire.openapi import TEXT, About, Content, Endpoint, Parameter, document
-from springtide.wire.simulation import calls
-from springtide.wire.simulation.answers import (
+from springtide.apps.simulation.sessions.responses import PROBLEM_JSON
+from springtide.wire.openapi import TEXT, ApiInfo, Content, Endpoint, Parameter, build_openapi
+from springtide.wire.simulation import requests
+from springtide.wire.simulation.api_schema import SimulationArgs, SimulationResult
+from springtide.wire.simulation.requests import DynamicFields
+from springtide.wire.simulation.responses import (
     EstimateAnswer,
     EvaluationAnswer,
     PlaceAnswer,
@@ -20,10 +22,8 @@ from springtide.wire.simulation.answers import (
     SessionAnswer,
     SessionContent,
 )
-from springtide.wire.simulation.calls import DynamicFields
-from springtide.wire.simulation.shapes import SimulationArgs, SimulationResult
 
-ABOUT: Final = About(
+ABOUT: Final = ApiInfo(
     title="springtide simulation",
     version="v1",
     description=(
@@ -39,13 +39,13 @@ def _problem(description: str) -> Content:
 
 
 _INVALID: Final = {400: _problem("The call cannot be read.")}
-_STRANGERS: Final = {
+_AUTH_ERRORS: Final = {
     401: _problem("The caller does not show who it is."),
     403: _problem("The caller is none of those that may call."),
     503: _problem("It cannot be found out now whose the token is."),
 }
 _ACCESS: Final = {
-    **_STRANGERS,
+    **_AUTH_ERRORS,
     429: _problem("Too much is asked at once; Retry-After says when to try again."),
 }
 _BODY: Final = {
@@ -53,12 +53,12 @@ _BODY: Final = {
     413: _problem("A bound of a call or a session is reached."),
     415: _problem("The body is encoded in a way that is not read."),
 }
-_WORKED: Final = {504: _problem("The answer took longer than it may.")}
+_TIMEOUT_ERRORS: Final = {504: _problem("The answer took longer than it may.")}
 _SESSION: Final = {
     404: _problem("The client has opened no such session."),
     410: _problem("The session is gone: open a new one."),
 }
-_CHANGING: Final = {
+_MUTATION_ERRORS: Final = {
     409: _problem("The session is at another revision, or the id of the operation is taken."),
     422: _problem("The call says what cannot be."),
 }
@@ -82,7 +82,7 @@ FILTER: Final = Endpoint(
         200: Content(holds=SimulationResult),
         **{
             status: Content(holds=SimulationResult, description=content.description)
-            for status, content in _STRANGERS.items()
+            for status, content in _AUTH_ERRORS.items()
         },
     },
     parameters=(
@@ -98,11 +98,11 @@ ESTIMATE: Final = Endpoint(
     method="POST",
     path="/v1/estimate",
     summary="Say how many nodes of each template pods need",
-    body=Content(holds=calls.Estimate),
+    body=Content(holds=requests.Estimate),
     replies={
         200: Content(holds=EstimateAnswer),
-        422: _CHANGING[422],
-        **_INVALID, **_ACCESS, **_BODY, **_WORKED,
+        422: _MUTATION_ERRORS[422],
+        **_INVALID, **_ACCESS, **_BODY, **_TIMEOUT_ERRORS,
     },
     parameters=(_TIMEOUT,),
 )  # fmt: skip
@@ -110,10 +110,10 @@ OPEN: Final = Endpoint(
     method="POST",
     path="/v1/sessions",
     summary="Open a session on nodes",
-    body=Content(holds=calls.OpenSession),
+    body=Content(holds=requests.OpenSession),
     replies={
         201: Content(holds=SessionAnswer),
-        **_INVALID, **_ACCESS, **_BODY, **_WORKED, **_CHANGING,
+        **_INVALID, **_ACCESS, **_BODY, **_TIMEOUT_ERRORS, **_MUTATION_ERRORS,
     },
     parameters=(_TIMEOUT,),
 )  # fmt: skip
@@ -127,31 +127,31 @@ def _call(verb: str, summary: str, holds: Any, answer: Any, *, changes: bool = T
         body=Content(holds=holds),
         replies={
             200: Content(holds=answer),
-            **_INVALID, **_ACCESS, **_BODY, **_WORKED, **_SESSION,
-            **(_CHANGING if changes else {422: _CHANGING[422]}),
+            **_INVALID, **_ACCESS, **_BODY, **_TIMEOUT_ERRORS, **_SESSION,
+            **(_MUTATION_ERRORS if changes else {422: _MUTATION_ERRORS[422]}),
         },
         parameters=(_ID, _TIMEOUT),
     )  # fmt: skip
 
 
 EVALUATE: Final = _call(
-    "evaluate", "Say which nodes take pods", calls.Evaluate, EvaluationAnswer, changes=False
+    "evaluate", "Say which nodes take pods", requests.Evaluate, EvaluationAnswer, changes=False
 )
 CHANGES: Final = {
-    "place": _call("place", "Place pods on nodes", calls.Place, PlaceAnswer),
-    "remove": _call("remove", "Take placed pods away", calls.Remove, RemoveAnswer),
-    "addNodes": _call("addNodes", "Add nodes", calls.AddNodes, SessionAnswer),
-    "removeNodes": _call("removeNodes", "Take nodes away", calls.RemoveNodes, RemoveAnswer),
-    "fork": _call("fork", "Begin what may be taken back", calls.Change, SessionAnswer),
-    "revert": _call("revert", "Take back what was done since the last fork", calls.Change, SessionAnswer),
-    "commit": _call("commit", "Keep what was done since the last fork", calls.Change, SessionAnswer),
+    "place": _call("place", "Place pods on nodes", requests.Place, PlaceAnswer),
+    "remove": _call("remove", "Take placed pods away", requests.Remove, RemoveAnswer),
+    "addNodes": _call("addNodes", "Add nodes", requests.AddNodes, SessionAnswer),
+    "removeNodes": _call("removeNodes", "Take nodes away", requests.RemoveNodes, RemoveAnswer),
+    "fork": _call("fork", "Begin what may be taken back", requests.Change, SessionAnswer),
+    "revert": _call("revert", "Take back what was done since the last fork", requests.Change, SessionAnswer),
+    "commit": _call("commit", "Keep what was done since the last fork", requests.Change, SessionAnswer),
 }  # fmt: skip
 GET: Final = Endpoint(
     method="GET",
     path="/v1/sessions/{id}",
     summary="Show what is placed where",
     replies={
-        200: Content(holds=SessionContent), **_INVALID, **_ACCESS, **_WORKED, **_SESSION,
+        200: Content(holds=SessionContent), **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION,
     },
     parameters=(_ID, _TIMEOUT),
 )  # fmt: skip
@@ -159,7 +159,7 @@ CLOSE: Final = Endpoint(
     method="DELETE",
     path="/v1/sessions/{id}",
     summary="End a session",
-    replies={204: None, **_INVALID, **_ACCESS, **_WORKED, **_SESSION},
+    replies={204: None, **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION},
     parameters=(_ID, _TIMEOUT),
 )
 
@@ -167,7 +167,7 @@ _FAILING: Final = Content(media_type=TEXT, description="Which check fails, and w
 _VERBOSE: Final = Parameter(name="verbose", description="Lists the checks.", is_flag=True)
 
 
-def _page(
+def _get_endpoint(
     path: str, summary: str, content: Content, *, is_probe: bool = False, is_public: bool = False
 ) -> Endpoint:
     return Endpoint(
@@ -180,21 +180,25 @@ def _page(
     )  # fmt: skip
 
 
-_WORDS: Final = Content(media_type=TEXT)
+_PLAIN_TEXT: Final = Content(media_type=TEXT)
 
-HEALTHZ: Final = _page("/healthz", "Say whether the process answers", _WORDS, is_probe=True, is_public=True)  # fmt: skip
-LIVEZ: Final = _page("/livez", "Say whether the process answers", _WORDS, is_probe=True)
-READYZ: Final = _page("/readyz", "Say whether it knows the profiles", _WORDS, is_probe=True)
-VERSION: Final = _page("/version", "Say which version runs", Content(holds=Version))
-METRICS: Final = _page("/metrics", "Show the metrics", Content(media_type=CONTENT_TYPE))
-OPENAPI: Final = _page("/openapi.json", "Show this document", Content(holds=dict[str, Any]))
+HEALTHZ: Final = _get_endpoint("/healthz", "Say whether the process answers", _PLAIN_TEXT, is_probe=True, is_public=True)  # fmt: skip
+LIVEZ: Final = _get_endpoint(
+    "/livez", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
+)
+READYZ: Final = _get_endpoint(
+    "/readyz", "Say whether it knows the profiles", _PLAIN_TEXT, is_probe=True
+)
+VERSION: Final = _get_endpoint("/version", "Say which version runs", Content(holds=Version))
+METRICS: Final = _get_endpoint("/metrics", "Show the metrics", Content(media_type=CONTENT_TYPE))
+OPENAPI: Final = _get_endpoint("/openapi.json", "Show this document", Content(holds=dict[str, Any]))
 
-PAGES: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
+STATUS_ENDPOINTS: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
 ENDPOINTS: Final = (
-    FILTER, OPEN, GET, CLOSE, EVALUATE, *CHANGES.values(), ESTIMATE, OPENAPI, *PAGES,
+    FILTER, OPEN, GET, CLOSE, EVALUATE, *CHANGES.values(), ESTIMATE, OPENAPI, *STATUS_ENDPOINTS,
 )  # fmt: skip
 
 
 def openapi() -> dict[str, Any]:
     """Return the document of the API."""
-    return document(ABOUT, ENDPOINTS)
+    return build_openapi(ABOUT, ENDPOINTS)

@@ -9,31 +9,31 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Final, Never, Protocol, TypeVar
 
-from springtide.base.clock import Calendar
+from springtide.base.clock import WallClock
 from springtide.edge.cluster import (
     NODES,
     PODS,
     Added,
-    Change,
     Deleted,
+    InformerEvent,
     Interrupted,
-    Kind,
     Resumed,
     Skipped,
     Synced,
+    TypedResource,
     Updated,
 )
-from springtide.edge.cluster.port import Deliver
-from springtide.edge.lines import Log, log_exception
-from springtide.edge.serving import Check
-from springtide.engine.live import Live
-from springtide.engine.placement.unregistered import unregistered
-from springtide.engine.simulation.filtering import Place
+from springtide.edge.cluster.port import EventHandler
+from springtide.edge.json_log import Log, log_exception
+from springtide.edge.serving import HealthCheck
+from springtide.engine.devices.rejections import unregistered
+from springtide.engine.extender import DeviceScheduler
+from springtide.engine.simulation.stateless import NodeDeviceState
 from springtide.model.device import DeviceView
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
-from springtide.wire.k8s import Parts, decode_node, decode_pod
+from springtide.model.rejection import Rejection
+from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
 
 T = TypeVar("T")
 
@@ -43,7 +43,7 @@ TICK_S: Final = 1.0
 class Watcher(Protocol):
     """The read-only part of a cluster client."""
 
-    async def follow(self, kind: Kind[T], deliver: Deliver[T]) -> Never:
+    async def follow(self, kind: TypedResource[T], deliver: EventHandler[T]) -> Never:
         """List and watch one kind until cancelled."""
         ...
 
@@ -51,7 +51,9 @@ class Watcher(Protocol):
 class LiveNodeCache:
     """Updated on the event loop and read by the thread that serves filter requests."""
 
-    def __init__(self, live: Live, watcher: Watcher, *, calendar: Calendar, log: Log) -> None:
+    def __init__(
+        self, live: DeviceScheduler, watcher: Watcher, *, calendar: WallClock, log: Log
+    ) -> None:
         live.is_leading = False
         self._live = live
         self._watcher = watcher
@@ -61,21 +63,23 @@ class LiveNodeCache:
         self._unsynced = dict.fromkeys((NODES.plural, PODS.plural), "the list is not complete yet")
         self.synced = asyncio.Event()
 
-    def checks(self) -> tuple[Check, ...]:
+    def checks(self) -> tuple[HealthCheck, ...]:
         """Return the readiness checks."""
         kinds = (NODES.plural, PODS.plural)
         return tuple(
-            Check(name=f"{each}-synced", why=self._unsynced.get(each, "")) for each in kinds
+            HealthCheck(name=f"{each}-synced", why=self._unsynced.get(each, "")) for each in kinds
         )
 
-    def usage(self, pod: Pod, names: Iterable[str]) -> dict[str, Place]:
+    def usage(self, pod: Pod, names: Iterable[str]) -> dict[str, NodeDeviceState]:
         """Return the devices of the named nodes that exist, without the pod's own allocation."""
         live = self._live
         with self._lock:
             own = live.holders.release(pod.uid)
             try:
                 return {
-                    name: Place(tuple((each, self._devices(name, each)) for each in live.families))
+                    name: NodeDeviceState(
+                        tuple((each, self._devices(name, each)) for each in live.families)
+                    )
                     for name in names
                     if name in live.stock
                 }
@@ -83,20 +87,20 @@ class LiveNodeCache:
                 if own is not None:
                     live.holders.hold(own)
 
-    def _devices(self, node: str, family: str) -> DeviceView | Refusal:
+    def _devices(self, node: str, family: str) -> DeviceView | Rejection:
         ledger = self._live.ledger
         row, columns = ledger.rows.get(node), ledger.devices.get(family)
         if row is None or columns is None:
             return unregistered(family)
         if row in columns.closed:
-            return Refusal(rule=family, reasons=tuple(sorted(set(columns.closed[row].values()))))
+            return Rejection(rule=family, reasons=tuple(sorted(set(columns.closed[row].values()))))
         return columns.view(row) or unregistered(family)
 
     async def run(self) -> None:
         """Watch nodes and pods until cancelled."""
-        parts = Parts()
-        nodes = Kind(NODES, lambda raw: decode_node(raw, parts))
-        pods = Kind(PODS, lambda raw: decode_pod(raw, parts))
+        parts = DecodeCache()
+        nodes = TypedResource(NODES, lambda raw: decode_node(raw, parts))
+        pods = TypedResource(PODS, lambda raw: decode_pod(raw, parts))
         async with asyncio.TaskGroup() as group:
             group.create_task(self._watch(nodes, self._apply_node))
             group.create_task(self._watch(pods, self._apply_pod))
@@ -105,22 +109,24 @@ class LiveNodeCache:
                 with self._lock:
                     self._live.tick(now_s=self._now_s())
 
-    def _apply_node(self, change: Change[Node]) -> None:
+    def _apply_node(self, change: InformerEvent[Node]) -> None:
         if isinstance(change, Added | Updated):
             self._live.node_seen(change.record, now_s=self._now_s(), version=change.version)
         elif isinstance(change, Deleted):
             self._live.node_gone(change.key, now_s=self._now_s())
 
-    def _apply_pod(self, change: Change[Pod]) -> None:
+    def _apply_pod(self, change: InformerEvent[Pod]) -> None:
         if isinstance(change, Added | Updated):
             self._live.pod_seen(change.record, now_s=self._now_s())
         elif isinstance(change, Deleted):
             self._live.pod_gone(change.uid, now_s=self._now_s())
 
-    async def _watch(self, kind: Kind[T], apply: Callable[[Change[T]], None]) -> Never:
+    async def _watch(
+        self, kind: TypedResource[T], apply: Callable[[InformerEvent[T]], None]
+    ) -> Never:
         name = kind.resource.plural
 
-        async def deliver(change: Change[T]) -> None:
+        async def deliver(change: InformerEvent[T]) -> None:
             self._track_status(name, change)
             try:
                 with self._lock:
@@ -130,7 +136,7 @@ class LiveNodeCache:
 
         await self._watcher.follow(kind, deliver)
 
-    def _track_status(self, kind: str, change: Change[T]) -> None:
+    def _track_status(self, kind: str, change: InformerEvent[T]) -> None:
         match change:
             case Synced():
                 self._unsynced.pop(kind, None)

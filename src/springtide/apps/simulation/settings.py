@@ -4,14 +4,14 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.simulation.bounds import Bounds
-from springtide.wire.crd.simulation import SimulationEntry, timeout_s
+from springtide.engine.simulation.bounds import SimulationBounds
+from springtide.wire.config.simulation import SimulationEntry, timeout_s
 from springtide.wire.origin import Origin
 
 MIB: Final = 1 << 20
 
 
-class Access(msgspec.Struct, frozen=True, kw_only=True):
+class AccessPolicy(msgspec.Struct, frozen=True, kw_only=True):
     """Who may call, by any of its names, and how often.
 
     A client may make `burst` calls at once, and `calls_per_s` in the long run. `field` is the
@@ -24,7 +24,7 @@ class Access(msgspec.Struct, frozen=True, kw_only=True):
     field: str = "simulation.identities"
 
 
-class Limits(msgspec.Struct, frozen=True, kw_only=True):
+class SimulationServerLimits(msgspec.Struct, frozen=True, kw_only=True):
     """How much there may be at once.
 
     `bodies_bytes` bounds the bodies of all calls together until they are answered, `waiting` the calls of
@@ -42,35 +42,37 @@ class Limits(msgspec.Struct, frozen=True, kw_only=True):
     drain_s: float = 10.0
 
 
-class Settings(msgspec.Struct, frozen=True, kw_only=True):
+class SimulationSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The settings of one server."""
 
-    access: Access
-    limits: Limits = Limits()
-    bounds: Bounds = Bounds()
+    access: AccessPolicy
+    limits: SimulationServerLimits = SimulationServerLimits()
+    bounds: SimulationBounds = SimulationBounds()
 
 
-def settings(entry: SimulationEntry, *, origin: Origin, leave_s: float = 0.0) -> Settings:
+def build_settings(
+    entry: SimulationEntry, *, origin: Origin, leave_s: float = 0.0
+) -> SimulationSettings:
     """Return the settings that a section says, or raise InvalidDocument."""
     said = entry.limits
     request_s = timeout_s(entry, origin=origin)
-    return Settings(
-        access=Access(
+    return SimulationSettings(
+        access=AccessPolicy(
             identities=frozenset(entry.identities),
             calls_per_s=said.calls_per_second,
             burst=said.burst,
         ),
-        limits=Limits(
+        limits=SimulationServerLimits(
             body_bytes=said.body_mib * MIB,
             bodies_bytes=max(said.bodies_mib, said.body_mib) * MIB,
             waiting=said.waiting,
             request_s=request_s,
             leave_s=leave_s,
         ),
-        bounds=Bounds(
+        bounds=SimulationBounds(
             nodes_max=said.nodes,
             sessions_max=said.sessions,
             sessions_per_client_max=said.sessions_per_client,
-            estimate_s_max=min(request_s, Bounds().estimate_s_max),
+            estimate_s_max=min(request_s, SimulationBounds().estimate_s_max),
         ),
     )

@@ -8,9 +8,21 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.snapshot.node_groups import replace_pool_definitions
-from springtide.wire.snapshot import Names, anonymised, found, trimmed
-from springtide.wire.source import Source
+from springtide.wire import pools, priorities
+from springtide.wire.documents import decode
+from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.k8s.kinds import group_of
+from springtide.wire.snapshot import (
+    Object,
+    Pseudonyms,
+    anonymize_objects,
+    redact_object,
+    select_objects,
+)
+from springtide.wire.snapshot.survey import texts
+from springtide.wire.source import InputSource
+
+_CLUSTER_API_OWNER: Final = ("metadata", "annotations", "cluster.x-k8s.io/owner-name")
 
 _BEGIN: Final = b'{"apiVersion":"v1","kind":"List","items":[\n'
 _BETWEEN: Final = b",\n"
@@ -18,7 +30,7 @@ _END: Final = b"\n]}\n"
 _ENCODER: Final = msgspec.json.Encoder(order="deterministic")
 
 
-class Choices(msgspec.Struct, frozen=True, kw_only=True):
+class SnapshotOptions(msgspec.Struct, frozen=True, kw_only=True):
     """What is kept; with a `key` everything is under other names, the same ones for the same key."""
 
     keeps_arguments: bool = False
@@ -26,7 +38,7 @@ class Choices(msgspec.Struct, frozen=True, kw_only=True):
     keeps_order: bool = False
 
 
-class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
+class SnapshotResult(msgspec.Struct, frozen=True, kw_only=True):
     """The document, how many objects are in it, and how many of which kinds were left out."""
 
     data: bytes
@@ -35,19 +47,52 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
 
 
-def run(sources: Sequence[Source], choices: Choices) -> Snapshot:
+def run(sources: Sequence[InputSource], choices: SnapshotOptions) -> SnapshotResult:
     """Return the snapshot of all that the sources say, or raise MalformedDocument."""
-    read = found(sources)
-    objects = [trimmed(each, keeps_arguments=choices.keeps_arguments) for each in read.objects]
+    read = select_objects(sources)
+    objects = [
+        redact_object(each, keeps_arguments=choices.keeps_arguments) for each in read.objects
+    ]
     notes = read.notes
     if choices.key is not None:
         objects, assumptions = replace_pool_definitions(objects)
         notes += assumptions
-        objects = anonymised(objects, Names(choices.key, keeps_order=choices.keeps_order))
-    return Snapshot(
+        objects = anonymize_objects(
+            objects, Pseudonyms(choices.key, keeps_order=choices.keeps_order)
+        )
+    return SnapshotResult(
         data=_document(objects), objects=len(objects), left_out=read.left_out, notes=notes
     )
 
 
 def _document(objects: Iterable[Mapping[str, object]]) -> bytes:
     return _BEGIN + _BETWEEN.join(_ENCODER.encode(each) for each in objects) + _END
+
+
+def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], tuple[str, ...]]:
+    """Return the objects without pool definitions, and the assumptions of their replacement."""
+    kept = [each for each in objects if not _defines_pools(each)]
+    if texts(kept, "groups", "name") or not any(map(_depends_on_names, objects)):
+        return kept, ()
+    # Imported late: it loads the planner.
+    from springtide.apps.groups.discovery import discover  # noqa: PLC0415
+
+    discovery = discover(decode([InputSource("input", msgspec.json.encode(objects))]))
+    for each in discovery.problems:
+        raise InvalidDocumentError(each.object, line=0, field=each.field, reason=each.message)
+    return [*kept, discovery.document], discovery.notes
+
+
+def _defines_pools(value: Object) -> bool:
+    group, kind = group_of(str(value.get("apiVersion"))), str(value.get("kind"))
+    return (
+        pools.is_autoscaler_status(value)
+        if kind == "ConfigMap"
+        else pools.is_pool_kind(group, kind)
+    )
+
+
+def _depends_on_names(value: Object) -> bool:
+    return _defines_pools(value) or bool(
+        priorities.text_of(value) or texts(value, *_CLUSTER_API_OWNER)
+    )

@@ -6,6 +6,6 @@ every output format is rendered from. A process that serves others and must not 
 """
 
 from springtide.apps.why.report import WhyReport
-from springtide.apps.why.run import Request, run
+from springtide.apps.why.run import WhyRequest, run
 
-__all__ = ["Request", "WhyReport", "run"]
+__all__ = ["WhyReport", "WhyRequest", "run"]

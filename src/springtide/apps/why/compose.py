@@ -8,10 +8,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.apps.planner.gang_places import sentence as sentence_of
-from springtide.apps.planner.shared_report import GangPlaces, GroupVerdict
-from springtide.apps.planner.stage import Stage
-from springtide.apps.why.asked import Asked
+from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import (
     ChangeReport,
     DeviceReport,
@@ -20,14 +17,17 @@ from springtide.apps.why.report import (
     PodWhy,
     State,
 )
-from springtide.engine.explain import Change, Explained
-from springtide.engine.explain.explanation import Alike, sentence
-from springtide.engine.explain.verdicts import DeviceVerdict, devices_on
-from springtide.engine.explain.words import count, joined, memory
+from springtide.engine.explain import PodExplanation, SuggestedChange
+from springtide.engine.explain.device_results import DeviceResult, devices_on
+from springtide.engine.explain.explanation import RowsVerdict, describe_rejection
+from springtide.engine.explain.units import format_counted, format_memory, join_truncated
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.device import Allocation
 from springtide.model.pod import Pod
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_fit import describe_gang as sentence_of
+from springtide.state.report import GangPlaces, GroupVerdict
 
 NO_CHANGE: Final = "None of the changes that were tried helps alone."
 REASONS_MAX: Final = 3
@@ -39,7 +39,7 @@ _NOWHERE: Final = {
 }
 
 
-class Told(msgspec.Struct, frozen=True, kw_only=True):
+class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """The answer for all pods of a class that do the same."""
 
     fits: bool
@@ -51,7 +51,7 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
     message: str
     remedy: str
 
-    def about(self, who: Asked, gang: GangPlaces | None) -> PodWhy:
+    def about(self, who: SelectedPod, gang: GangPlaces | None) -> PodWhy:
         """Return the answer for one of them; the gang is its own, if it is in one."""
         of_gang = [] if gang is None else [sentence_of(gang)]
         answer = " ".join([*_state(who), self._answer(who.state), *of_gang])
@@ -76,10 +76,12 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
         if not self.fits:
             return _NOWHERE.get(self.nodes, f"It fits on none of the {self.nodes} nodes.")
         would = "Without them it would fit" if state is State.GATED else "It fits"
-        which = joined(list(self.names[:NODES_MAX]), most=NODES_MAX)
+        which = join_truncated(list(self.names[:NODES_MAX]), most=NODES_MAX)
         more = len(self.names) - NODES_MAX
         rest = f" and {more} more" if more > 0 else ""
-        return f"{would} on {len(self.names)} of {count(self.nodes, 'node')}: {which}{rest}."
+        return (
+            f"{would} on {len(self.names)} of {format_counted(self.nodes, 'node')}: {which}{rest}."
+        )
 
     def _because(self) -> Iterator[str]:
         if self.fits:
@@ -108,16 +110,16 @@ def _where(nodes: Sequence[str], total: int) -> str:
     return f"all {total} nodes" if len(nodes) == total else f"{len(nodes)} nodes"
 
 
-def _state(who: Asked) -> Iterator[str]:
+def _state(who: SelectedPod) -> Iterator[str]:
     if who.state is State.GATED or who.state is State.NOMINATED:
         yield f"It {who.reason}."
 
 
-def at_rest(who: Asked, stage: Stage, *, is_well: bool) -> PodWhy:
+def describe_inactive(who: SelectedPod, stage: ClusterState, *, is_well: bool) -> PodWhy:
     """Return the answer for a pod that is not held against nodes."""
     match who.state:
         case State.RUNNING:
-            answer = f"It is on node {who.node}{_held(who.pod, stage)}."
+            answer = f"It is on node {who.node}{_describe_devices(who.pod, stage)}."
         case State.FINISHED:
             where = f" on node {who.node}" if who.node else ""
             answer = f"It has finished{where} ({who.pod.phase}), and holds nothing any more."
@@ -133,7 +135,7 @@ def at_rest(who: Asked, stage: Stage, *, is_well: bool) -> PodWhy:
     )
 
 
-def _held(pod: Pod, stage: Stage) -> str:
+def _describe_devices(pod: Pod, stage: ClusterState) -> str:
     """Return which devices a pod holds, by what is written on it."""
     parts = [
         part
@@ -141,26 +143,32 @@ def _held(pod: Pod, stage: Stage) -> str:
         if isinstance(answer := family.decode(pod), Allocation)
         for part in _grants(answer)
     ]
-    return f", with {joined(parts, most=8)}" if parts else ""
+    return f", with {join_truncated(parts, most=8)}" if parts else ""
 
 
 def _grants(allocation: Allocation) -> Iterator[str]:
     for grants in allocation.containers:
         for grant in grants:
             cores = f" and {grant.cores} cores" if grant.cores else ""
-            yield f"{memory(grant.memory_mib)}{cores} of {grant.device_id}"
+            yield f"{format_memory(grant.memory_mib)}{cores} of {grant.device_id}"
 
 
-def told(
-    pod: Pod, found: Explained, *, tables: Tables, message: str, remedy: str, tells_all_nodes: bool
-) -> Told:
+def compose_explanation(
+    pod: Pod,
+    found: PodExplanation,
+    *,
+    tables: ClassTables,
+    message: str,
+    remedy: str,
+    tells_all_nodes: bool,
+) -> ClassExplanation:
     """Return what the engine found as the report has it, but for the pods' names."""
     names = tables.ledger.names
     fitting = next((each.rows for each in found.verdicts if each.refusal is None), ())
     shown = found.verdicts
     if tells_all_nodes:
         shown = tuple(_by_node(pod, found, tables))
-    return Told(
+    return ClassExplanation(
         fits=found.fits,
         nodes=tables.ledger.count,
         names=tuple(names[row] for row in fitting),
@@ -182,22 +190,22 @@ def told(
     )
 
 
-def _by_node(pod: Pod, found: Explained, tables: Tables) -> Iterator[Alike]:
+def _by_node(pod: Pod, found: PodExplanation, tables: ClassTables) -> Iterator[RowsVerdict]:
     """Yield the verdict of every node by itself, with its own numbers, in the order of the input."""
     refusals = {row: each.refusal for each in found.verdicts for row in each.rows}
     for row in sorted(refusals):
         refusal = refusals[row]
         if refusal is None:
-            yield Alike(rows=(row,), refusal=None)
+            yield RowsVerdict(rows=(row,), refusal=None)
         else:
-            own = sentence(
+            own = describe_rejection(
                 pod, found.pod_class, refusal, [row], tables=tables, residents=found.residents
             )
-            yield Alike(rows=(row,), refusal=refusal, sentence=own)
+            yield RowsVerdict(rows=(row,), refusal=refusal, sentence=own)
 
 
 def _verdict(
-    alike: Alike, pod_class: PodClass, tables: Tables, *, has_devices: bool
+    alike: RowsVerdict, pod_class: PodClass, tables: ClassTables, *, has_devices: bool
 ) -> NodesVerdict:
     names, rows, refusal = tables.ledger.names, alike.rows, alike.refusal
     return NodesVerdict(
@@ -210,14 +218,16 @@ def _verdict(
     )
 
 
-def _devices(rows: Sequence[int], pod_class: PodClass, tables: Tables) -> Iterator[NodeDevices]:
+def _devices(
+    rows: Sequence[int], pod_class: PodClass, tables: ClassTables
+) -> Iterator[NodeDevices]:
     for row in rows:
         found = tuple(map(_device, devices_on(tables, pod_class, row)))
         if found:
             yield NodeDevices(node=tables.ledger.names[row], devices=found)
 
 
-def _device(verdict: DeviceVerdict) -> DeviceReport:
+def _device(verdict: DeviceResult) -> DeviceReport:
     device, use = verdict.device, verdict.use
     return DeviceReport(
         family=verdict.family,
@@ -233,7 +243,7 @@ def _device(verdict: DeviceVerdict) -> DeviceReport:
     )
 
 
-def _change(change: Change) -> ChangeReport:
+def _change(change: SuggestedChange) -> ChangeReport:
     return ChangeReport(
         kind=change.kind,
         text=change.text,

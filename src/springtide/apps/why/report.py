@@ -10,7 +10,8 @@ from typing import Literal
 
 import msgspec
 
-from springtide.apps.planner.shared_report import (
+from springtide.engine.explain import ChangeKind
+from springtide.state.report import (
     ExtenderReport,
     GangPlaces,
     GroupVerdict,
@@ -18,7 +19,6 @@ from springtide.apps.planner.shared_report import (
     NotEvaluated,
     ProblemReport,
 )
-from springtide.engine.explain import ChangeKind
 
 
 class State(StrEnum):

@@ -16,26 +16,26 @@ from springtide.base.selectors.nodes import (
     NodeSelectorRequirement,
     NodeSelectorTerm,
     any_term_matches,
-    node_selector_fault,
-    term_faults,
+    node_selector_error,
+    term_errors,
     term_matches,
 )
+from springtide.base.selectors.parser import parse_selector
 from springtide.base.selectors.requirement import (
     EVERYTHING,
     NOTHING,
-    MalformedSelector,
+    MalformedSelectorError,
     Operator,
     Requirement,
     Selector,
 )
-from springtide.base.selectors.text import parse_selector
 
 __all__ = [
     "EVERYTHING",
     "NOTHING",
     "LabelSelector",
     "LabelSelectorRequirement",
-    "MalformedSelector",
+    "MalformedSelectorError",
     "NodeSelectorRequirement",
     "NodeSelectorTerm",
     "Operator",
@@ -45,8 +45,8 @@ __all__ = [
     "compile_selector",
     "format_label_selector",
     "label_selector",
-    "node_selector_fault",
+    "node_selector_error",
     "parse_selector",
-    "term_faults",
+    "term_errors",
     "term_matches",
 ]

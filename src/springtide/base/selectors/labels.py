@@ -10,15 +10,15 @@ from typing import Final
 
 from msgspec import Struct
 
-from springtide.base.selectors import faults
+from springtide.base.selectors import field_errors
 from springtide.base.selectors.requirement import (
     NOTHING,
-    MalformedSelector,
+    MalformedSelectorError,
     Operator,
     Requirement,
     Selector,
-    ordered,
-    requirement_faults,
+    requirement_errors,
+    sorted_selector,
 )
 
 SELECTOR_CACHE_ENTRIES: Final = 4096
@@ -65,31 +65,31 @@ def compile_selector(selector: LabelSelector | None) -> Selector:
         Requirement(key=key, operator=Operator.EQUALS, values=(value,))
         for key, value in selector.match_labels
     ]
-    requirements = [_checked(each) for each in from_labels]
-    requirements += [_checked(_requirement(each)) for each in selector.match_expressions]
-    return ordered(requirements)
+    requirements = [_validate(each) for each in from_labels]
+    requirements += [_validate(_requirement(each)) for each in selector.match_expressions]
+    return sorted_selector(requirements)
 
 
 def format_label_selector(selector: LabelSelector | None) -> str:
     """Return the selector as kubectl shows it: `<none>` without conditions, `<error>` if malformed."""
     try:
         return str(compile_selector(selector)) or "<none>"
-    except MalformedSelector:
+    except MalformedSelectorError:
         return "<error>"
 
 
 def _requirement(expression: LabelSelectorRequirement) -> Requirement:
     operator = _OPERATORS.get(expression.operator)
     if operator is None:
-        raise MalformedSelector(
-            f"{faults.quoted(expression.operator)} is not a valid label selector operator"
+        raise MalformedSelectorError(
+            f"{field_errors.go_quote(expression.operator)} is not a valid label selector operator"
         )
     return Requirement(key=expression.key, operator=operator, values=expression.values)
 
 
-def _checked(requirement: Requirement) -> Requirement:
+def _validate(requirement: Requirement) -> Requirement:
     # The API copies the values first, and an empty copy prints as null.
-    found = requirement_faults(requirement, empty_list="null")
+    found = requirement_errors(requirement, empty_list="null")
     if found:
-        raise MalformedSelector(faults.joined(found))
+        raise MalformedSelectorError(field_errors.join_errors(found))
     return requirement

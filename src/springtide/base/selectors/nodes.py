@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from springtide.base.selectors import faults
-from springtide.base.selectors.requirement import Operator, Requirement, requirement_faults
+from springtide.base.selectors import field_errors
+from springtide.base.selectors.requirement import Operator, Requirement, requirement_errors
 
 TERM_CACHE_ENTRIES: Final = 4096
 NAME_FIELD: Final = "metadata.name"
@@ -52,7 +52,7 @@ def any_term_matches(
 
 def term_matches(term: NodeSelectorTerm, labels: Mapping[str, str], *, name: str) -> bool:
     """Say whether the node meets this term; a malformed or empty term is never met."""
-    requirements = _compiled(term)
+    requirements = _compile(term)
     if requirements is None:
         return False
     if not all(each.matches(labels) for each in requirements):
@@ -61,36 +61,36 @@ def term_matches(term: NodeSelectorTerm, labels: Mapping[str, str], *, name: str
     return not name or all(_field_matches(each, name=name) for each in term.fields)
 
 
-def node_selector_fault(terms: Sequence[NodeSelectorTerm]) -> str | None:
+def node_selector_error(terms: Sequence[NodeSelectorTerm]) -> str | None:
     """Return everything that is wrong with the terms as one text, None if all are well formed."""
     found = [
         fault
         for index, term in enumerate(terms)
-        for fault in term_faults(term, path=f"nodeSelectorTerms[{index}]")
+        for fault in term_errors(term, path=f"nodeSelectorTerms[{index}]")
     ]
-    return faults.joined(found) if found else None
+    return field_errors.join_errors(found) if found else None
 
 
-def term_faults(term: NodeSelectorTerm, *, path: str) -> tuple[str, ...]:
+def term_errors(term: NodeSelectorTerm, *, path: str) -> tuple[str, ...]:
     """Return what is wrong with a term that stands at this path."""
     return (
         *(
             fault
             for index, each in enumerate(term.expressions)
-            for fault in _expression_faults(each, path=f"{path}.matchExpressions[{index}].")
+            for fault in _expression_errors(each, path=f"{path}.matchExpressions[{index}].")
         ),
         *(
             fault
             for index, each in enumerate(term.fields)
-            for fault in _field_faults(each, path=f"{path}.matchFields[{index}].")
+            for fault in _field_errors(each, path=f"{path}.matchFields[{index}].")
         ),
     )
 
 
 @lru_cache(maxsize=TERM_CACHE_ENTRIES)
-def _compiled(term: NodeSelectorTerm) -> tuple[Requirement, ...] | None:
+def _compile(term: NodeSelectorTerm) -> tuple[Requirement, ...] | None:
     """Return the label requirements of a term, None if nothing can ever meet it."""
-    if not (term.expressions or term.fields) or term_faults(term, path=""):
+    if not (term.expressions or term.fields) or term_errors(term, path=""):
         return None
     return tuple(_requirement(each, _OPERATORS[each.operator]) for each in term.expressions)
 
@@ -105,16 +105,16 @@ def _field_matches(each: NodeSelectorRequirement, *, name: str) -> bool:
     return (actual == each.values[0]) == (each.operator == "In")
 
 
-def _expression_faults(each: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
+def _expression_errors(each: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
     operator = _OPERATORS.get(each.operator)
     if operator is None:
-        return (faults.unsupported(f"{path}operator", each.operator, tuple(_OPERATORS)),)
-    return requirement_faults(_requirement(each, operator), path=path)
+        return (field_errors.unsupported(f"{path}operator", each.operator, tuple(_OPERATORS)),)
+    return requirement_errors(_requirement(each, operator), path=path)
 
 
-def _field_faults(each: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
+def _field_errors(each: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
     if each.operator not in _FIELD_OPERATORS:
-        return (faults.unsupported(f"{path}operator", each.operator, _FIELD_OPERATORS),)
+        return (field_errors.unsupported(f"{path}operator", each.operator, _FIELD_OPERATORS),)
     if len(each.values) != 1:
-        return (faults.invalid_list(f"{path}values", each.values, "must have one element"),)
+        return (field_errors.invalid_list(f"{path}values", each.values, "must have one element"),)
     return ()

@@ -14,10 +14,10 @@ from msgspec import Struct
 
 from springtide.base import labels
 from springtide.base.errors import SpringtideError
-from springtide.base.selectors import faults
+from springtide.base.selectors import field_errors
 
 
-class MalformedSelector(SpringtideError):
+class MalformedSelectorError(SpringtideError):
     """A selector breaks a rule; `reason` keeps the words that Kubernetes uses."""
 
     def __init__(self, reason: str) -> None:
@@ -81,7 +81,7 @@ class Requirement(Struct, frozen=True, kw_only=True):
                 assert_never(self.operator)
 
     def _compares(self, value: str) -> bool:
-        actual, bound = int64(value), int64(self.values[0])
+        actual, bound = parse_int64(value), parse_int64(self.values[0])
         if actual is None or bound is None:
             return False
         return actual > bound if self.operator is Operator.GREATER_THAN else actual < bound
@@ -110,12 +110,12 @@ EVERYTHING: Final = Selector()
 NOTHING: Final = Selector(is_nothing=True)
 
 
-def ordered(requirements: list[Requirement]) -> Selector:
+def sorted_selector(requirements: list[Requirement]) -> Selector:
     """Return the selector of these requirements in its canonical order, by key."""
     return Selector(requirements=tuple(sorted(requirements, key=lambda each: each.key)))
 
 
-def requirement_faults(
+def requirement_errors(
     requirement: Requirement, *, path: str = "", empty_list: str = "[]"
 ) -> tuple[str, ...]:
     """Return what the API finds wrong with a requirement.
@@ -123,22 +123,22 @@ def requirement_faults(
     `path` is where it stands, with its dot; `empty_list` is how a missing list of values prints.
     """
     return (
-        *key_faults(requirement.key, path=f"{path}key"),
-        *_values_faults(requirement, path=f"{path}values", empty_list=empty_list),
-        *_label_value_faults(requirement, path=f"{path}values"),
+        *key_errors(requirement.key, path=f"{path}key"),
+        *_values_errors(requirement, path=f"{path}values", empty_list=empty_list),
+        *_value_syntax_errors(requirement, path=f"{path}values"),
     )
 
 
-def key_faults(key: str, *, path: str) -> tuple[str, ...]:
+def key_errors(key: str, *, path: str) -> tuple[str, ...]:
     """Return the fault of a label key as a field fault."""
-    found = labels.key_faults(key)
-    return (faults.invalid(path, key, "; ".join(found)),) if found else ()
+    found = labels.label_key_errors(key)
+    return (field_errors.invalid(path, key, "; ".join(found)),) if found else ()
 
 
 _INTEGER: Final = re.compile(r"([+-]?)0*([0-9]{1,19})")
 
 
-def int64(text: str) -> int | None:
+def parse_int64(text: str) -> int | None:
     """Read a decimal 64-bit number; a plus sign and leading zeros are fine."""
     matched = _INTEGER.fullmatch(text)
     if matched is None:
@@ -147,7 +147,7 @@ def int64(text: str) -> int | None:
     return number if -(2**63) <= number < 2**63 else None
 
 
-def _values_faults(requirement: Requirement, *, path: str, empty_list: str) -> tuple[str, ...]:
+def _values_errors(requirement: Requirement, *, path: str, empty_list: str) -> tuple[str, ...]:
     values = requirement.values
     match requirement.operator:
         case Operator.IN | Operator.NOT_IN:
@@ -155,32 +155,32 @@ def _values_faults(requirement: Requirement, *, path: str, empty_list: str) -> t
             return () if values else (f"{path}: Invalid value: {empty_list}: {why}",)
         case Operator.EQUALS | Operator.DOUBLE_EQUALS | Operator.NOT_EQUALS:
             why = "exact-match compatibility requires one single value"
-            return () if len(values) == 1 else (faults.invalid_list(path, values, why),)
+            return () if len(values) == 1 else (field_errors.invalid_list(path, values, why),)
         case Operator.EXISTS | Operator.DOES_NOT_EXIST:
             why = "values set must be empty for exists and does not exist"
-            return (faults.invalid_list(path, values, why),) if values else ()
+            return (field_errors.invalid_list(path, values, why),) if values else ()
         case Operator.GREATER_THAN | Operator.LESS_THAN:
-            return _number_faults(values, path=path)
+            return _number_errors(values, path=path)
         case _:
             assert_never(requirement.operator)
 
 
-def _number_faults(values: tuple[str, ...], *, path: str) -> tuple[str, ...]:
+def _number_errors(values: tuple[str, ...], *, path: str) -> tuple[str, ...]:
     one = "for 'Gt', 'Lt' operators, exactly one value is required"
     integer = "for 'Gt', 'Lt' operators, the value must be an integer"
     return (
-        *(() if len(values) == 1 else (faults.invalid_list(path, values, one),)),
+        *(() if len(values) == 1 else (field_errors.invalid_list(path, values, one),)),
         *(
-            faults.invalid(f"{path}[{index}]", value, integer)
+            field_errors.invalid(f"{path}[{index}]", value, integer)
             for index, value in enumerate(values)
-            if int64(value) is None
+            if parse_int64(value) is None
         ),
     )
 
 
-def _label_value_faults(requirement: Requirement, *, path: str) -> tuple[str, ...]:
+def _value_syntax_errors(requirement: Requirement, *, path: str) -> tuple[str, ...]:
     return tuple(
-        faults.invalid(f"{path}[{index}][{requirement.key}]", value, "; ".join(found))
+        field_errors.invalid(f"{path}[{index}][{requirement.key}]", value, "; ".join(found))
         for index, value in enumerate(requirement.values)
-        if (found := labels.value_faults(value))
+        if (found := labels.label_value_errors(value))
     )

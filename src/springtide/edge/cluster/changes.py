@@ -8,7 +8,7 @@ from typing import Generic, TypeAlias, TypeVar
 
 import msgspec
 
-from springtide.edge.cluster.errors import ClusterFault
+from springtide.edge.cluster.errors import ClusterError
 
 T = TypeVar("T")
 
@@ -61,7 +61,7 @@ class Synced(msgspec.Struct, frozen=True):
 class Interrupted(msgspec.Struct, frozen=True):
     """Nothing is being heard, after so many failures in a row; it is tried again, for ever."""
 
-    fault: ClusterFault
+    fault: ClusterError
     failures: int
 
 
@@ -69,4 +69,6 @@ class Resumed(msgspec.Struct, frozen=True):
     """The server answers again; what was missed comes next."""
 
 
-Change: TypeAlias = Added[T] | Updated[T] | Deleted | Skipped | Synced | Interrupted | Resumed
+InformerEvent: TypeAlias = (
+    Added[T] | Updated[T] | Deleted | Skipped | Synced | Interrupted | Resumed
+)

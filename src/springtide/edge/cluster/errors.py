@@ -26,31 +26,31 @@ message names the object and says what to do.
 from springtide.base.errors import SpringtideError
 
 
-class ClusterFault(SpringtideError):
+class ClusterError(SpringtideError):
     """A cluster did not do what was asked of it; the message says what to do."""
 
 
-class Unusable(ClusterFault):
+class KubeconfigError(ClusterError):
     """There is no way to even try: the settings make no sense."""
 
 
-class Unreachable(ClusterFault):
+class ClusterUnreachableError(ClusterError):
     """No connection, or it broke, or the time was up."""
 
 
-class TimedOut(Unreachable):
+class ClusterTimeoutError(ClusterUnreachableError):
     """The answer did not come in time."""
 
 
-class Silent(TimedOut):
+class WatchStalledError(ClusterTimeoutError):
     """A watch that was accepted, from which nothing has come, not even a bookmark."""
 
 
-class Broken(Unreachable):
+class ConnectionLostError(ClusterUnreachableError):
     """A connection that stood was cut; what was on its way may be asked for once more."""
 
 
-class _Later(ClusterFault):
+class _RetryableError(ClusterError):
     """It may pass; `retry_after_s` is None where the server does not say when."""
 
     def __init__(self, message: str, retry_after_s: float | None = None) -> None:
@@ -58,49 +58,49 @@ class _Later(ClusterFault):
         self.retry_after_s = retry_after_s
 
 
-class Throttled(_Later):
+class ThrottledError(_RetryableError):
     """The server asks to come back later."""
 
 
-class BudgetSpent(Throttled):
+class EvictionBlockedError(ThrottledError):
     """The pod may not be disturbed as long as so few of its kind are healthy."""
 
 
-class Failing(_Later):
+class ApiServerError(_RetryableError):
     """The server could not do what it should."""
 
 
-class Denied(ClusterFault):
+class ForbiddenError(ClusterError):
     """Whoever asks may not have it."""
 
 
-class Unknown(Denied):
+class UnauthorizedError(ForbiddenError):
     """The server does not accept who we say we are."""
 
 
-class NotServed(ClusterFault):
+class NotServedError(ClusterError):
     """The server has no such resource."""
 
 
-class NotFound(ClusterFault):
+class NotFoundError(ClusterError):
     """The server has no such object."""
 
 
-class Conflict(ClusterFault):
+class ConflictError(ClusterError):
     """The object has changed, or is another one of the same name."""
 
 
-class AlreadyThere(Conflict):
+class AlreadyExistsError(ConflictError):
     """An object of that name exists."""
 
 
-class Gone(ClusterFault):
+class GoneError(ClusterError):
     """What a version or a continue token stands for is no longer there."""
 
 
-class Invalid(ClusterFault):
+class InvalidObjectError(ClusterError):
     """The server does not take what it was sent."""
 
 
-class Malformed(ClusterFault):
+class MalformedApiResponseError(ClusterError):
     """What came is not what an API server sends."""

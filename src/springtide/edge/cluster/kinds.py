@@ -5,9 +5,9 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
+from springtide.wire.k8s.api_resources import RESOURCES, SPRINGTIDE_GROUP, ApiResource
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.leases import decode_lease
-from springtide.wire.k8s.resources import OURS, RESOURCES, Resource
 
 T = TypeVar("T")
 
@@ -18,14 +18,14 @@ It keeps what it needs and nothing of the bytes: what it returns is what a proce
 """
 
 
-class Kind(msgspec.Struct, Generic[T], frozen=True):
+class TypedResource(msgspec.Struct, Generic[T], frozen=True):
     """A kind of object as the caller wants to see it."""
 
-    resource: Resource
+    resource: ApiResource
     decode: Decode[T]
 
 
-class Scope(msgspec.Struct, frozen=True, kw_only=True):
+class WatchScope(msgspec.Struct, frozen=True, kw_only=True):
     """Which objects of a kind: of one namespace or all, and those that selectors choose."""
 
     namespace: str = ""
@@ -33,17 +33,17 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     fields: str = ""
 
 
-EVERYWHERE: Final = Scope()
+ALL_OBJECTS: Final = WatchScope()
 
 
-class Target(msgspec.Struct, frozen=True, kw_only=True):
+class ObjectRef(msgspec.Struct, frozen=True, kw_only=True):
     """One object that something is to be done to.
 
     With `uid` nothing is done to another object of the same name, with `version` nothing to one that
     has changed since: both end in Conflict.
     """
 
-    resource: Resource
+    resource: ApiResource
     name: str
     namespace: str = ""
     uid: str = ""
@@ -59,30 +59,30 @@ def raw(data: msgspec.Raw) -> bytes:
     return bytes(data)
 
 
-def _listed(kind: str, group: str = "") -> Resource:
+def _find_resource(kind: str, group: str = "") -> ApiResource:
     return next(each for each in RESOURCES if (each.kind, each.group) == (kind, group))
 
 
-NODES: Final = _listed("Node")
-PODS: Final = _listed("Pod")
-PROFILES: Final = _listed("DeviceProfile", OURS)
-QUOTAS: Final = _listed("ResourceQuota")
-BUDGETS: Final = _listed("PodDisruptionBudget", "policy")
-LEASES: Final = Resource(kind="Lease", plural="leases", group="coordination.k8s.io")
-EVENTS: Final = Resource(kind="Event", plural="events")
-CONFIG_MAPS: Final = Resource(kind="ConfigMap", plural="configmaps")
-DEPLOYMENTS: Final = Resource(kind="Deployment", plural="deployments", group="apps")
-STATEFUL_SETS: Final = _listed("StatefulSet", "apps")
+NODES: Final = _find_resource("Node")
+PODS: Final = _find_resource("Pod")
+PROFILES: Final = _find_resource("DeviceProfile", SPRINGTIDE_GROUP)
+QUOTAS: Final = _find_resource("ResourceQuota")
+BUDGETS: Final = _find_resource("PodDisruptionBudget", "policy")
+LEASES: Final = ApiResource(kind="Lease", plural="leases", group="coordination.k8s.io")
+EVENTS: Final = ApiResource(kind="Event", plural="events")
+CONFIG_MAPS: Final = ApiResource(kind="ConfigMap", plural="configmaps")
+DEPLOYMENTS: Final = ApiResource(kind="Deployment", plural="deployments", group="apps")
+STATEFUL_SETS: Final = _find_resource("StatefulSet", "apps")
 
-LEASE: Final = Kind(LEASES, decode_lease)
-CONFIG_MAP: Final = Kind(CONFIG_MAPS, decode_config_map)
+LEASE: Final = TypedResource(LEASES, decode_lease)
+CONFIG_MAP: Final = TypedResource(CONFIG_MAPS, decode_config_map)
 
 
-def node(name: str, *, uid: str = "", version: str = "") -> Target:
+def node_ref(name: str, *, uid: str = "", version: str = "") -> ObjectRef:
     """Return a node to do something to."""
-    return Target(resource=NODES, name=name, uid=uid, version=version)
+    return ObjectRef(resource=NODES, name=name, uid=uid, version=version)
 
 
-def pod(namespace: str, name: str, *, uid: str = "", version: str = "") -> Target:
+def pod_ref(namespace: str, name: str, *, uid: str = "", version: str = "") -> ObjectRef:
     """Return a pod to do something to."""
-    return Target(resource=PODS, namespace=namespace, name=name, uid=uid, version=version)
+    return ObjectRef(resource=PODS, namespace=namespace, name=name, uid=uid, version=version)

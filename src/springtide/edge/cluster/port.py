@@ -10,21 +10,21 @@ from typing import Any, Final, Never, Protocol, TypeAlias, TypeVar
 import msgspec
 
 from springtide.base.taints import Taint
-from springtide.edge.cluster.changes import Change
-from springtide.edge.cluster.kinds import EVERYWHERE, Kind, Scope, Target
+from springtide.edge.cluster.changes import InformerEvent
+from springtide.edge.cluster.kinds import ALL_OBJECTS, ObjectRef, TypedResource, WatchScope
 from springtide.model.config_map import ConfigMap
+from springtide.model.event import KubeEvent
 from springtide.model.lease import Lease
 from springtide.model.node import Node
-from springtide.model.occurrence import Occurrence
-from springtide.model.scale import Scale
+from springtide.model.scale import WorkloadScale
 
 T = TypeVar("T")
 
-Deliver: TypeAlias = Callable[[Change[T]], Awaitable[None]]
+EventHandler: TypeAlias = Callable[[InformerEvent[T]], Awaitable[None]]
 """Takes one change; as long as it waits, nothing more is read from the server."""
 
 
-class Metadata(msgspec.Struct, frozen=True):
+class MetadataPatch(msgspec.Struct, frozen=True):
     """Annotations and labels to set; None removes one, and those not named stay."""
 
     annotations: Mapping[str, str | None] = {}
@@ -38,55 +38,55 @@ class Cluster(Protocol):
     """A cluster."""
 
     async def follow(
-        self, kind: Kind[T], deliver: Deliver[T], *, scope: Scope = EVERYWHERE
+        self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
         """Tell what there is and then what changes, until cancelled; faults are told, not raised."""
         ...
 
-    async def read(self, kind: Kind[T], name: str, *, namespace: str = "") -> T:
+    async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
         """Return one object as it is now, or raise MalformedObject where it cannot be decoded."""
         ...
 
-    async def patch(self, target: Target, change: Metadata) -> str:
+    async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
         """Set annotations and labels of an object, and return its new version."""
         ...
 
-    async def patch_status(self, target: Target, status: Mapping[str, Any]) -> str:
+    async def patch_status(self, target: ObjectRef, status: Mapping[str, Any]) -> str:
         """Merge fields into the status of an object that has one apart, and return its new version."""
         ...
 
-    async def taint(self, node: Target, taint: Taint) -> None:
+    async def taint(self, node: ObjectRef, taint: Taint) -> None:
         """Put a taint on a node beside its others, in the place of one with the same key and effect."""
         ...
 
-    async def untaint(self, node: Target, taint: Taint) -> None:
+    async def untaint(self, node: ObjectRef, taint: Taint) -> None:
         """Take this very taint off a node; nothing is done where it is not there.
 
         Both raise Conflict if the node changes meanwhile.
         """
         ...
 
-    async def bind(self, pod: Target, node: str) -> None:
+    async def bind(self, pod: ObjectRef, node: str) -> None:
         """Give a pod its node; Conflict if it has one."""
         ...
 
-    async def evict(self, pod: Target) -> None:
+    async def evict(self, pod: ObjectRef) -> None:
         """Ask for a pod to end, unless a disruption budget forbids it: BudgetSpent."""
         ...
 
-    async def create_node(self, node: Node) -> Target:
+    async def create_node(self, node: Node) -> ObjectRef:
         """Create a node and return which one it is; AlreadyThere if its name is taken."""
         ...
 
-    async def delete(self, target: Target, *, grace_s: int | None = None) -> None:
+    async def delete(self, target: ObjectRef, *, grace_s: int | None = None) -> None:
         """Delete an object; `grace_s` is the object's own where it is None."""
         ...
 
-    async def record(self, occurrence: Occurrence) -> None:
+    async def record(self, occurrence: KubeEvent) -> None:
         """Create an event for people to read; AlreadyThere if its name is taken."""
         ...
 
-    async def recount(self, occurrence: Occurrence) -> None:
+    async def recount(self, occurrence: KubeEvent) -> None:
         """Say of an event that exists how often it has happened by now, and when last."""
         ...
 
@@ -106,10 +106,10 @@ class Cluster(Protocol):
         """Create a ConfigMap and return it with its version; AlreadyThere if somebody was faster."""
         ...
 
-    async def patch_data(self, target: Target, data: Mapping[str, str | None]) -> ConfigMap:
+    async def patch_data(self, target: ObjectRef, data: Mapping[str, str | None]) -> ConfigMap:
         """Set texts of a ConfigMap, remove those that are None, leave the others, and return it as it is then."""
         ...
 
-    async def read_scale(self, target: Target) -> Scale:
+    async def read_scale(self, target: ObjectRef) -> WorkloadScale:
         """Return how many pods a workload wants and has."""
         ...

@@ -12,7 +12,7 @@ FileFault
 from springtide.base.errors import SpringtideError
 
 
-class FileFault(SpringtideError):
+class FileError(SpringtideError):
     """A file or standard input cannot be read; `name` is what the caller called it."""
 
     def __init__(self, name: str, message: str) -> None:
@@ -20,25 +20,25 @@ class FileFault(SpringtideError):
         self.name = name
 
 
-class Missing(FileFault):
+class FileMissingError(FileError):
     """There is no such file or folder."""
 
 
-class Denied(FileFault):
+class FilePermissionError(FileError):
     """The file may not be read."""
 
 
-class Unreadable(FileFault):
+class FileUnreadableError(FileError):
     """The file is there, but its content cannot be had."""
 
 
-class Empty(FileFault):
+class FileEmptyError(FileError):
     """There is nothing to read."""
 
 
-class TooLarge(FileFault):
+class FileTooLargeError(FileError):
     """The content exceeds what is read into memory."""
 
 
-class Unwritable(FileFault):
+class FileUnwritableError(FileError):
     """The file cannot be written."""

@@ -5,35 +5,35 @@ page, `calling` asks an application short questions. `opening` has the rules by 
 shows a token, `tls` says by which certificates the two know each other, `errors` lists what can go wrong.
 """
 
+from springtide.edge.http.batch_client import CONCURRENCY_MAX, BatchClient, HttpTarget
 from springtide.edge.http.bearer import bearer
-from springtide.edge.http.calling import Calling
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.http.errors import (
-    HttpFault,
-    Malformed,
-    Refused,
-    TimedOut,
-    TooLarge,
-    Unreachable,
-    Unusable,
+    HttpConfigError,
+    HttpError,
+    HttpStatusError,
+    HttpTimeoutError,
+    HttpUnreachableError,
+    MalformedHttpResponseError,
+    ResponseTooLargeError,
 )
-from springtide.edge.http.exchange import CONCURRENCY_MAX, Exchange, Server
-from springtide.edge.http.looking import Looked, look
+from springtide.edge.http.simple_get import GetResponse, http_get
 from springtide.edge.http.tls import client_context
 
 __all__ = [
     "CONCURRENCY_MAX",
-    "Calling",
-    "Exchange",
-    "HttpFault",
-    "Looked",
-    "Malformed",
-    "Refused",
-    "Server",
-    "TimedOut",
-    "TooLarge",
-    "Unreachable",
-    "Unusable",
+    "BatchClient",
+    "CallbackClient",
+    "GetResponse",
+    "HttpConfigError",
+    "HttpError",
+    "HttpStatusError",
+    "HttpTarget",
+    "HttpTimeoutError",
+    "HttpUnreachableError",
+    "MalformedHttpResponseError",
+    "ResponseTooLargeError",
     "bearer",
     "client_context",
-    "look",
+    "http_get",
 ]

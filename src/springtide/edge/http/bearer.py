@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from springtide.edge.http.errors import Unusable
+from springtide.edge.http.errors import HttpConfigError
 
 TOKEN_BYTES_MAX: Final = 64 << 10
 
@@ -18,5 +18,5 @@ def bearer(path: str) -> Mapping[str, str]:
             token = file.read(TOKEN_BYTES_MAX).decode("ascii").strip()
     except (OSError, UnicodeDecodeError) as fault:
         why = f"The token in {path} cannot be read: {fault}. Mount it, or correct tokenFile."
-        raise Unusable("", why) from fault
+        raise HttpConfigError("", why) from fault
     return {"Authorization": f"Bearer {token}"}

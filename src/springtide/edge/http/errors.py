@@ -12,25 +12,25 @@ HttpFault
 from springtide.base.errors import SpringtideError
 
 
-class HttpFault(SpringtideError):
+class HttpError(SpringtideError):
     """A call was not answered as it should be."""
 
 
-class Unreachable(HttpFault):
+class HttpUnreachableError(HttpError):
     """The server could not be spoken to; the message keeps the words of the layer below."""
 
     def __init__(self, url: str, why: str, *, verb: str = "Post") -> None:
         super().__init__(f'{verb} "{url}": {why}')
 
 
-class TimedOut(HttpFault):
+class HttpTimeoutError(HttpError):
     """The whole answer had not come when the time was up."""
 
     def __init__(self, url: str, timeout_s: float) -> None:
         super().__init__(f'Post "{url}": no answer within {timeout_s:g} s')
 
 
-class Refused(HttpFault):
+class HttpStatusError(HttpError):
     """The server answered with a status other than 200."""
 
     def __init__(self, url: str, status: int, *, verb: str = "Post") -> None:
@@ -38,21 +38,21 @@ class Refused(HttpFault):
         self.status = status
 
 
-class TooLarge(HttpFault):
+class ResponseTooLargeError(HttpError):
     """The answer is larger than what is read into memory."""
 
     def __init__(self, url: str, limit_mib: int, *, verb: str = "Post") -> None:
         super().__init__(f'{verb} "{url}": the answer is larger than {limit_mib} MiB')
 
 
-class Malformed(HttpFault):
+class MalformedHttpResponseError(HttpError):
     """What was answered is something else than what was asked for."""
 
     def __init__(self, url: str, why: str, *, verb: str = "Get") -> None:
         super().__init__(f'{verb} "{url}": {why}')
 
 
-class Unusable(HttpFault):
+class HttpConfigError(HttpError):
     """A setting cannot work; `field` is its name, if it is one of the configuration."""
 
     def __init__(self, field: str, why: str) -> None:

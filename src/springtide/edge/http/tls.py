@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from springtide.edge.http.errors import Unusable
-from springtide.model.scheduler import ExtenderTLSConfig
+from springtide.edge.http.errors import HttpConfigError
+from springtide.model.scheduler_config import ExtenderTLSConfig
 
 INSECURE_WITH_CA: Final = (
     "specifying a root certificates file with the insecure flag is not allowed"
@@ -24,9 +24,9 @@ def client_context(settings: ExtenderTLSConfig) -> ssl.SSLContext:
     """Return how a client checks servers and shows itself, or raise Unusable."""
     has_ca = bool(settings.ca_data or settings.ca_file)
     if settings.insecure and has_ca:
-        raise Unusable("insecure", INSECURE_WITH_CA)
+        raise HttpConfigError("insecure", INSECURE_WITH_CA)
     if settings.server_name.startswith("."):
-        raise Unusable("serverName", "a name cannot start with a dot; give a host name.")
+        raise HttpConfigError("serverName", "a name cannot start with a dot; give a host name.")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.hostname_checks_common_name = False
@@ -36,24 +36,24 @@ def client_context(settings: ExtenderTLSConfig) -> ssl.SSLContext:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     elif has_ca:
-        _trust(context, settings)
+        _load_ca(context, settings)
     else:
         context.load_default_certs()
-    _show(context, settings)
+    _load_client_cert(context, settings)
     return context
 
 
-def _trust(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
+def _load_ca(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
     field = "caData" if settings.ca_data else "caFile"
     data = settings.ca_data or _content(field, settings.ca_file)
     try:
         context.load_verify_locations(cadata=data.decode("ascii"))
     except (ssl.SSLError, UnicodeDecodeError) as fault:
         why = "there is no certificate in it that can be read; give PEM certificates."
-        raise Unusable(field, why) from fault
+        raise HttpConfigError(field, why) from fault
 
 
-def _show(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
+def _load_client_cert(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
     """Let the client show its certificate, if both that and its key are given."""
     has_certificate = bool(settings.cert_data or settings.cert_file)
     if not has_certificate or not (settings.key_data or settings.key_file):
@@ -67,7 +67,7 @@ def _show(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
             context.load_cert_chain(path, password=b"")
         except (ssl.SSLError, ValueError) as fault:
             why = f"with {key_field} it is no pair of PEM certificate and key; give both anew."
-            raise Unusable(cert_field, why) from fault
+            raise HttpConfigError(cert_field, why) from fault
 
 
 @contextmanager
@@ -88,4 +88,4 @@ def _content(field: str, path: str) -> bytes:
             f"{path} cannot be read: {fault.strerror or fault}. Copy the file to this machine, or "
             "give its content in the configuration instead."
         )
-        raise Unusable(field, why) from fault
+        raise HttpConfigError(field, why) from fault

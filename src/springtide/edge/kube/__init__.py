@@ -8,49 +8,54 @@ second: only what talks to a cluster does.
 """
 
 from springtide.edge.cluster.errors import (
-    ClusterFault,
-    Denied,
-    Failing,
-    Gone,
-    Malformed,
-    NotServed,
-    Throttled,
-    Unreachable,
-    Unusable,
+    ApiServerError,
+    ClusterError,
+    ClusterUnreachableError,
+    ForbiddenError,
+    GoneError,
+    KubeconfigError,
+    MalformedApiResponseError,
+    NotServedError,
+    ThrottledError,
 )
-from springtide.edge.kube.asking import Patience
 from springtide.edge.kube.cluster import KubeCluster
-from springtide.edge.kube.connection import REQUEST_TIMEOUT_S, Access, Connection, connect
-from springtide.edge.kube.informer import Waiting
-from springtide.edge.kube.looking import Follower, TokenReviews
-from springtide.edge.kube.reading import Harvest, harvest
-from springtide.edge.kube.services import Page, looked_at
-from springtide.edge.kube.transport import Answer
+from springtide.edge.kube.connection import (
+    REQUEST_TIMEOUT_S,
+    ConnectionOptions,
+    KubeConnection,
+    connect,
+)
+from springtide.edge.kube.dump import ClusterDump, dump_cluster
+from springtide.edge.kube.informer import InformerTiming
+from springtide.edge.kube.read_only import ReadOnlyWatcher, TokenReviews
+from springtide.edge.kube.retry import ApiBackoff
+from springtide.edge.kube.service_proxy import ServiceProxyRequest, get_via_proxy
+from springtide.edge.kube.transport import ApiResponse
 from springtide.edge.kube.watchdog import LeaseWatchdog
 
 __all__ = [
     "REQUEST_TIMEOUT_S",
-    "Access",
-    "Answer",
-    "ClusterFault",
-    "Connection",
-    "Denied",
-    "Failing",
-    "Follower",
-    "Gone",
-    "Harvest",
+    "ApiBackoff",
+    "ApiResponse",
+    "ApiServerError",
+    "ClusterDump",
+    "ClusterError",
+    "ClusterUnreachableError",
+    "ConnectionOptions",
+    "ForbiddenError",
+    "GoneError",
+    "InformerTiming",
     "KubeCluster",
+    "KubeConnection",
+    "KubeconfigError",
     "LeaseWatchdog",
-    "Malformed",
-    "NotServed",
-    "Page",
-    "Patience",
-    "Throttled",
+    "MalformedApiResponseError",
+    "NotServedError",
+    "ReadOnlyWatcher",
+    "ServiceProxyRequest",
+    "ThrottledError",
     "TokenReviews",
-    "Unreachable",
-    "Unusable",
-    "Waiting",
     "connect",
-    "harvest",
-    "looked_at",
+    "dump_cluster",
+    "get_via_proxy",
 ]

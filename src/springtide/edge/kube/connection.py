@@ -22,18 +22,24 @@ from kubernetes.aio import client, config
 from kubernetes.aio.config.kube_config import KubeConfigLoader
 
 from springtide import __version__
-from springtide.edge.cluster.errors import Broken, Malformed, TimedOut, Unreachable, Unusable
+from springtide.edge.cluster.errors import (
+    ClusterTimeoutError,
+    ClusterUnreachableError,
+    ConnectionLostError,
+    KubeconfigError,
+    MalformedApiResponseError,
+)
 from springtide.edge.kube.exec_plugin import ExecPluginError, fetch_credentials
-from springtide.edge.kube.kubeconfig import Kubeconfig, chosen
+from springtide.edge.kube.kubeconfig import Kubeconfig, load_kubeconfig
 from springtide.edge.kube.pool import new_pool
 from springtide.edge.kube.proxies import proxy_from_environment
-from springtide.edge.kube.transport import JSON, Answer, Query, Request
+from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
 
 RESPONSE_BYTES_MAX: Final = 1 << 30
 REQUEST_TIMEOUT_S: Final = 30.0
 NO_TIMEOUT_S: Final = 3600.0
 """How long a request may take of which somebody wants no limit."""
-GOODBYE_S: Final = 0.25
+TLS_SHUTDOWN_S: Final = 0.25
 """How long a connection that was given up may take to close, as the client's manual has it."""
 RENEWAL_S_MIN: Final = 10.0
 """No more often are credentials fetched anew."""
@@ -46,15 +52,15 @@ _STATIC_CREDENTIALS: Final = (
     "client-certificate",
     "client-certificate-data",
 )
-_UNKNOWN: Final = 401
+_UNAUTHORIZED: Final = 401
 # What the client raises for kubeconfigs that make no sense to it.
-_MISFITS: Final = (config.ConfigException, ValueError, TypeError, KeyError, OSError)
+_CONFIG_ERRORS: Final = (config.ConfigException, ValueError, TypeError, KeyError, OSError)
 
 Renew = Callable[[], Awaitable[bool]]
 """Fetches credentials anew and returns whether they are others, or raises Unusable."""
 
 
-class Access(msgspec.Struct, frozen=True, kw_only=True):
+class ConnectionOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Which cluster, and how long a request may take; 0 is no limit of ours."""
 
     kubeconfig: str = ""
@@ -62,7 +68,7 @@ class Access(msgspec.Struct, frozen=True, kw_only=True):
     timeout_s: float = REQUEST_TIMEOUT_S
 
 
-class Connection:
+class KubeConnection:
     """An open connection, to be closed by leaving its block."""
 
     def __init__(
@@ -92,60 +98,60 @@ class Connection:
         await self._api.close()
         if self._is_torn:
             # The client does not wait until TLS has said goodbye on connections that it gave up.
-            await asyncio.sleep(GOODBYE_S)
+            await asyncio.sleep(TLS_SHUTDOWN_S)
 
     @property
     def server(self) -> str:
         """Return the address."""
         return str(self._api.configuration.host)
 
-    def separate(self) -> "Connection":
+    def separate(self) -> "KubeConnection":
         """Return a client with the same credentials that shares no TCP connection with this one."""
-        return Connection(self.name, copy(self._api), timeout_s=self._timeout_s)
+        return KubeConnection(self.name, copy(self._api), timeout_s=self._timeout_s)
 
     async def reconnect(self) -> None:
         """Drop every TCP connection. Open streams and requests fail, and watches then resume."""
         old, self._api.rest_client = self._api.rest_client, new_pool(self._api.configuration)
         for response in self._streams:
-            _cut(response)
+            _abort(response)
         await old.close()
 
-    async def get(self, path: str, query: Query) -> Answer:
+    async def get(self, path: str, query: Query) -> ApiResponse:
         """Return what the server answers, or raise Unreachable, Malformed or Unusable."""
-        return await self.send(Request(method="GET", path=path, query=query))
+        return await self.send(ApiRequest(method="GET", path=path, query=query))
 
-    async def send(self, request: Request) -> Answer:
+    async def send(self, request: ApiRequest) -> ApiResponse:
         """Return what the server answers, or raise Unreachable, Malformed or Unusable."""
         with self._translated(), self._tearing():
             async with asyncio.timeout(self._timeout_s):
                 response = await self._opened(request)
                 body = await self._body(response)
         retry_after = response.headers.get("Retry-After", "")
-        return Answer(status=response.status, body=body, retry_after=retry_after)
+        return ApiResponse(status=response.status, body=body, retry_after=retry_after)
 
     @asynccontextmanager
-    async def stream(self, path: str, query: Query) -> AsyncIterator["Chunks"]:
+    async def stream(self, path: str, query: Query) -> AsyncIterator["ResponseStream"]:
         """Open an answer that goes on, or raise as `send` does."""
         with self._translated(), self._tearing():
             async with asyncio.timeout(self._timeout_s):
-                response = await self._opened(Request(method="GET", path=path, query=query))
+                response = await self._opened(ApiRequest(method="GET", path=path, query=query))
         self._streams.add(response)
         try:
-            yield Chunks(response, self._translated)
+            yield ResponseStream(response, self._translated)
         finally:
             self._streams.discard(response)
             # What still comes is of no use, so the connection is not kept.
-            _cut(response)
+            _abort(response)
 
-    async def _opened(self, request: Request) -> aiohttp.ClientResponse:
+    async def _opened(self, request: ApiRequest) -> aiohttp.ClientResponse:
         begun_s = asyncio.get_running_loop().time()
         response = await self._response(request)
-        if response.status == _UNKNOWN and await self._is_renewed(begun_s):
+        if response.status == _UNAUTHORIZED and await self._is_renewed(begun_s):
             response.close()
             response = await self._response(request)
         return response
 
-    async def _response(self, request: Request) -> aiohttp.ClientResponse:
+    async def _response(self, request: ApiRequest) -> aiohttp.ClientResponse:
         method, url, headers, _, _ = await self._api.param_serialize(
             request.method,
             request.path,
@@ -189,7 +195,7 @@ class Connection:
         try:
             return b"".join([part async for part in self._parts(response)])
         except BaseException:
-            _cut(response)
+            _abort(response)
             raise
 
     async def _parts(self, response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
@@ -198,7 +204,9 @@ class Connection:
             size += len(part)
             if size > RESPONSE_BYTES_MAX:
                 limit = RESPONSE_BYTES_MAX >> 20
-                raise Malformed(f"{self.server} sent more than {limit} MiB for one page.")
+                raise MalformedApiResponseError(
+                    f"{self.server} sent more than {limit} MiB for one page."
+                )
             yield part
 
     @contextmanager
@@ -216,13 +224,13 @@ class Connection:
         try:
             yield
         except TimeoutError as fault:
-            raise TimedOut(self._late()) from fault
+            raise ClusterTimeoutError(self._late()) from fault
         except aiohttp.ClientConnectorError as fault:
-            raise Unreachable(self._apart(str(fault))) from fault
+            raise ClusterUnreachableError(self._apart(str(fault))) from fault
         except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError, OSError) as fault:
-            raise Broken(self._apart(f"the connection broke: {fault}")) from fault
+            raise ConnectionLostError(self._apart(f"the connection broke: {fault}")) from fault
         except (aiohttp.ClientError, ssl.SSLError) as fault:
-            raise Unreachable(self._apart(str(fault))) from fault
+            raise ClusterUnreachableError(self._apart(str(fault))) from fault
 
     def _late(self) -> str:
         return (
@@ -237,7 +245,7 @@ class Connection:
         )
 
 
-def _cut(response: aiohttp.ClientResponse) -> None:
+def _abort(response: aiohttp.ClientResponse) -> None:
     """Let go of a connection on which more is to come, without waiting for a farewell of TLS."""
     connection = response.connection
     if connection is not None and connection.transport is not None:
@@ -245,7 +253,7 @@ def _cut(response: aiohttp.ClientResponse) -> None:
     response.close()
 
 
-class Chunks:
+class ResponseStream:
     """The parts of an answer as they come."""
 
     def __init__(
@@ -272,14 +280,16 @@ class Chunks:
             return await self._response.content.readany()
 
 
-async def connect(access: Access, *, environ: Mapping[str, str] = os.environ) -> Connection:
+async def connect(
+    access: ConnectionOptions, *, environ: Mapping[str, str] = os.environ
+) -> KubeConnection:
     """Return a connection to the cluster that is meant, or raise Unusable."""
-    kubeconfig = chosen(access.kubeconfig, access.context, environ=environ)
+    kubeconfig = load_kubeconfig(access.kubeconfig, access.context, environ=environ)
     settings = client.Configuration()
     renew: Renew | None = None
     if kubeconfig is None:
         # Its token is read again every minute.
-        _load_pod(settings, access)
+        _load_in_cluster(settings, access)
         name = "in-cluster"
     else:
         await _load(settings, kubeconfig)
@@ -292,24 +302,26 @@ async def connect(access: Access, *, environ: Mapping[str, str] = os.environ) ->
         settings.proxy = settings.proxy or proxy_from_environment(settings.host, environ)
         _ = urlsplit(settings.proxy or "").port
     except ValueError as fault:
-        raise Unusable(
+        raise KubeconfigError(
             f"The server or proxy URL of {name} has an invalid host or port. Correct it."
         ) from fault
     try:
         api = client.ApiClient(configuration=settings)
     except (OSError, ValueError) as fault:
-        raise Unusable(
+        raise KubeconfigError(
             f"The certificates of {name} cannot be used: {fault}. Renew them."
         ) from fault
-    return Connection(name, api, timeout_s=access.timeout_s, renew=renew)
+    return KubeConnection(name, api, timeout_s=access.timeout_s, renew=renew)
 
 
-def _renewal(settings: client.Configuration, access: Access, environ: Mapping[str, str]) -> Renew:
+def _renewal(
+    settings: client.Configuration, access: ConnectionOptions, environ: Mapping[str, str]
+) -> Renew:
     """Return what reads the kubeconfig again and asks its plugin."""
 
     async def renew() -> bool:
         before = dict(settings.api_key)
-        again = chosen(access.kubeconfig, access.context, environ=environ)
+        again = load_kubeconfig(access.kubeconfig, access.context, environ=environ)
         if again is not None:
             await _load(settings, again)
         return before != settings.api_key
@@ -330,12 +342,12 @@ async def _load(settings: client.Configuration, kubeconfig: Kubeconfig) -> None:
                     raise
         resolved = {**document, "users": [{**entry, "user": user}]}
         await KubeConfigLoader(resolved, config_base_path="").load_and_set(settings)
-    except _MISFITS as fault:
-        raise Unusable(_unusable(kubeconfig, fault)) from fault
+    except _CONFIG_ERRORS as fault:
+        raise KubeconfigError(_unusable(kubeconfig, fault)) from fault
     if _SCHEME in settings.api_key:
         scheme, _, token = settings.api_key[_SCHEME].partition(" ")
         if not token.strip().isprintable():
-            raise Unusable(_unusable(kubeconfig, "its token contains control characters"))
+            raise KubeconfigError(_unusable(kubeconfig, "its token contains control characters"))
         settings.api_key[_SCHEME] = f"{scheme} {token.strip()}"
 
 
@@ -346,17 +358,17 @@ def _client_certificate(settings: client.Configuration) -> bytes:
     return b""
 
 
-def _load_pod(settings: client.Configuration, access: Access) -> None:
+def _load_in_cluster(settings: client.Configuration, access: ConnectionOptions) -> None:
     """Use the service account of the pod that we run in."""
     if access.context:
-        raise Unusable(
+        raise KubeconfigError(
             f'There is no kubeconfig that could have the context "{access.context}": '
             "name one with --kubeconfig or in KUBECONFIG."
         )
     try:
         config.load_incluster_config(client_configuration=settings)
     except config.ConfigException as fault:
-        raise Unusable(
+        raise KubeconfigError(
             "There is no kubeconfig, and this is no pod of a cluster: name a kubeconfig with "
             "--kubeconfig or in KUBECONFIG."
         ) from fault

@@ -10,10 +10,15 @@ from typing import Final
 
 import msgspec
 
-from springtide.edge.cluster.errors import Denied, Failing, NotServed, Unknown
-from springtide.edge.kube.asking import Patience, ask
-from springtide.edge.kube.transport import Get
-from springtide.wire.k8s.resources import Resource
+from springtide.edge.cluster.errors import (
+    ApiServerError,
+    ForbiddenError,
+    NotServedError,
+    UnauthorizedError,
+)
+from springtide.edge.kube.retry import ApiBackoff, get_with_retry
+from springtide.edge.kube.transport import ApiGet
+from springtide.wire.k8s.api_resources import ApiResource
 
 _VERSION: Final = re.compile(r"v([0-9]{1,4})(?:(alpha|beta)([0-9]{1,4}))?")
 
@@ -34,16 +39,16 @@ class _Listing(msgspec.Struct, frozen=True):
     resources: tuple[_Entry, ...] | None = None
 
 
-class Discovery:
+class ApiDiscovery:
     """Fetches each discovery document at most once."""
 
-    def __init__(self, get: Get, patience: Patience) -> None:
+    def __init__(self, get: ApiGet, patience: ApiBackoff) -> None:
         self._get = get
         self._patience = patience
         self._listings: dict[str, _Listing] = {}
         self._locks: dict[str, asyncio.Lock] = {}
 
-    async def versions(self, resource: Resource) -> tuple[str, ...]:
+    async def versions(self, resource: ApiResource) -> tuple[str, ...]:
         """Return the versions to try: none if it is not served, the known ones without discovery.
 
         Known versions are preferred. Versions older than all known ones have other schemas and are
@@ -69,11 +74,11 @@ class Discovery:
         async with self._locks.setdefault(path, asyncio.Lock()):
             if path not in self._listings:
                 try:
-                    body = await ask(self._get, path, (), patience=self._patience)
+                    body = await get_with_retry(self._get, path, (), patience=self._patience)
                     self._listings[path] = msgspec.json.decode(body, type=_Listing)
-                except Unknown:
+                except UnauthorizedError:
                     raise
-                except (Denied, Failing, NotServed, msgspec.DecodeError):
+                except (ForbiddenError, ApiServerError, NotServedError, msgspec.DecodeError):
                     self._listings[path] = _Listing()
             return self._listings[path]
 

@@ -24,22 +24,22 @@ from springtide.edge.cluster.changes import (
     Updated,
 )
 from springtide.edge.cluster.errors import (
-    Broken,
-    ClusterFault,
-    Failing,
-    Gone,
-    Malformed,
-    NotServed,
-    Silent,
-    Throttled,
+    ApiServerError,
+    ClusterError,
+    ConnectionLostError,
+    GoneError,
+    MalformedApiResponseError,
+    NotServedError,
+    ThrottledError,
+    WatchStalledError,
 )
-from springtide.edge.cluster.kinds import Kind, Scope
-from springtide.edge.cluster.port import Deliver
-from springtide.edge.kube.asking import Patience, Pause
-from springtide.edge.kube.known import Header, Known, News
-from springtide.edge.kube.listing import PAGE_OBJECTS, RESTARTS_MAX, Page, paged
-from springtide.edge.kube.transport import Answer, Query, Request, Transport
-from springtide.edge.kube.watching import Told, watched
+from springtide.edge.cluster.kinds import TypedResource, WatchScope
+from springtide.edge.cluster.port import EventHandler
+from springtide.edge.kube.pagination import PAGE_OBJECTS, RESTARTS_MAX, ListPage, iter_pages
+from springtide.edge.kube.retry import ApiBackoff, Sleep
+from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiTransport, Query
+from springtide.edge.kube.version_index import ObjectHeader, VersionDelta, VersionIndex
+from springtide.edge.kube.watch import WatchEvent, watch_events
 
 WATCH_S_MIN: Final = 65
 """The server is asked to end a watch after this time and up to as much again."""
@@ -53,28 +53,28 @@ _WATCH_S_SHORTEST: Final = 1.0
 T = TypeVar("T")
 
 
-class Waiting(msgspec.Struct, frozen=True, kw_only=True):
+class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
     """The time and chance that an informer waits by, and for how long it stands silence."""
 
     clock: Clock
     rng: Rng
-    pause: Pause = asyncio.sleep
+    pause: Sleep = asyncio.sleep
     silence_s_max: float = SILENCE_S_MAX
 
     @property
-    def patience(self) -> Patience:
+    def patience(self) -> ApiBackoff:
         """Return how to wait between tries."""
-        return Patience(rng=self.rng, pause=self.pause)
+        return ApiBackoff(rng=self.rng, pause=self.pause)
 
 
 class _Item(msgspec.Struct, frozen=True, gc=False):
-    metadata: Header
+    metadata: ObjectHeader
 
 
 _ITEM: Final = msgspec.json.Decoder(_Item)
 _ITEMS: Final = msgspec.json.Decoder(list[msgspec.Raw])
 # What decoders raise for one object; anything else is a bug.
-_UNREADABLE: Final = (SpringtideError, msgspec.MsgspecError, ValueError, RecursionError)
+_DECODE_ERRORS: Final = (SpringtideError, msgspec.MsgspecError, ValueError, RecursionError)
 
 
 class Informer(Generic[T]):
@@ -82,19 +82,19 @@ class Informer(Generic[T]):
 
     def __init__(
         self,
-        transport: Transport,
-        kind: Kind[T],
-        deliver: Deliver[T],
+        transport: ApiTransport,
+        kind: TypedResource[T],
+        deliver: EventHandler[T],
         *,
-        scope: Scope,
-        waiting: Waiting,
+        scope: WatchScope,
+        waiting: InformerTiming,
     ) -> None:
         self._transport = transport
         self._kind = kind
         self._deliver = deliver
         self._scope = scope
         self._waiting = waiting
-        self._known = Known()
+        self._known = VersionIndex()
         self._api_version = 0
         self._position = ""
         self._failures = 0
@@ -108,19 +108,22 @@ class Informer(Generic[T]):
                 if not self._position:
                     await self._list_whole()
                 await self._watch()
-            except NotServed as fault:
+            except NotServedError as fault:
                 self._position = ""
                 self._api_version = (self._api_version + 1) % len(self._kind.resource.versions)
                 await self._failed(fault)
-            except ClusterFault as fault:
+            except ClusterError as fault:
                 if self._is_to_be_listed(fault):
                     self._position = ""
                 await self._failed(fault)
 
-    def _is_to_be_listed(self, fault: ClusterFault) -> bool:
+    def _is_to_be_listed(self, fault: ClusterError) -> bool:
         """Return whether a watch has no hope to go on; a server that is away will know where."""
-        is_hopeless = isinstance(fault, Failing | Silent) and self._failures >= WATCH_FAILURES_MAX
-        return is_hopeless or isinstance(fault, Gone | Malformed)
+        is_hopeless = (
+            isinstance(fault, ApiServerError | WatchStalledError)
+            and self._failures >= WATCH_FAILURES_MAX
+        )
+        return is_hopeless or isinstance(fault, GoneError | MalformedApiResponseError)
 
     # ---- lists
 
@@ -128,14 +131,14 @@ class Informer(Generic[T]):
         for _ in range(1 + RESTARTS_MAX):
             try:
                 return await self._list(page_objects=PAGE_OBJECTS)
-            except Gone:
+            except GoneError:
                 continue
         return await self._list(page_objects=0)
 
     async def _list(self, *, page_objects: int) -> None:
         listed: set[str] = set()
         version = ""
-        listing = paged(
+        listing = iter_pages(
             self._get,
             self._path,
             self._query,
@@ -152,7 +155,7 @@ class Informer(Generic[T]):
         self._position = version
         await self._deliver(Synced(version))
 
-    async def _take_page(self, page: Page, listed: set[str]) -> None:
+    async def _take_page(self, page: ListPage, listed: set[str]) -> None:
         for item in self._items(page):
             header = await self._header(item)
             if header is not None:
@@ -160,15 +163,15 @@ class Informer(Generic[T]):
                 listed.add(key)
                 await self._take(item, header, key)
 
-    def _items(self, page: Page) -> list[msgspec.Raw]:
+    def _items(self, page: ListPage) -> list[msgspec.Raw]:
         try:
             # A server without objects of a kind may say null.
             return [] if bytes(page.items) == b"null" else _ITEMS.decode(page.items)
         except msgspec.DecodeError as fault:
             raise self._malformed(str(fault)) from fault
 
-    async def _get(self, path: str, query: Query) -> Answer:
-        return await self._transport.send(Request(method="GET", path=path, query=query))
+    async def _get(self, path: str, query: Query) -> ApiResponse:
+        return await self._transport.send(ApiRequest(method="GET", path=path, query=query))
 
     # ---- watches
 
@@ -184,7 +187,7 @@ class Informer(Generic[T]):
             ("resourceVersion", self._position),
             ("timeoutSeconds", str(watch_s)),
         ]
-        told = watched(
+        told = watch_events(
             self._transport, self._path, query, silence_s_max=self._waiting.silence_s_max
         )
         async with aclosing(told):
@@ -194,7 +197,7 @@ class Informer(Generic[T]):
                     is_silent = False
                     await self._hear(one)
         if is_silent and clock.monotonic_s() - begun_s < _WATCH_S_SHORTEST:
-            raise Broken(
+            raise ConnectionLostError(
                 f"The API server ended the watch of {self._path} at once. Look at its health."
             )
         self._failures = 0
@@ -205,17 +208,17 @@ class Informer(Generic[T]):
 
     async def _check_position(self) -> None:
         """Raise Gone if the server is behind us: after a restore from backup, its watches are silent."""
-        listing = paged(
+        listing = iter_pages(
             self._get, self._path, self._query, patience=self._waiting.patience, page_objects=1
         )
         async with aclosing(listing):
             page, _ = await anext(listing)
         if _is_old("BOOKMARK", page.version, self._position):
-            raise Gone(
+            raise GoneError(
                 f"The resource version of {self._path} went back to {page.version}. Listing it again."
             )
 
-    async def _hear(self, told: Told) -> None:
+    async def _hear(self, told: WatchEvent) -> None:
         header = await self._header(told.object)
         if header is None or _is_old(told.type, header.resource_version, self._position):
             return
@@ -233,21 +236,21 @@ class Informer(Generic[T]):
 
     # ---- what is told
 
-    async def _take(self, item: msgspec.Raw, header: Header, key: str) -> None:
+    async def _take(self, item: msgspec.Raw, header: ObjectHeader, key: str) -> None:
         news = self._known.news(header, key)
-        if news is News.NOTHING:
+        if news is VersionDelta.NOTHING:
             return
-        if news is News.REPLACED:
+        if news is VersionDelta.REPLACED:
             await self._gone(key)
         try:
             record = self._kind.decode(item)
-        except _UNREADABLE as fault:
+        except _DECODE_ERRORS as fault:
             self._known.skip(header, key)
             version = header.resource_version
             await self._deliver(Skipped(key=key, version=version, why=str(fault)))
             return
         self._known.tell(header, key)
-        change = Updated if news is News.UPDATED else Added
+        change = Updated if news is VersionDelta.UPDATED else Added
         await self._deliver(
             change(key=key, uid=header.uid, version=header.resource_version, record=record)
         )
@@ -257,12 +260,14 @@ class Informer(Generic[T]):
         if uid is not None:
             await self._deliver(Deleted(key, uid))
 
-    async def _failed(self, fault: ClusterFault) -> None:
+    async def _failed(self, fault: ClusterError) -> None:
         """Tell of a failure, and wait."""
         self._failures += 1
         self._is_interrupted = True
         await self._deliver(Interrupted(fault, self._failures))
-        wanted_s = fault.retry_after_s if isinstance(fault, Throttled | Failing) else None
+        wanted_s = (
+            fault.retry_after_s if isinstance(fault, ThrottledError | ApiServerError) else None
+        )
         at_least_s = None if wanted_s is None else min(wanted_s, RETRY_AFTER_S_MAX)
         await self._waiting.patience.wait(self._failures - 1, at_least_s)
 
@@ -284,7 +289,7 @@ class Informer(Generic[T]):
         asked = [("labelSelector", labels), ("fieldSelector", self._scope.fields)]
         return [(name, value) for name, value in asked if value]
 
-    async def _header(self, item: msgspec.Raw) -> Header | None:
+    async def _header(self, item: msgspec.Raw) -> ObjectHeader | None:
         """Return what tells the object from others, or tell that nothing does."""
         try:
             return _ITEM.decode(item).metadata
@@ -292,8 +297,8 @@ class Informer(Generic[T]):
             await self._deliver(Skipped(key="", version="", why=str(fault)))
             return None
 
-    def _malformed(self, why: str) -> Malformed:
-        return Malformed(
+    def _malformed(self, why: str) -> MalformedApiResponseError:
+        return MalformedApiResponseError(
             f"What came for {self._path} is no object of the API ({why}). "
             "Check that the kubeconfig names an API server."
         )

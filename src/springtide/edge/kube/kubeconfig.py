@@ -12,10 +12,10 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.base.nearest import nearest
-from springtide.edge.cluster.errors import Unusable
+from springtide.base.suggestions import closest_match
+from springtide.edge.cluster.errors import KubeconfigError
 from springtide.wire import yaml
-from springtide.wire.errors import DocumentFault
+from springtide.wire.errors import DocumentError
 
 VARIABLE: Final = "KUBECONFIG"
 _HOME: Final = ".kube/config"
@@ -33,16 +33,16 @@ class Kubeconfig(msgspec.Struct, frozen=True, kw_only=True):
     document: Fields
 
 
-def chosen(path: str, context: str, *, environ: Mapping[str, str]) -> Kubeconfig | None:
+def load_kubeconfig(path: str, context: str, *, environ: Mapping[str, str]) -> Kubeconfig | None:
     """Return the context to use, None if there is no kubeconfig at all, or raise Unusable."""
-    files = [_read(Path(path))] if path else [_read(each) for each in _found(environ)]
+    files = [_read(Path(path))] if path else [_read(each) for each in _default_paths(environ)]
     if not files:
         return None
-    merged = _merged(files)
-    return _selected(merged, context)
+    merged = _merge(files)
+    return _select_context(merged, context)
 
 
-def _found(environ: Mapping[str, str]) -> list[Path]:
+def _default_paths(environ: Mapping[str, str]) -> list[Path]:
     listed = environ.get(VARIABLE, "")
     if listed:
         return [
@@ -54,15 +54,17 @@ def _found(environ: Mapping[str, str]) -> list[Path]:
 
 def _read(path: Path) -> Fields:
     try:
-        documents = yaml.documents(path.read_bytes(), str(path))
+        documents = yaml.load_documents(path.read_bytes(), str(path))
         value = next((each.value for each in documents if each.value is not None), {})
     except OSError as fault:
         why = fault.strerror or fault
-        raise Unusable(f"{path}: the kubeconfig cannot be read: {why}. Check the path.") from fault
-    except DocumentFault as fault:
-        raise Unusable(f"{fault} It should be a kubeconfig.") from fault
+        raise KubeconfigError(
+            f"{path}: the kubeconfig cannot be read: {why}. Check the path."
+        ) from fault
+    except DocumentError as fault:
+        raise KubeconfigError(f"{fault} It should be a kubeconfig.") from fault
     if not isinstance(value, dict):
-        raise Unusable(f"{path}: this is no kubeconfig; give one, as kubectl uses it.")
+        raise KubeconfigError(f"{path}: this is no kubeconfig; give one, as kubectl uses it.")
     return {
         "current-context": value.get("current-context") or "",
         **{section: _entries(value, section, path) for section in _SECTIONS},
@@ -76,12 +78,14 @@ def _entries(value: Fields, section: str, path: Path) -> dict[str, Fields]:
     for entry in listed if isinstance(listed, list) else []:
         body = entry.get(_SECTIONS[section]) if isinstance(entry, dict) else None
         if not isinstance(body, dict | None) or not isinstance(entry, dict):
-            raise Unusable(f"{path}: {section} has an entry that is no map; correct the file.")
-        entries.setdefault(str(entry.get("name")), _located(dict(body or {}), path.parent))
+            raise KubeconfigError(
+                f"{path}: {section} has an entry that is no map; correct the file."
+            )
+        entries.setdefault(str(entry.get("name")), _resolve_paths(dict(body or {}), path.parent))
     return entries
 
 
-def _located(body: Fields, folder: Path) -> Fields:
+def _resolve_paths(body: Fields, folder: Path) -> Fields:
     for key in _PATHS:
         if body.get(key):
             body[key] = str(folder.absolute() / str(body[key]))
@@ -91,7 +95,7 @@ def _located(body: Fields, folder: Path) -> Fields:
     return body
 
 
-def _merged(files: Sequence[Fields]) -> Fields:
+def _merge(files: Sequence[Fields]) -> Fields:
     merged: Fields = {section: {} for section in _SECTIONS}
     for file in reversed(files):
         for section in _SECTIONS:
@@ -100,23 +104,25 @@ def _merged(files: Sequence[Fields]) -> Fields:
     return {**merged, "current-context": next(current, "")}
 
 
-def _selected(merged: Fields, context: str) -> Kubeconfig:
+def _select_context(merged: Fields, context: str) -> Kubeconfig:
     name = context or str(merged["current-context"])
     if not name:
-        raise Unusable(f"No context is current: name one with --context.{_known(merged, '')}")
+        raise KubeconfigError(
+            f"No context is current: name one with --context.{_context_hint(merged, '')}"
+        )
     chosen_context = merged["contexts"].get(name)
     if chosen_context is None:
-        raise Unusable(f'No kubeconfig has a context "{name}".{_known(merged, name)}')
+        raise KubeconfigError(f'No kubeconfig has a context "{name}".{_context_hint(merged, name)}')
     cluster_name, user_name = str(chosen_context.get("cluster")), str(chosen_context.get("user"))
     cluster = merged["clusters"].get(cluster_name)
     if cluster is None or not isinstance(cluster.get("server"), str):
-        raise Unusable(
+        raise KubeconfigError(
             f'The context "{name}" is of the cluster "{cluster_name}", of which no kubeconfig says '
             "where its server is. Add it, or use another --context."
         )
     user = merged["users"].get(user_name, {})
     if any(key in user for key in ("as", "as-groups", "as-uid", "as-user-extra")):
-        raise Unusable(
+        raise KubeconfigError(
             f'The user "{user_name}" acts as somebody else (as), which is not supported here. '
             "Use a context with a user of its own."
         )
@@ -136,9 +142,9 @@ def _document(name: str, cluster: Fields, user: Fields) -> Fields:
     }
 
 
-def _known(merged: Fields, name: str) -> str:
+def _context_hint(merged: Fields, name: str) -> str:
     names = list(merged["contexts"])
-    close = nearest(name, names) if name else None
+    close = closest_match(name, names) if name else None
     if close is not None:
         return f" Did you mean {close}?"
     return f" There are: {', '.join(names)}." if names else " The file names no contexts."

@@ -8,7 +8,7 @@ import aiohttp
 from kubernetes.aio.client import Configuration
 from kubernetes.aio.client.rest import RESTClientObject
 
-from springtide.edge.cluster.errors import Unreachable, Unusable
+from springtide.edge.cluster.errors import ClusterUnreachableError, KubeconfigError
 
 _SOCKS_PORT: Final = 1080
 _KEEPALIVE: Final = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
@@ -19,14 +19,14 @@ def new_pool(settings: Configuration) -> RESTClientObject:
     """Return an empty pool that uses the current certificate files; or raise Unusable."""
     is_socks = (settings.proxy or "").startswith(("socks5://", "socks5h://"))
     if is_socks and settings.tls_server_name:
-        raise Unusable(
+        raise KubeconfigError(
             "tls-server-name is not supported with a SOCKS5 proxy. "
             "Put that name in the server URL of the kubeconfig, or use an HTTP proxy."
         )
     try:
         return _SocksPool(settings) if is_socks else _KeepalivePool(settings)
     except (OSError, ValueError) as error:
-        raise Unusable(
+        raise KubeconfigError(
             f"The certificates for {settings.host} cannot be used: {error}. Renew them."
         ) from error
 
@@ -80,7 +80,7 @@ class _SocksPool(RESTClientObject):
             socks.ProxyTimeoutError,
             EOFError,
         ) as error:
-            raise Unreachable(
+            raise ClusterUnreachableError(
                 f"The SOCKS5 proxy at {self._url.hostname} failed: {error}. "
                 "Check that it is running, and proxy-url in the kubeconfig or HTTPS_PROXY."
             ) from error

@@ -15,7 +15,7 @@ JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 
 
-class Answer(msgspec.Struct, frozen=True, kw_only=True):
+class ApiResponse(msgspec.Struct, frozen=True, kw_only=True):
     """What a server sent back."""
 
     status: int
@@ -23,7 +23,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     retry_after: str = ""
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class ApiRequest(msgspec.Struct, frozen=True, kw_only=True):
     """One request with its body, if it has one."""
 
     method: str
@@ -34,15 +34,15 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     headers: Mapping[str, str] = {}
 
 
-class Get(Protocol):
+class ApiGet(Protocol):
     """Asks one server; whoever calls looks at the status."""
 
-    async def __call__(self, path: str, query: Query) -> Answer:
+    async def __call__(self, path: str, query: Query) -> ApiResponse:
         """Return the answer, or raise Unreachable or Malformed."""
         ...
 
 
-class Stream(Protocol):
+class ApiStream(Protocol):
     """An answer that goes on."""
 
     @property
@@ -60,13 +60,13 @@ class Stream(Protocol):
         ...
 
 
-class Transport(Protocol):
+class ApiTransport(Protocol):
     """Moves bytes to and from one server."""
 
-    async def send(self, request: Request) -> Answer:
+    async def send(self, request: ApiRequest) -> ApiResponse:
         """Return the whole answer, or raise Unreachable, Malformed or Unusable."""
         ...
 
-    def stream(self, path: str, query: Query) -> AbstractAsyncContextManager[Stream]:
+    def stream(self, path: str, query: Query) -> AbstractAsyncContextManager[ApiStream]:
         """Open an answer that goes on, and close it at the end of the block."""
         ...

@@ -7,11 +7,11 @@ every few seconds, so a renewal that only a new connection can see shows that th
 import asyncio
 from typing import Final, Never
 
-from springtide.edge.cluster import ClusterFault
+from springtide.edge.cluster import ClusterError
+from springtide.edge.json_log import Log
 from springtide.edge.kube.cluster import KubeCluster
-from springtide.edge.kube.connection import Connection
-from springtide.edge.kube.informer import Waiting
-from springtide.edge.lines import Log
+from springtide.edge.kube.connection import KubeConnection
+from springtide.edge.kube.informer import InformerTiming
 from springtide.model.lease import Lease
 
 STALE_FRACTION: Final = 1 / 3
@@ -23,7 +23,7 @@ LAG_FRACTION: Final = 1 / 10
 class LeaseWatchdog:
     """Replaces all connections of a client when its watch of a lease stalls."""
 
-    def __init__(self, connection: Connection, *, waiting: Waiting, log: Log) -> None:
+    def __init__(self, connection: KubeConnection, *, waiting: InformerTiming, log: Log) -> None:
         self._connection = connection
         self._waiting = waiting
         self._log = log
@@ -55,7 +55,7 @@ class LeaseWatchdog:
             async with self._connection.separate() as fresh, asyncio.timeout(stale_s):
                 cluster = KubeCluster(fresh, waiting=self._waiting)
                 current = await cluster.read_lease(lease.namespace, lease.name)
-        except (ClusterFault, TimeoutError) as error:
+        except (ClusterError, TimeoutError) as error:
             self._log("lease_unknown", is_fault=True, message=str(error) or "the request timed out")
             return False
         return current != lease and not await self._changes_within(lease.duration_s * LAG_FRACTION)

@@ -6,55 +6,63 @@
 """
 
 from springtide.edge.serving.application import (
-    CROWDED,
-    STRANGER,
-    Application,
-    Guard,
-    everybody,
-    peers_alone,
+    CLIENT_CERT_RESPONSES,
+    OVERLOAD_RESPONSES,
+    HttpApplication,
+    RequestGuard,
+    allow_all,
+    require_client_cert,
 )
-from springtide.edge.serving.bodies import Budget, Gone, Limits, Overloaded, TooLarge, TooSlow, read
+from springtide.edge.serving.bodies import (
+    BodyBudget,
+    BodyBudgetError,
+    BodyLimits,
+    BodyTimeoutError,
+    BodyTooLargeError,
+    ClientDisconnectedError,
+    read,
+)
 from springtide.edge.serving.certificates import (
     RENEWAL_S,
+    CertificateError,
     CertificateFiles,
-    Certificates,
-    UnusableCertificate,
-    keep_renewed,
+    ServerCertificates,
+    watch_certificates,
 )
-from springtide.edge.serving.probes import Check, probe
-from springtide.edge.serving.replies import Reply, in_words, send_reply
-from springtide.edge.serving.routes import Asked, Route, Routes
-from springtide.edge.serving.server import CannotListen, Listener, listening, server_for
+from springtide.edge.serving.probes import HealthCheck, probe_response
+from springtide.edge.serving.responses import HttpResponse, send_response, text_response
+from springtide.edge.serving.routes import HttpRequest, Route, RouteTable
+from springtide.edge.serving.server import Listener, ListenError, open_listener, server_for
 
 __all__ = [
-    "CROWDED",
+    "CLIENT_CERT_RESPONSES",
+    "OVERLOAD_RESPONSES",
     "RENEWAL_S",
-    "STRANGER",
-    "Application",
-    "Asked",
-    "Budget",
-    "CannotListen",
+    "BodyBudget",
+    "BodyBudgetError",
+    "BodyLimits",
+    "BodyTimeoutError",
+    "BodyTooLargeError",
+    "CertificateError",
     "CertificateFiles",
-    "Certificates",
-    "Check",
-    "Gone",
-    "Guard",
-    "Limits",
+    "ClientDisconnectedError",
+    "HealthCheck",
+    "HttpApplication",
+    "HttpRequest",
+    "HttpResponse",
+    "ListenError",
     "Listener",
-    "Overloaded",
-    "Reply",
+    "RequestGuard",
     "Route",
-    "Routes",
-    "TooLarge",
-    "TooSlow",
-    "UnusableCertificate",
-    "everybody",
-    "in_words",
-    "keep_renewed",
-    "listening",
-    "peers_alone",
-    "probe",
+    "RouteTable",
+    "ServerCertificates",
+    "allow_all",
+    "open_listener",
+    "probe_response",
     "read",
-    "send_reply",
+    "require_client_cert",
+    "send_response",
     "server_for",
+    "text_response",
+    "watch_certificates",
 ]

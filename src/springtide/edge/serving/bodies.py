@@ -21,43 +21,43 @@ MIB: Final = 1 << 20
 _LENGTH: Final = b"content-length"
 
 
-class BodyFault(SpringtideError):
+class BodyError(SpringtideError):
     """A body was not read."""
 
 
-class TooLarge(BodyFault):
+class BodyTooLargeError(BodyError):
     """It is larger than it may be."""
 
 
-class TooSlow(BodyFault):
+class BodyTimeoutError(BodyError):
     """It did not come in time."""
 
 
-class Overloaded(BodyFault):
+class BodyBudgetError(BodyError):
     """There is no room for it now."""
 
 
-class Gone(BodyFault):
+class ClientDisconnectedError(BodyError):
     """Whoever sent it went away."""
 
 
-class Limits(msgspec.Struct, frozen=True, kw_only=True):
+class BodyLimits(msgspec.Struct, frozen=True, kw_only=True):
     """How large a body may be, and how long it may take."""
 
     size_max: int
     time_s_max: float
 
 
-class Budget:
+class BodyBudget:
     """Room for the bodies of all requests that are being answered."""
 
     def __init__(self, size_max: int) -> None:
         self._left = size_max
 
     @contextmanager
-    def shared(self) -> Iterator["Share"]:
+    def shared(self) -> Iterator["BodyReservation"]:
         """Give one request a share, and take it back when it is answered."""
-        share = Share(self)
+        share = BodyReservation(self)
         try:
             yield share
         finally:
@@ -66,14 +66,14 @@ class Budget:
     def take(self, size: int) -> None:
         """Take room, or raise Overloaded."""
         if size > self._left:
-            raise Overloaded("Too much is being sent at once. Try again.")
+            raise BodyBudgetError("Too much is being sent at once. Try again.")
         self._left -= size
 
 
-class Share:
+class BodyReservation:
     """What one request has taken of a budget."""
 
-    def __init__(self, budget: Budget) -> None:
+    def __init__(self, budget: BodyBudget) -> None:
         self._budget = budget
         self.size = 0
 
@@ -84,27 +84,29 @@ class Share:
 
 
 async def read(
-    scope: HTTPScope, receive: ASGIReceiveCallable, limits: Limits, *, share: Share
+    scope: HTTPScope, receive: ASGIReceiveCallable, limits: BodyLimits, *, share: BodyReservation
 ) -> bytearray:
     """Return the whole body, or raise a BodyFault."""
-    if _announced(scope) > limits.size_max:
+    if _content_length(scope) > limits.size_max:
         raise _too_large(limits)
     try:
         async with asyncio.timeout(limits.time_s_max):
-            return await _collected(receive, limits=limits, share=share)
+            return await _collect(receive, limits=limits, share=share)
     except TimeoutError as fault:
-        raise TooSlow(
+        raise BodyTimeoutError(
             f"unexpected EOF: the body did not come within {limits.time_s_max:g} s. Send it faster."
         ) from fault
 
 
-async def _collected(receive: ASGIReceiveCallable, *, limits: Limits, share: Share) -> bytearray:
+async def _collect(
+    receive: ASGIReceiveCallable, *, limits: BodyLimits, share: BodyReservation
+) -> bytearray:
     # It grows in place: to join the parts of a large one at its end would take longer than others wait.
     body = bytearray()
     while True:
         message: Any = await receive()
         if message["type"] != "http.request":
-            raise Gone("The caller went away before its body had come.")
+            raise ClientDisconnectedError("The caller went away before its body had come.")
         part = message.get("body", b"")
         share.grow(len(part))
         if share.size > limits.size_max:
@@ -114,14 +116,14 @@ async def _collected(receive: ASGIReceiveCallable, *, limits: Limits, share: Sha
             return body
 
 
-def _announced(scope: HTTPScope) -> int:
+def _content_length(scope: HTTPScope) -> int:
     for name, value in scope["headers"]:
         if name == _LENGTH and value.isdigit():
             return int(value)
     return 0
 
 
-def _too_large(limits: Limits) -> TooLarge:
+def _too_large(limits: BodyLimits) -> BodyTooLargeError:
     mib, rest = divmod(limits.size_max, MIB)
     size = f"{limits.size_max} bytes" if rest else f"{mib} MiB"
-    return TooLarge(f"the body is larger than {size}. Send less.")
+    return BodyTooLargeError(f"the body is larger than {size}. Send less.")

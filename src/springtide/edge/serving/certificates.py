@@ -13,13 +13,13 @@ from typing import Final, Never
 import msgspec
 
 from springtide.base.errors import SpringtideError
-from springtide.edge.lines import Log
+from springtide.edge.json_log import Log
 
 RENEWAL_S: Final = 10.0
 """So often the files of a certificate are looked at."""
 
 
-class UnusableCertificate(SpringtideError):
+class CertificateError(SpringtideError):
     """The files of a server do not make a certificate."""
 
 
@@ -36,7 +36,7 @@ class CertificateFiles(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(path for path in (self.certificate, self.key, self.client_authorities) if path)
 
 
-class Certificates:
+class ServerCertificates:
     """What the files say, looked at anew whenever `renew` is called."""
 
     def __init__(self, files: CertificateFiles) -> None:
@@ -90,15 +90,15 @@ def _context(files: CertificateFiles, authorities: str = "") -> ssl.SSLContext:
             context.load_verify_locations(cadata=authorities)
             context.verify_mode = ssl.CERT_OPTIONAL
     except (ssl.SSLError, OSError, ValueError) as fault:
-        raise UnusableCertificate(
+        raise CertificateError(
             f"{' and '.join(files.paths)} cannot be used: {fault}. "
             "Give the PEM files of a certificate and its key."
         ) from fault
     return context
 
 
-async def keep_renewed(
-    certificates: Certificates, log: Log, *, every_s: float = RENEWAL_S
+async def watch_certificates(
+    certificates: ServerCertificates, log: Log, *, every_s: float = RENEWAL_S
 ) -> Never:
     """Look at the files of certificates now and then, and tell what became of it."""
     while True:
@@ -106,7 +106,7 @@ async def keep_renewed(
         try:
             if certificates.renew():
                 log("certificate_renewed")
-        except UnusableCertificate as fault:
+        except CertificateError as fault:
             log("certificate_unusable", is_fault=True, message=str(fault))
 
 
@@ -117,7 +117,7 @@ def _digest(files: CertificateFiles) -> bytes:
         try:
             content = Path(path).read_bytes()
         except OSError as fault:
-            raise UnusableCertificate(
+            raise CertificateError(
                 f"{path} cannot be read: {fault.strerror or fault}. Check that it is mounted."
             ) from fault
         digest.update(len(content).to_bytes(8))

@@ -4,12 +4,12 @@ from collections.abc import Iterable
 
 import msgspec
 
-from springtide.edge.serving.replies import Reply
-from springtide.edge.serving.routes import Asked
+from springtide.edge.serving.responses import HttpResponse
+from springtide.edge.serving.routes import HttpRequest
 from springtide.wire.openapi import TEXT
 
 
-class Check(msgspec.Struct, frozen=True, kw_only=True):
+class HealthCheck(msgspec.Struct, frozen=True, kw_only=True):
     """One check; `why` says what is amiss."""
 
     name: str
@@ -21,7 +21,9 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
         return not self.why
 
 
-def told(checks: Iterable[Check], name: str, *, is_verbose: bool) -> tuple[bool, str]:
+def format_checks(
+    checks: Iterable[HealthCheck], name: str, *, is_verbose: bool
+) -> tuple[bool, str]:
     """Return whether all hold, and the text about it, as the API server words its own."""
     listed = tuple(checks)
     is_good = all(each.holds for each in listed)
@@ -35,7 +37,7 @@ def told(checks: Iterable[Check], name: str, *, is_verbose: bool) -> tuple[bool,
     return is_good, "\n".join((*lines, end, ""))
 
 
-def probe(checks: Iterable[Check], name: str, asked: Asked) -> Reply:
+def probe_response(checks: Iterable[HealthCheck], name: str, asked: HttpRequest) -> HttpResponse:
     """Return the answer to a probe."""
-    is_good, text = told(checks, name, is_verbose="verbose" in asked.query)
-    return Reply(body=text.encode(), status=200 if is_good else 503, content_type=TEXT)
+    is_good, text = format_checks(checks, name, is_verbose="verbose" in asked.query)
+    return HttpResponse(body=text.encode(), status=200 if is_good else 503, content_type=TEXT)

@@ -10,15 +10,15 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.edge.serving.bodies import Limits
-from springtide.edge.serving.replies import Reply, in_words
+from springtide.edge.serving.bodies import BodyLimits
+from springtide.edge.serving.responses import HttpResponse, text_response
 from springtide.wire.openapi import Endpoint
 
 _NAME: Final = re.compile(r"\\\{(\w+)\\\}")
 _HEAD: Final = "HEAD"
 
 
-class Asked(msgspec.Struct, frozen=True, kw_only=True):
+class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
     """One request with its whole body.
 
     `values` are what stands in the path in the place of its `{names}`, `peer` is the certificate of the
@@ -41,8 +41,8 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True):
         return next((value for each, value in self.headers if each == key), b"").decode("latin-1")
 
 
-Answer = Callable[[Asked], Awaitable[Reply]]
-Refuse = Callable[[str, int], Reply]
+RequestHandler = Callable[[HttpRequest], Awaitable[HttpResponse]]
+ErrorResponder = Callable[[str, int], HttpResponse]
 """Words the answer to a body that cannot be read, from what is wrong and the status that it means."""
 
 
@@ -53,13 +53,13 @@ class Route(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     endpoint: Endpoint
-    answer: Answer
-    limits: Limits | None = None
-    refuse: Refuse = in_words
-    crowded: Refuse = in_words
+    answer: RequestHandler
+    limits: BodyLimits | None = None
+    refuse: ErrorResponder = text_response
+    crowded: ErrorResponder = text_response
 
 
-class Found(msgspec.Struct, frozen=True):
+class RouteMatch(msgspec.Struct, frozen=True):
     """The routes of one path by method, and what stands in the place of its names."""
 
     methods: Mapping[str, Route]
@@ -71,7 +71,7 @@ class Found(msgspec.Struct, frozen=True):
         return ", ".join(sorted(self.methods))
 
 
-class Routes:
+class RouteTable:
     """A table of routes."""
 
     def __init__(self, routes: Iterable[Route]) -> None:
@@ -84,19 +84,19 @@ class Routes:
             of_path[each.endpoint.method] = each
             if each.endpoint.method == "GET":
                 of_path[_HEAD] = each
-        self._plain = {path: Found(each) for path, each in methods.items() if "{" not in path}
+        self._plain = {path: RouteMatch(each) for path, each in methods.items() if "{" not in path}
         self._named = [
             (_pattern(path), each) for path, each in methods.items() if path not in self._plain
         ]
 
-    def find(self, path: str) -> Found | None:
+    def find(self, path: str) -> RouteMatch | None:
         """Return what is behind a path, None if there is nothing."""
         found = self._plain.get(path)
         if found is not None:
             return found
         for pattern, methods in self._named:
             if match := pattern.fullmatch(path):
-                return Found(methods, match.groupdict())
+                return RouteMatch(methods, match.groupdict())
         return None
 
 

@@ -13,7 +13,7 @@ import uvicorn
 from uvicorn._types import ASGI3Application
 
 from springtide.base.errors import SpringtideError
-from springtide.edge.serving.door import Door, House, Leave
+from springtide.edge.serving.connection_limit import AcceptOptions, ConnectionLimiter, ReleaseSlot
 from springtide.edge.serving.protocol import HEAD_S_MAX, BoundedProtocol
 
 _WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
@@ -26,7 +26,7 @@ IDLE_S_MAX: Final = 120
 """Longer than kube-scheduler keeps an idle connection (90 s), so that it is never cut in its hand."""
 
 
-class CannotListen(SpringtideError):
+class ListenError(SpringtideError):
     """The address cannot be served."""
 
 
@@ -38,12 +38,12 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
     port: int
 
 
-def listening(address: str) -> Listener:
+def open_listener(address: str) -> Listener:
     """Open the socket of an address such as `0.0.0.0:443` or `:80`, or raise CannotListen."""
     host, colon, port = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not port.isdecimal() or not 0 <= int(port) < 1 << 16:
-        raise CannotListen(f'"{address}" is no address to listen on; write it like 0.0.0.0:443.')
+        raise ListenError(f'"{address}" is no address to listen on; write it like 0.0.0.0:443.')
     # As in Go, a wildcard of either family serves both.
     is_dual = host in _WILDCARDS and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if is_dual or ":" in host else socket.AF_INET
@@ -55,7 +55,7 @@ def listening(address: str) -> Listener:
             dualstack_ipv6=is_dual,
         )
     except OSError as fault:
-        raise CannotListen(
+        raise ListenError(
             f"{address} cannot be listened on: {fault.strerror or fault}. "
             "Choose another address, or stop what uses it."
         ) from fault
@@ -75,7 +75,7 @@ class _Server(uvicorn.Server):
         super().__init__(config)
         self._connections_max = connections_max
         self._head_s_max = head_s_max
-        self._doors: list[Door] = []
+        self._doors: list[ConnectionLimiter] = []
         self._admitting: list[asyncio.Task[Never]] = []
 
     @contextmanager
@@ -101,14 +101,14 @@ class _Server(uvicorn.Server):
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Begin to let callers in."""
-        house = House(
+        house = AcceptOptions(
             meet=self._meet,
             make_room=self._make_room,
             connections_max=self._connections_max,
             handshake_s_max=self._head_s_max,
             tls=self.config.ssl,
         )
-        self._doors = [Door(each, house) for each in sockets or ()]
+        self._doors = [ConnectionLimiter(each, house) for each in sockets or ()]
         self._admitting = [asyncio.create_task(each.admit()) for each in self._doors]
         self.servers = []
         self.started = True
@@ -122,7 +122,7 @@ class _Server(uvicorn.Server):
             door.close()
         await super().shutdown(sockets)
 
-    def _meet(self, leave: Leave) -> BoundedProtocol:
+    def _meet(self, leave: ReleaseSlot) -> BoundedProtocol:
         return BoundedProtocol(
             config=self.config,
             server_state=self.server_state,

@@ -4,21 +4,26 @@ The answers come in the order in which they are ready. What is performed, and wh
 business; here is decided only where. Whoever stops listening ends the work: no process is left.
 """
 
-from springtide.edge.sweep.errors import Died, Missing, SweepFault, Unreachable, Unsuitable
-from springtide.edge.sweep.here import Here
-from springtide.edge.sweep.port import Named, Sweep
-from springtide.edge.sweep.processes import Processes
-from springtide.edge.sweep.remote import Dask
+from springtide.edge.sweep.errors import (
+    DaskConfigError,
+    DaskUnreachableError,
+    MissingPackageError,
+    SweepError,
+    WorkerDiedError,
+)
+from springtide.edge.sweep.local import InProcessSweep, ProcessSweep
+from springtide.edge.sweep.port import NamedJob, Sweep
+from springtide.edge.sweep.remote import DaskSweep
 
 __all__ = [
-    "Dask",
-    "Died",
-    "Here",
-    "Missing",
-    "Named",
-    "Processes",
+    "DaskConfigError",
+    "DaskSweep",
+    "DaskUnreachableError",
+    "InProcessSweep",
+    "MissingPackageError",
+    "NamedJob",
+    "ProcessSweep",
     "Sweep",
-    "SweepFault",
-    "Unreachable",
-    "Unsuitable",
+    "SweepError",
+    "WorkerDiedError",
 ]

@@ -10,11 +10,11 @@ SweepFault
 from springtide.base.errors import SpringtideError
 
 
-class SweepFault(SpringtideError):
+class SweepError(SpringtideError):
     """The jobs could not all be done."""
 
 
-class Died(SweepFault):
+class WorkerDiedError(SweepError):
     """A worker ended while it did a job; `job` is its name."""
 
     def __init__(self, job: str, why: str) -> None:
@@ -22,13 +22,13 @@ class Died(SweepFault):
         self.job = job
 
 
-class Missing(SweepFault):
+class MissingPackageError(SweepError):
     """A package is not installed."""
 
 
-class Unreachable(SweepFault):
+class DaskUnreachableError(SweepError):
     """Nobody is there to do the jobs."""
 
 
-class Unsuitable(SweepFault):
+class DaskConfigError(SweepError):
     """Whoever is there cannot do the jobs."""

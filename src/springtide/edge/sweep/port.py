@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol, TypeVar
 
 
-class Named(Protocol):
+class NamedJob(Protocol):
     """A job that can be told to people."""
 
     @property
@@ -13,16 +13,16 @@ class Named(Protocol):
         ...
 
 
-JobT = TypeVar("JobT", bound=Named)
-AnswerT = TypeVar("AnswerT")
+JobT = TypeVar("JobT", bound=NamedJob)
+ResultT = TypeVar("ResultT")
 
 
 class Sweep(Protocol):
     """Performs a function on many jobs."""
 
     def each(
-        self, perform: Callable[[JobT], AnswerT], jobs: Sequence[JobT]
-    ) -> Iterator[tuple[int, AnswerT]]:
+        self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
+    ) -> Iterator[tuple[int, ResultT]]:
         """Yield the index of each job and its answer, in the order in which they are ready.
 
         The function, the jobs and the answers have to travel: the function is one of a module, and

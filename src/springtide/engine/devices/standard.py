@@ -13,7 +13,40 @@ from msgspec.structs import replace
 
 from springtide.base import annotations
 from springtide.base.errors import SpringtideError
-from springtide.base.quantity import of
+from springtide.base.quantity import from_int
+from springtide.engine.devices import detail
+from springtide.engine.devices.cells import Codes
+from springtide.engine.devices.charges import plain_shares
+from springtide.engine.devices.checks import rejection_of_codes
+from springtide.engine.devices.config import read_section
+from springtide.engine.devices.containers import Grants, long_running, sidecar_positions
+from springtide.engine.devices.family import (
+    MUTEX_LOCK,
+    AdmissionAdditions,
+    DeviceHeadroom,
+    DevicePortion,
+    DeviceRegistration,
+    DeviceResults,
+    NodeLockSpec,
+    PodResources,
+)
+from springtide.engine.devices.fast_filter import FastFilter
+from springtide.engine.devices.filters import Names, names_in, type_matches, type_ok
+from springtide.engine.devices.order import SPREAD
+from springtide.engine.devices.peak_usage import collapse, peak
+from springtide.engine.devices.reasons import DeviceReason
+from springtide.engine.devices.reducible_requests import (
+    ReducibleKind,
+    ReducibleRequest,
+    find_reducible,
+)
+from springtide.engine.devices.rejections import malformed_registration, unreadable_allocation
+from springtide.engine.devices.requests import (
+    INT32_MAX,
+    admit_containers,
+    read_amount,
+    read_weights,
+)
 from springtide.engine.devices.standard_fit import StandardFit
 from springtide.engine.devices.standard_request import (
     ChipConfig,
@@ -21,36 +54,12 @@ from springtide.engine.devices.standard_request import (
     ChipRequests,
     StandardPodRequest,
 )
-from springtide.engine.placement import detail
-from springtide.engine.placement.amounts import INT32_MAX, amount, each_admitted, weights_in
-from springtide.engine.placement.cells import Codes
-from springtide.engine.placement.charges import plain_shares
-from springtide.engine.placement.checks import refusal_of_codes
-from springtide.engine.placement.collapse import collapse, peak
-from springtide.engine.placement.configured import read_section
-from springtide.engine.placement.containers import Grants, long_running, sidecars_of
-from springtide.engine.placement.family import (
-    MUTEX_LOCK,
-    Additions,
-    Filling,
-    NodeLockSpec,
-    Portion,
-    Registration,
-    Spelling,
-    Verdicts,
-)
-from springtide.engine.placement.filters import Names, names_in, type_matches, type_ok
-from springtide.engine.placement.order import SPREAD
-from springtide.engine.placement.reasons import Reason
-from springtide.engine.placement.screening import Screen
-from springtide.engine.placement.unregistered import malformed, unreadable
-from springtide.engine.placement.wishes import Wish, WishKind, wishes_in
 from springtide.model.columns import Float32, Rows
-from springtide.model.device import Allocation, Device, DeviceView, Inventory, Share
+from springtide.model.device import Allocation, Device, DeviceShare, DeviceView, Inventory
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.node import Node
 from springtide.model.pod import Container, Pod, PodSpec
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.model.resources import AmountList, lookup
 
 _CACHE_ENTRIES: Final = 16384
@@ -155,21 +164,25 @@ class StandardFamily:
             return ()
         return (replace(read_section(section, ChipConfig, name=cls.section), word=cls.name),)
 
-    def mutate(self, container: Container, options: Mapping[str, str]) -> Container | Refusal:
+    def mutate(self, container: Container, options: Mapping[str, str]) -> Container | Rejection:
         """Return a container as admission stores it; `options` has the pod's `pod_keys`."""
         return container
 
-    def parse_request(self, container: Container, chip: ChipConfig) -> ChipRequest | Refusal | None:
+    def parse_request(
+        self, container: Container, chip: ChipConfig
+    ) -> ChipRequest | Rejection | None:
         """Return a container's request for one chip model, None if it has none, or why it is invalid."""
-        count = amount(container, chip.count_name, family=self.name)
-        if isinstance(count, Refusal) or not count:
+        count = read_amount(container, chip.count_name, family=self.name)
+        if isinstance(count, Rejection) or not count:
             return count or None
         unit = chip.memory_unit_mib
-        memory = amount(container, chip.memory_name, family=self.name, maximum=INT32_MAX // unit)
-        if isinstance(memory, Refusal):
+        memory = read_amount(
+            container, chip.memory_name, family=self.name, maximum=INT32_MAX // unit
+        )
+        if isinstance(memory, Rejection):
             return memory
-        cores = amount(container, chip.cores_name, family=self.name)
-        if isinstance(cores, Refusal):
+        cores = read_amount(container, chip.cores_name, family=self.name)
+        if isinstance(cores, Rejection):
             return cores
         cores = self.default_cores if cores is None else cores
         return ChipRequest(chip=chip, count=count, memory_mib=(memory or 0) * unit, cores=cores)
@@ -195,19 +208,19 @@ class StandardFamily:
         use = [name for request in requests for name in request.use_ids or ()]
         avoid = [name for request in requests for name in request.avoid_ids or ()]
         return {
-            Reason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} asked",
-            Reason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
-            Reason.CARD_INSUFFICIENT_MEMORY: detail.memory(memory_mib, devices),
-            Reason.CARD_INSUFFICIENT_CORE: detail.cores(cores, cores_total),
-            Reason.CARD_TYPE_MISMATCH: f"the node has {types}",
-            Reason.CARD_UUID_MISMATCH: detail.ids(use, avoid, devices),
-            Reason.CARD_TIME_SLICING_EXHAUSTED: detail.slots(devices),
-            Reason.CARD_NOT_HEALTH: detail.unhealthy(devices),
+            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} asked",
+            DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
+            DeviceReason.CARD_INSUFFICIENT_MEMORY: detail.memory(memory_mib, devices),
+            DeviceReason.CARD_INSUFFICIENT_CORE: detail.cores(cores, cores_total),
+            DeviceReason.CARD_TYPE_MISMATCH: f"the node has {types}",
+            DeviceReason.CARD_UUID_MISMATCH: detail.ids(use, avoid, devices),
+            DeviceReason.CARD_TIME_SLICING_EXHAUSTED: detail.slots(devices),
+            DeviceReason.CARD_NOT_HEALTH: detail.unhealthy(devices),
         }
 
-    def reject(self, reason: str) -> Refusal:
+    def reject(self, reason: str) -> Rejection:
         """Return a rejection that no node can resolve."""
-        return Refusal(rule=self.name, reasons=(reason,), is_unresolvable=True)
+        return Rejection(rule=self.name, reasons=(reason,), is_unresolvable=True)
 
     # Names and nodes
 
@@ -221,21 +234,21 @@ class StandardFamily:
     def written_annotations(self) -> frozenset[str]:
         return self._written
 
-    def registrations(self) -> tuple[Registration, ...]:
+    def registrations(self) -> tuple[DeviceRegistration, ...]:
         return self._registrations
 
-    def inventory(self, node: Node) -> Inventory | Refusal | None:
+    def inventory(self, node: Node) -> Inventory | Rejection | None:
         devices: list[Device] = []
         for each in self._registrations:
             if each.annotations[0] in node.annotations:
                 try:
                     devices += self.reader.read(node, each.word)
                 except SpringtideError as error:
-                    return malformed(self.name, f"{each.annotations[0]}: {error}")
+                    return malformed_registration(self.name, f"{each.annotations[0]}: {error}")
         return Inventory(self.name, tuple(devices)) if devices else None
 
-    def _registration(self, chip: ChipConfig) -> Registration:
-        return Registration(
+    def _registration(self, chip: ChipConfig) -> DeviceRegistration:
+        return DeviceRegistration(
             word=chip.word,
             annotations=(self.reader.key(chip.word), *self.node_keys),
             handshake=self.handshake.format(word=chip.word),
@@ -249,40 +262,40 @@ class StandardFamily:
 
     # Admission and requests
 
-    def admit(self, pod: Pod) -> PodSpec | Refusal:
+    def admit(self, pod: Pod) -> PodSpec | Rejection:
         if self._resource_names.isdisjoint(_named_resources(pod.spec)):
             return pod.spec
         notes = pod.annotations
         return self._admit(pod.spec, **{key: notes[key] for key in self.pod_keys if key in notes})
 
-    def additions(self, pod: Pod) -> Additions:
+    def additions(self, pod: Pod) -> AdmissionAdditions:
         limits = (
             lookup(container.limits, chip.count_name)
             for container in _containers(pod.spec)
             for chip in self.chips
         )
-        return Additions(is_taken=any(limit is not None for limit in limits))
+        return AdmissionAdditions(is_taken=any(limit is not None for limit in limits))
 
-    def ask(self, pod: Pod) -> StandardPodRequest | Refusal | None:
+    def ask(self, pod: Pod) -> StandardPodRequest | Rejection | None:
         if self._resource_names.isdisjoint(_named_resources(pod.spec)):
             return None
         requests: list[ChipRequests | None] = []
         for container in _containers(pod.spec):
             found = self._container_requests(container, pod)
-            if isinstance(found, Refusal):
+            if isinstance(found, Rejection):
                 return found
             requests.append(found or None)
         if not any(requests):
             return None
         notes, key = pod.annotations, annotations.SCORING_WEIGHTS
-        weights = weights_in(notes.get(key), key=key, family=self.name)
-        if isinstance(weights, Refusal):
+        weights = read_weights(notes.get(key), key=key, family=self.name)
+        if isinstance(weights, Rejection):
             return weights
         return StandardPodRequest(
             family=self.name,
             requests=tuple(requests),
             init_count=len(pod.spec.init_containers),
-            sidecars=sidecars_of(pod, requests, is_strict=self.is_strict),
+            sidecars=sidecar_positions(pod, requests, is_strict=self.is_strict),
             node_policy=notes.get(annotations.NODE_POLICY, self._node_policy),
             device_policy=notes.get(annotations.DEVICE_POLICY, self._device_policy),
             weights=weights,
@@ -290,7 +303,7 @@ class StandardFamily:
             is_strict=self.is_strict,
         )
 
-    def spell(self, portion: Portion) -> Spelling | Refusal:
+    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
         chips = self._chips_of(portion.types)
         if len(chips) != 1:
             known = ", ".join(chip.word for chip in self.chips)
@@ -305,36 +318,36 @@ class StandardFamily:
         if not all(name for name, _ in amounts):
             return self.reject(f"{chip.word} has no resource for such a share")
         key, types = self.type_keys[0], ",".join(portion.types)
-        requests = tuple((name, of(value)) for name, value in sorted(amounts))
-        return Spelling(requests, ((key, types),) if key and types else ())
+        requests = tuple((name, from_int(value)) for name, value in sorted(amounts))
+        return PodResources(requests, ((key, types),) if key and types else ())
 
-    def portion(self, ask: Hashable, device: Device) -> Portion | None:
+    def portion(self, ask: Hashable, device: Device) -> DevicePortion | None:
         pod = self._fit(ask).pod
         running = _served_by(device, long_running(pod.requests, pod.init_count, pod.sidecars))
         requests = running or _served_by(device, pod.requests[: pod.init_count])[:1]
         if not requests or not device.is_healthy:
             return None
-        return Portion(
+        return DevicePortion(
             count=sum(each.count for each in requests),
             memory_mib=max(each.memory_on(device) for each in requests),
             # Cores in another unit than the device's cannot be compared with it.
             cores=0 if pod.cores_total else max(each.granted_cores for each in requests),
         )
 
-    def wishes(self, pod: Pod) -> tuple[Wish, ...]:
-        return wishes_in(pod, chain(*map(self._reducible, self.chips)))
+    def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
+        return find_reducible(pod, chain(*map(self._reducible, self.chips)))
 
-    def _mutate_spec(self, spec: PodSpec, /, **options: str) -> PodSpec | Refusal:
-        return each_admitted(spec, partial(self.mutate, options=options))
+    def _mutate_spec(self, spec: PodSpec, /, **options: str) -> PodSpec | Rejection:
+        return admit_containers(spec, partial(self.mutate, options=options))
 
-    def _container_requests(self, container: Container, pod: Pod) -> ChipRequests | Refusal:
+    def _container_requests(self, container: Container, pod: Pod) -> ChipRequests | Rejection:
         found = []
         named = _named_resources(pod.spec)
         for chip in self.chips:
             if named.isdisjoint((chip.count_name, chip.memory_name, chip.cores_name)):
                 continue
             request = self.parse_request(container, chip)
-            if isinstance(request, Refusal):
+            if isinstance(request, Rejection):
                 return request
             if request is not None:
                 use, avoid = _listed(pod, self.id_keys, chip)
@@ -349,42 +362,44 @@ class StandardFamily:
             chip for chip in self.chips if any(type_matches(chip.word, name) for name in types)
         ]
 
-    def _reducible(self, chip: ChipConfig) -> Iterator[Wish]:
-        make = partial(Wish, marker=chip.count_name)
+    def _reducible(self, chip: ChipConfig) -> Iterator[ReducibleRequest]:
+        make = partial(ReducibleRequest, marker=chip.count_name)
         memory, unit = self.default_memory(chip), chip.memory_unit_mib
-        yield make(kind=WishKind.MEMORY, resource=chip.memory_name, default=memory, factor=unit)
+        yield make(
+            kind=ReducibleKind.MEMORY, resource=chip.memory_name, default=memory, factor=unit
+        )
         cores = self.default_cores or None
-        yield make(kind=WishKind.CORES, resource=chip.cores_name, default=cores, least=0)
-        yield make(kind=WishKind.DEVICES, resource=chip.count_name)
+        yield make(kind=ReducibleKind.CORES, resource=chip.cores_name, default=cores, least=0)
+        yield make(kind=ReducibleKind.DEVICES, resource=chip.count_name)
 
     # Placement
 
     def place(
         self, ask: Hashable, view: DeviceView, *, ranks: tuple[int, ...] = ()
-    ) -> Allocation | Refusal:
+    ) -> Allocation | Rejection:
         return self._fit(ask).place(view, ranks)
 
-    def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> Verdicts:
+    def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceResults:
         return self._fit(ask).evaluate(columns, rows)
 
-    def fill(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> Filling:
+    def fill(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
         return self._fit(ask).fill(columns, rows)
 
-    def screen(self, ask: Hashable) -> Screen | None:
+    def screen(self, ask: Hashable) -> FastFilter | None:
         return None
 
-    def refusal(self, ask: Hashable, codes: Codes) -> Refusal:
-        return refusal_of_codes(self.name, codes)
+    def refusal(self, ask: Hashable, codes: Codes) -> Rejection:
+        return rejection_of_codes(self.name, codes)
 
     def scores(
         self, ask: Hashable, columns: DeviceColumns, rows: Rows, *, loads: Float32
     ) -> Float32:
         return -loads if self._fit(ask).pod.node_policy == SPREAD else loads
 
-    def shares(self, allocation: Allocation, inventory: Inventory) -> tuple[Share, ...]:
+    def shares(self, allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
         return plain_shares(allocation, inventory)
 
-    def detail(self, ask: Hashable, inventory: Inventory, refusal: Refusal) -> str:
+    def detail(self, ask: Hashable, inventory: Inventory, refusal: Rejection) -> str:
         if refusal.detail or not inventory.devices:
             return refusal.detail
         named = detail.reasons_in(refusal)
@@ -408,7 +423,7 @@ class StandardFamily:
         found: AmountList = ()
         for chip in self.chips:
             totals = [_totals(self.parse_request(each, chip)) for each in _containers(pod.spec)]
-            sidecars = sidecars_of(pod, totals, is_strict=self.is_strict)
+            sidecars = sidecar_positions(pod, totals, is_strict=self.is_strict)
             init_count = len(pod.spec.init_containers)
             peaks = [peak(each, init_count, sidecars) for each in zip(*totals, strict=True)]
             if any(peaks):
@@ -431,7 +446,7 @@ class StandardFamily:
             written |= self.extra_annotations(chip, granted, at_s)
         return written
 
-    def decode(self, pod: Pod) -> Allocation | Refusal | None:
+    def decode(self, pod: Pod) -> Allocation | Rejection | None:
         if self._written.isdisjoint(pod.annotations):
             return None
         by_chip = []
@@ -444,7 +459,7 @@ class StandardFamily:
             try:
                 granted = self.codec.decode(chip.word, pod, requests, is_strict=self.is_strict)
             except SpringtideError as error:
-                return unreadable(self.name, pod, f"{key}: {error}")
+                return unreadable_allocation(self.name, pod, f"{key}: {error}")
             if granted is not None:
                 by_chip.append(granted)
         if not by_chip:
@@ -456,7 +471,7 @@ class StandardFamily:
             family=self.name,
             containers=merged,
             init_count=len(pod.spec.init_containers),
-            sidecars=sidecars_of(pod, merged, is_strict=self.is_strict),
+            sidecars=sidecar_positions(pod, merged, is_strict=self.is_strict),
         )
 
     def _by_chip(self, allocation: Allocation) -> Iterator[tuple[ChipConfig, Sequence[Grants]]]:
@@ -492,7 +507,7 @@ def _served_by(device: Device, containers: Sequence[ChipRequests | None]) -> lis
     ]
 
 
-def _totals(request: ChipRequest | Refusal | None) -> tuple[int, int]:
+def _totals(request: ChipRequest | Rejection | None) -> tuple[int, int]:
     if not isinstance(request, ChipRequest):
         return 0, 0
     return request.count * request.memory_mib, request.count * request.cores

@@ -6,11 +6,11 @@ A family lists its checks once, in descending order of their codes, and both pat
 from abc import ABC, abstractmethod
 from typing import Final
 
+from springtide.engine.devices import checks
+from springtide.engine.devices.cells import Codes, DeviceCells, look_up, lookup_table, record_check
+from springtide.engine.devices.filters import type_ok, uuid_ok
 from springtide.engine.devices.standard_request import ChipRequest, StandardPodRequest
-from springtide.engine.placement import checks
-from springtide.engine.placement.cells import Cells, Codes, looked_up, note, table
-from springtide.engine.placement.filters import type_ok, uuid_ok
-from springtide.engine.placement.trial import PERCENT, Trial
+from springtide.engine.devices.trial import PERCENT, DeviceTrial
 
 
 class DeviceCheck(ABC):
@@ -28,11 +28,11 @@ class DeviceCheck(ABC):
         return True
 
     @abstractmethod
-    def scalar(self, trial: Trial, position: int) -> int:
+    def scalar(self, trial: DeviceTrial, position: int) -> int:
         """Return the rejection code of one device, or 0 if it passes."""
 
     @abstractmethod
-    def vector(self, cells: Cells, codes: Codes) -> None:
+    def vector(self, cells: DeviceCells, codes: Codes) -> None:
         """Record the rejection codes of many nodes' devices in `codes`."""
 
 
@@ -42,12 +42,12 @@ class TypeCheck(DeviceCheck):
     def applies(self) -> bool:
         return self.request.use_types is not None or self.request.avoid_types is not None
 
-    def scalar(self, trial: Trial, position: int) -> int:
+    def scalar(self, trial: DeviceTrial, position: int) -> int:
         return checks.OTHER_TYPE if self._rejects(trial.devices[position].type) else 0
 
-    def vector(self, cells: Cells, codes: Codes) -> None:
-        rejected = table([self._rejects(name) for name in cells.columns.types.values])
-        note(codes, looked_up(rejected, cells.model), checks.OTHER_TYPE)
+    def vector(self, cells: DeviceCells, codes: Codes) -> None:
+        rejected = lookup_table([self._rejects(name) for name in cells.columns.types.values])
+        record_check(codes, look_up(rejected, cells.model), checks.OTHER_TYPE)
 
     def _rejects(self, name: str) -> bool:
         return not type_ok(name, use=self.request.use_types, avoid=self.request.avoid_types)
@@ -59,42 +59,44 @@ class IdCheck(DeviceCheck):
     def applies(self) -> bool:
         return self.request.reads_ids
 
-    def scalar(self, trial: Trial, position: int) -> int:
+    def scalar(self, trial: DeviceTrial, position: int) -> int:
         use, avoid = self.request.use_ids, self.request.avoid_ids
         return 0 if uuid_ok(trial.devices[position].id, use=use, avoid=avoid) else checks.OTHER_ID
 
-    def vector(self, cells: Cells, codes: Codes) -> None:
-        note(codes, cells.other_ids(self.request.use_ids, self.request.avoid_ids), checks.OTHER_ID)
+    def vector(self, cells: DeviceCells, codes: Codes) -> None:
+        record_check(
+            codes, cells.other_ids(self.request.use_ids, self.request.avoid_ids), checks.OTHER_ID
+        )
 
 
 class SlotCheck(DeviceCheck):
     """The device has a free slot, and is unused if the policy is `mutex`."""
 
-    def scalar(self, trial: Trial, position: int) -> int:
+    def scalar(self, trial: DeviceTrial, position: int) -> int:
         return trial.check_slots(position, is_mutex=self.is_mutex)
 
-    def vector(self, cells: Cells, codes: Codes) -> None:
+    def vector(self, cells: DeviceCells, codes: Codes) -> None:
         cells.check_slots(codes, is_mutex=self.is_mutex)
 
 
 class MemoryCheck(DeviceCheck):
     """The device has enough free memory."""
 
-    def scalar(self, trial: Trial, position: int) -> int:
+    def scalar(self, trial: DeviceTrial, position: int) -> int:
         return trial.check_memory(position, self.request.memory_on(trial.devices[position]))
 
-    def vector(self, cells: Cells, codes: Codes) -> None:
+    def vector(self, cells: DeviceCells, codes: Codes) -> None:
         cells.check_memory(codes, cells.memory_asked(self.request.memory_mib, PERCENT))
 
 
 class CoreCheck(DeviceCheck):
     """The device has enough free cores; a request for 100 of 100 does not share it."""
 
-    def scalar(self, trial: Trial, position: int) -> int:
+    def scalar(self, trial: DeviceTrial, position: int) -> int:
         total = self.cores_total or trial.devices[position].cores
         return trial.check_cores(position, self.cores, total=total)
 
-    def vector(self, cells: Cells, codes: Codes) -> None:
+    def vector(self, cells: DeviceCells, codes: Codes) -> None:
         cells.check_cores(codes, self.cores, total=self.cores_total or cells.cores_total)
 
 

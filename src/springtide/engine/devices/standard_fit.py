@@ -11,33 +11,39 @@ from typing import Final
 
 import numpy as np
 
+from springtide.engine.devices import checks
+from springtide.engine.devices.cells import (
+    Codes,
+    DeviceCells,
+    count_per_row,
+    finalize_results,
+    ignore_invalid,
+    lookup_table,
+    merge_results,
+)
+from springtide.engine.devices.containers import Grants, place_containers, split_independent
+from springtide.engine.devices.family import ACCEPTED, DeviceHeadroom, DeviceResults
+from springtide.engine.devices.filters import type_matches
+from springtide.engine.devices.headroom import (
+    PerDeviceUsage,
+    columns_after,
+    in_sets,
+    pods_per_device,
+    unknown_headroom,
+)
 from springtide.engine.devices.standard_checks import STANDARD_CHECKS, DeviceCheck
 from springtide.engine.devices.standard_request import ChipRequest, ChipRequests, StandardPodRequest
-from springtide.engine.placement import checks
-from springtide.engine.placement.cells import (
-    Cells,
-    Codes,
-    joined,
-    per_row,
-    settle,
-    table,
-    without_alarm,
-)
-from springtide.engine.placement.containers import Grants, place_containers, split_independent
-from springtide.engine.placement.family import ACCEPTED, Filling, Verdicts
-from springtide.engine.placement.filling import Portions, after, in_sets, room_of, unknown
-from springtide.engine.placement.filters import type_matches
-from springtide.engine.placement.trial import (
+from springtide.engine.devices.trial import (
     INVENTORIES_MAX,
     PERCENT,
-    Added,
-    Trial,
+    AddedUsage,
+    DeviceTrial,
     charged_positions,
 )
 from springtide.model.columns import Bool, Rows
-from springtide.model.device import Allocation, Device, DeviceView, Grant, Inventory
+from springtide.model.device import Allocation, Device, DeviceGrant, DeviceView, Inventory
 from springtide.model.device_columns import DeviceColumns
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 
 _CACHE_ENTRIES: Final = 4096
 
@@ -58,17 +64,17 @@ class StandardFit:
 
     # One node
 
-    def place(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> Allocation | Refusal:
+    def place(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> Allocation | Rejection:
         """Return the devices of each container on this node, or why the pod does not fit."""
         pod = self.pod
         containers = place_containers(
             pod.requests,
             init_count=pod.init_count,
-            fresh=partial(Trial, view, ranks),
+            fresh=partial(DeviceTrial, view, ranks),
             fit=self._fit_container,
             sidecars=pod.sidecars,
         )
-        if isinstance(containers, Refusal):
+        if isinstance(containers, Rejection):
             return containers
         return Allocation(
             family=pod.family,
@@ -77,20 +83,22 @@ class StandardFit:
             sidecars=pod.sidecars,
         )
 
-    def search(self, request: ChipRequest, trial: Trial, order: list[int]) -> list[int] | Refusal:
+    def search(
+        self, request: ChipRequest, trial: DeviceTrial, order: list[int]
+    ) -> list[int] | Rejection:
         """Return the positions that serve a request, given all candidates in order of preference."""
         rejected: dict[int, int] = {}
         picked = self.select(request, trial, self.passing(request, trial, order, rejected))
         if len(picked) == request.count:
             return picked
-        return checks.refusal_of(self.pod.family, rejected, picked=len(picked), total=len(order))
+        return checks.rejection_of(self.pod.family, rejected, picked=len(picked), total=len(order))
 
-    def select(self, request: ChipRequest, trial: Trial, passing: Iterator[int]) -> list[int]:
+    def select(self, request: ChipRequest, trial: DeviceTrial, passing: Iterator[int]) -> list[int]:
         """Choose among the devices that pass all checks; return all of them if they are too few."""
         return list(islice(passing, request.count))
 
     def passing(
-        self, request: ChipRequest, trial: Trial, order: list[int], rejected: dict[int, int]
+        self, request: ChipRequest, trial: DeviceTrial, order: list[int], rejected: dict[int, int]
     ) -> Iterator[int]:
         """Yield the positions that pass all checks, and count the others by code in `rejected`."""
         active = self._checks[request]
@@ -103,17 +111,17 @@ class StandardFit:
             else:
                 yield position
 
-    def grant(self, request: ChipRequest, trial: Trial, position: int) -> Grant:
+    def grant(self, request: ChipRequest, trial: DeviceTrial, position: int) -> DeviceGrant:
         """Return what a request takes of a selected device."""
         device = trial.devices[position]
-        return Grant(
+        return DeviceGrant(
             device_id=device.id,
             type=request.chip.word,
             memory_mib=request.memory_on(device),
             cores=request.granted_cores,
         )
 
-    def _fit_container(self, trial: Trial, requests: ChipRequests) -> Grants | Refusal:
+    def _fit_container(self, trial: DeviceTrial, requests: ChipRequests) -> Grants | Rejection:
         pod = self.pod
         order = trial.order(
             pod.device_policy,
@@ -122,13 +130,13 @@ class StandardFit:
             numa_bind=pod.numa_bind,
         )
         charged = charged_positions(trial.inventory)
-        grants: list[Grant] = []
+        grants: list[DeviceGrant] = []
         for request in requests:
             candidates = candidate_positions(request.chip.word, trial.inventory)
             if request.count > len(candidates):
                 return checks.node_short(pod.family)
             picked = self.search(request, trial, [each for each in order if each in candidates])
-            if isinstance(picked, Refusal):
+            if isinstance(picked, Rejection):
                 return picked
             for position in picked:
                 grant = self.grant(request, trial, position)
@@ -138,67 +146,69 @@ class StandardFit:
 
     # Many nodes
 
-    @without_alarm
-    def evaluate(self, columns: DeviceColumns, rows: Rows) -> Verdicts:
+    @ignore_invalid
+    def evaluate(self, columns: DeviceColumns, rows: Rows) -> DeviceResults:
         """Return each row's result, which is an upper bound if requests depend on earlier ones."""
         pod = self.pod
-        cells = Cells(columns, rows)
+        cells = DeviceCells(columns, rows)
         independent, dependent = split_independent(pod.requests, pod.init_count, pod.sidecars)
-        results: Verdicts | None = None
+        results: DeviceResults | None = None
         for requests in dict.fromkeys(independent):
             for index, request in enumerate(requests):
                 result = self._evaluate_request(request, cells)
                 if index:
                     result.is_exact[:] = False
-                results = result if results is None else joined(results, result)
+                results = result if results is None else merge_results(results, result)
         assert results is not None
         if dependent:
             np.logical_and(results.is_exact, ~results.fits, out=results.is_exact)
         return results
 
-    def search_rows(self, request: ChipRequest, cells: Cells, is_candidate: Bool) -> Verdicts:
+    def search_rows(
+        self, request: ChipRequest, cells: DeviceCells, is_candidate: Bool
+    ) -> DeviceResults:
         """Return the vectorized form of `search`; a family that overrides one overrides both."""
         codes = self._codes(request, cells)
-        fits: Bool = per_row((codes == ACCEPTED) & is_candidate) >= request.count
-        return Verdicts(fits=fits, is_exact=np.ones(len(fits), np.bool_), codes=codes)
+        fits: Bool = count_per_row((codes == ACCEPTED) & is_candidate) >= request.count
+        return DeviceResults(fits=fits, is_exact=np.ones(len(fits), np.bool_), codes=codes)
 
     def is_countable(self, request: ChipRequest) -> bool:
         """Return whether headroom follows from free slots, memory and cores alone."""
         return True
 
-    def fill(self, columns: DeviceColumns, rows: Rows) -> Filling:
+    def fill(self, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
         """Return how many such pods each row takes, if the pod has a single request."""
         pod = self.pod
         request, *others = pod.all_requests()
         if others or any(pod.requests[: pod.init_count]) or not self.is_countable(request):
-            return unknown(columns, rows)
-        cells = Cells(columns, rows)
+            return unknown_headroom(columns, rows)
+        cells = DeviceCells(columns, rows)
         accepts: Bool = (self._codes(request, cells) == ACCEPTED) & _candidates(request, cells)
-        portions = Portions(
+        portions = PerDeviceUsage(
             memory=cells.memory_asked(request.memory_mib, PERCENT),
             cores=request.granted_cores,
             cores_total=pod.cores_total or cells.cores_total,
         )
-        taken = room_of(cells, portions, accepts, is_mutex=pod.is_mutex)
+        taken = pods_per_device(cells, portions, accepts, is_mutex=pod.is_mutex)
         is_known = ~columns.repeats[rows]
         if request.count > 1:
             taken, is_even = in_sets(taken, accepts, size=request.count)
             is_known &= is_even
-        return Filling(
+        return DeviceHeadroom(
             counts=taken.sum(axis=1) // request.count,
             is_known=is_known,
-            after=after(columns, cells, portions, taken),
+            after=columns_after(columns, cells, portions, taken),
         )
 
-    def _evaluate_request(self, request: ChipRequest, cells: Cells) -> Verdicts:
+    def _evaluate_request(self, request: ChipRequest, cells: DeviceCells) -> DeviceResults:
         is_candidate = _candidates(request, cells)
         results = self.search_rows(request, cells, is_candidate)
-        is_short: Bool = per_row(is_candidate) < request.count
+        is_short: Bool = count_per_row(is_candidate) < request.count
         whole = ((is_short, checks.NODE_SHORT), (cells.inventory < 0, checks.UNREGISTERED))
-        settle(results, is_candidate, whole)
+        finalize_results(results, is_candidate, whole)
         return results
 
-    def _codes(self, request: ChipRequest, cells: Cells) -> Codes:
+    def _codes(self, request: ChipRequest, cells: DeviceCells) -> Codes:
         codes = cells.unhealthy()
         for check in self._checks[request]:
             check.vector(cells, codes)
@@ -212,18 +222,18 @@ def candidate_positions(word: str, inventory: Inventory) -> frozenset[int]:
     return frozenset(position for position, device in devices if type_matches(word, device.type))
 
 
-def _candidates(request: ChipRequest, cells: Cells) -> Bool:
+def _candidates(request: ChipRequest, cells: DeviceCells) -> Bool:
     return cells.candidates(_type_table(request.chip.word, tuple(cells.columns.types.values)))
 
 
 @lru_cache(maxsize=_CACHE_ENTRIES)
 def _type_table(word: str, types: tuple[str, ...]) -> Bool:
-    return table([type_matches(word, name) for name in types])
+    return lookup_table([type_matches(word, name) for name in types])
 
 
-def _added(requests: ChipRequests, device: Device) -> Added | None:
+def _added(requests: ChipRequests, device: Device) -> AddedUsage | None:
     # HAMi adds a request to a device's load only if the types are exactly equal.
     for request in requests:
         if request.chip.word == device.type:
-            return Added(1, request.cores, request.memory_on(device))
+            return AddedUsage(1, request.cores, request.memory_on(device))
     return None

@@ -2,10 +2,10 @@
 
 import msgspec
 
-from springtide.engine.placement.filters import Names
-from springtide.engine.placement.order import MUTEX, has_token
-from springtide.engine.placement.score import EVEN, Weights
-from springtide.engine.placement.trial import PERCENT
+from springtide.engine.devices.filters import Names
+from springtide.engine.devices.order import MUTEX, has_token
+from springtide.engine.devices.score import EQUAL_WEIGHTS, ScoreWeights
+from springtide.engine.devices.trial import PERCENT
 from springtide.model.device import Device
 
 
@@ -67,7 +67,7 @@ class StandardPodRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=T
     sidecars: tuple[int, ...] = ()
     node_policy: str
     device_policy: str
-    weights: Weights = EVEN
+    weights: ScoreWeights = EQUAL_WEIGHTS
     numa_bind: bool = False
     is_strict: bool = False
 

@@ -4,42 +4,42 @@ Both are pure: `standing.step` and `following.step` fold events with the time of
 state. Other clocks are never looked at: a lease is as old as the time since we saw it change.
 """
 
-from springtide.engine.election.following import Beside
+from springtide.engine.election.candidate import CandidateState
+from springtide.engine.election.colocated import ColocatedState
 from springtide.engine.election.messages import (
-    Command,
-    Election,
-    Event,
-    Finished,
+    ElectionCommand,
+    ElectionConfig,
+    ElectionEvent,
+    ElectionFinished,
+    ElectionStopped,
+    ElectionTick,
     LeaseRead,
+    LeaseRequestFailed,
     LeaseSeen,
-    LeaseUnknown,
     LeaseWritten,
-    Led,
-    Lost,
     ReadLease,
-    Stopped,
-    Tick,
-    WakeAt,
+    ScheduleTick,
+    StartedLeading,
+    StoppedLeading,
     WriteLease,
 )
-from springtide.engine.election.standing import Standing
 
 __all__ = [
-    "Beside",
-    "Command",
-    "Election",
-    "Event",
-    "Finished",
+    "CandidateState",
+    "ColocatedState",
+    "ElectionCommand",
+    "ElectionConfig",
+    "ElectionEvent",
+    "ElectionFinished",
+    "ElectionStopped",
+    "ElectionTick",
     "LeaseRead",
+    "LeaseRequestFailed",
     "LeaseSeen",
-    "LeaseUnknown",
     "LeaseWritten",
-    "Led",
-    "Lost",
     "ReadLease",
-    "Standing",
-    "Stopped",
-    "Tick",
-    "WakeAt",
+    "ScheduleTick",
+    "StartedLeading",
+    "StoppedLeading",
     "WriteLease",
 ]

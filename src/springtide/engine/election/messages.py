@@ -7,7 +7,7 @@ import msgspec
 from springtide.model.lease import Lease
 
 
-class Election(msgspec.Struct, frozen=True, kw_only=True):
+class ElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Which lease, who we are in it, and how patient everybody is.
 
     `identity` belongs to one run of one process: who finds it in the lease takes the lease for its own.
@@ -28,7 +28,7 @@ class Election(msgspec.Struct, frozen=True, kw_only=True):
         return self.renewal_s_max / 2
 
 
-class Tick(msgspec.Struct, frozen=True, tag=True):
+class ElectionTick(msgspec.Struct, frozen=True, tag=True):
     """It is now so late."""
 
     now_s: float
@@ -48,7 +48,7 @@ class LeaseWritten(msgspec.Struct, frozen=True, tag=True):
     now_s: float
 
 
-class LeaseUnknown(msgspec.Struct, frozen=True, tag=True):
+class LeaseRequestFailed(msgspec.Struct, frozen=True, tag=True):
     """What was asked for failed, or nobody knows what came of it; a conflict is such a failure."""
 
     now_s: float
@@ -61,13 +61,15 @@ class LeaseSeen(msgspec.Struct, frozen=True, tag=True):
     now_s: float
 
 
-class Stopped(msgspec.Struct, frozen=True, tag=True):
+class ElectionStopped(msgspec.Struct, frozen=True, tag=True):
     """The process is about to end."""
 
     now_s: float
 
 
-Event: TypeAlias = Tick | LeaseRead | LeaseWritten | LeaseUnknown | LeaseSeen | Stopped
+ElectionEvent: TypeAlias = (
+    ElectionTick | LeaseRead | LeaseWritten | LeaseRequestFailed | LeaseSeen | ElectionStopped
+)
 
 
 class ReadLease(msgspec.Struct, frozen=True, tag=True):
@@ -87,26 +89,28 @@ class WriteLease(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     within_s: float
 
 
-class WakeAt(msgspec.Struct, frozen=True, tag=True):
+class ScheduleTick(msgspec.Struct, frozen=True, tag=True):
     """Send a tick then, or by chance a little later; the latest one of these replaces the others."""
 
     at_s: float
 
 
-class Led(msgspec.Struct, frozen=True, tag=True):
+class StartedLeading(msgspec.Struct, frozen=True, tag=True):
     """We lead from now on; `transitions` is higher for each leader."""
 
     transitions: int
 
 
-class Lost(msgspec.Struct, frozen=True, tag=True):
+class StoppedLeading(msgspec.Struct, frozen=True, tag=True):
     """We lead no longer: stop at once what only a leader does."""
 
     why: str
 
 
-class Finished(msgspec.Struct, frozen=True, tag=True):
+class ElectionFinished(msgspec.Struct, frozen=True, tag=True):
     """Nothing is left to do before the process ends."""
 
 
-Command: TypeAlias = ReadLease | WriteLease | WakeAt | Led | Lost | Finished
+ElectionCommand: TypeAlias = (
+    ReadLease | WriteLease | ScheduleTick | StartedLeading | StoppedLeading | ElectionFinished
+)

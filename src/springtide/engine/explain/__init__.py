@@ -4,7 +4,7 @@
 changes would help, each found by trying it and tried again by the whole filter.
 """
 
-from springtide.engine.explain.changes import Change, ChangeKind
-from springtide.engine.explain.explanation import Explained, Scene, explain
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange
+from springtide.engine.explain.explanation import ExplainInput, PodExplanation, explain
 
-__all__ = ["Change", "ChangeKind", "Explained", "Scene", "explain"]
+__all__ = ["ChangeKind", "ExplainInput", "PodExplanation", "SuggestedChange", "explain"]

@@ -60,7 +60,7 @@ _TIERS: Final = {
 }
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True):
+class SuggestedChange(msgspec.Struct, frozen=True, kw_only=True):
     """One change, as a sentence part in the imperative.
 
     `subject` is what is changed (a resource, a taint, a label, an annotation, a node, a group), from
@@ -80,12 +80,12 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     size: float = 1.0
 
 
-def smallest_first(changes: list[Change]) -> tuple[Change, ...]:
+def smallest_first(changes: list[SuggestedChange]) -> tuple[SuggestedChange, ...]:
     """Return the changes in the order of their size; equals stay in the order in which they come."""
     return tuple(sorted(changes, key=lambda change: (_tier(change), change.size)))
 
 
-def _tier(change: Change) -> int:
+def _tier(change: SuggestedChange) -> int:
     if change.kind is ChangeKind.ASK_LESS and change.size > HALF:
         return _ANOTHER
     return _TIERS[change.kind]

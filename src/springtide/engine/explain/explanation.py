@@ -6,58 +6,63 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.clock import Clock
-from springtide.engine.capacity.causes import holder_cause
-from springtide.engine.capacity.situation import SizedGroup
-from springtide.engine.explain.changes import Change, ChangeKind, smallest_first
-from springtide.engine.explain.dropping import dropped
-from springtide.engine.explain.freeing import freed, release_devices
-from springtide.engine.explain.growing import GroupAnswer, added, additions, grown
-from springtide.engine.explain.lessening import less
-from springtide.engine.explain.numbers import device_sentence
-from springtide.engine.explain.raising import raised
-from springtide.engine.explain.rules import rule_sentence
-from springtide.engine.explain.tolerating import tolerated
-from springtide.engine.explain.trial import Trial
-from springtide.engine.explain.verdicts import cells_of, settled
-from springtide.engine.framework.dynamic_resources import DynamicResources
-from springtide.engine.placement.beyond_quota import with_numbers
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.reasons import Reason
-from springtide.engine.placement.tables import Tables
-from springtide.engine.preemption import Evictable
-from springtide.engine.preemption.residents import Residents
+from springtide.engine.devices.reasons import DeviceReason
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange, smallest_first
+from springtide.engine.explain.device_messages import describe_device_rejection
+from springtide.engine.explain.device_results import cells_of, confirmed_rows
+from springtide.engine.explain.plugin_messages import describe_plugin_rejection
+from springtide.engine.explain.preempt import release_devices, suggest_preemption
+from springtide.engine.explain.reduce_requests import suggest_reductions
+from springtide.engine.explain.relax_constraints import suggest_relaxations
+from springtide.engine.explain.scale_up import (
+    NewNodeResult,
+    add_template_nodes,
+    evaluate_groups,
+    suggest_scale_ups,
+)
+from springtide.engine.explain.tolerations import suggest_tolerations
+from springtide.engine.explain.trial import PodTrial
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.quota import QuotaShortage
+from springtide.engine.placement.quota_shortage import cheapest_row, with_quota_detail
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.causes import holder_cause
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
+from springtide.engine.scheduler.preemption import EvictablePods
+from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 
 
-class Scene(msgspec.Struct, frozen=True, kw_only=True):
+class ExplainInput(msgspec.Struct, frozen=True, kw_only=True):
     """What a pod is held against. The overlay is used for trials, and is as it was afterwards."""
 
-    tables: Tables
-    classifier: Classifier
+    tables: ClassTables
+    classifier: PodClassifier
     overlay: Overlay
-    evictable: Evictable
+    evictable: EvictablePods
     groups: Sequence[SizedGroup]
     clock: Clock
 
 
-class Alike(msgspec.Struct, frozen=True, kw_only=True):
+class RowsVerdict(msgspec.Struct, frozen=True, kw_only=True):
     """Rows that say the same: a refusal in the field's words and a sentence, or that the pod fits."""
 
     rows: tuple[int, ...]
-    refusal: Refusal | None
+    refusal: Rejection | None
     sentence: str = ""
 
 
-class Explained(msgspec.Struct, frozen=True, kw_only=True):
+class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """The answer for one pod: rows by what they say, groups by what they say, and changes."""
 
     pod_class: PodClass
-    verdicts: tuple[Alike, ...]
-    groups: tuple[GroupAnswer, ...] = ()
-    changes: tuple[Change, ...] = ()
-    residents: Residents | None = None
+    verdicts: tuple[RowsVerdict, ...]
+    groups: tuple[NewNodeResult, ...] = ()
+    changes: tuple[SuggestedChange, ...] = ()
+    residents: PodsByNode | None = None
 
     @property
     def fits(self) -> bool:
@@ -65,29 +70,31 @@ class Explained(msgspec.Struct, frozen=True, kw_only=True):
         return any(each.refusal is None for each in self.verdicts)
 
 
-def explain(pod: Pod, scene: Scene) -> Explained:
+def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
     """Return why the pod fits or does not; gates are not looked at but as what could be lifted."""
     tables, pod_class = scene.tables, scene.classifier.classify(pod)
     residents = scene.evictable.residents
-    fitting = settled(tables, pod_class).tolist()
+    fitting = confirmed_rows(tables, pod_class).tolist()
     refused = tables.refusals(pod_class, below=tables.ledger.count)
-    verdicts = [Alike(rows=tuple(fitting), refusal=None)] if fitting else []
+    verdicts = [RowsVerdict(rows=tuple(fitting), refusal=None)] if fitting else []
     verdicts += [
-        Alike(
+        RowsVerdict(
             rows=tuple(rows),
             refusal=refusal,
-            sentence=sentence(pod, pod_class, refusal, rows, tables=tables, residents=residents),
+            sentence=describe_rejection(
+                pod, pod_class, refusal, rows, tables=tables, residents=residents
+            ),
         )
         for refusal, rows in sorted(
             refused.items(), key=lambda item: (-len(item[1]), item[0].is_unresolvable)
         )
     ]
-    found = Explained(pod_class=pod_class, verdicts=tuple(verdicts), residents=residents)
+    found = PodExplanation(pod_class=pod_class, verdicts=tuple(verdicts), residents=residents)
     if fitting:
         return replace(found, changes=tuple(_gates(pod, tables.ledger.names[fitting[0]])))
     if pod_class.refusal is not None:
         return found
-    answers = grown(
+    answers = evaluate_groups(
         pod,
         pod_class,
         scene.groups,
@@ -99,23 +106,23 @@ def explain(pod: Pod, scene: Scene) -> Explained:
     return replace(found, groups=tuple(answers), changes=smallest_first(changes))
 
 
-def sentence(
+def describe_rejection(
     pod: Pod,
     pod_class: PodClass,
-    refusal: Refusal,
+    refusal: Rejection,
     rows: Sequence[int],
     *,
-    tables: Tables,
-    residents: Residents | None = None,
+    tables: ClassTables,
+    residents: PodsByNode | None = None,
 ) -> str:
     """Return what these rows lack and, given `residents`, which pods hold their devices."""
-    lack = _lack(pod, pod_class, refusal, rows, tables=tables)
+    lack = _describe_shortage(pod, pod_class, refusal, rows, tables=tables)
     held = "" if residents is None else holder_cause(refusal, tables.ledger, rows, residents)
     return f"{lack}; {held}" if lack and held else lack
 
 
-def _lack(
-    pod: Pod, pod_class: PodClass, refusal: Refusal, rows: Sequence[int], *, tables: Tables
+def _describe_shortage(
+    pod: Pod, pod_class: PodClass, refusal: Rejection, rows: Sequence[int], *, tables: ClassTables
 ) -> str:
     if refusal == pod_class.refusal:
         return refusal.detail
@@ -123,23 +130,23 @@ def _lack(
         return tables.claims_shortfall(pod_class, rows[0])
     family = tables.families.get(refusal.rule)
     if family is None:
-        return rule_sentence(pod_class, refusal, tables.ledger, rows) or refusal.detail
+        return describe_plugin_rejection(pod_class, refusal, tables.ledger, rows) or refusal.detail
     cells = cells_of(tables, pod_class, refusal.rule, rows)
-    told = device_sentence(refusal, cells, family.wishes(pod)) or refusal.detail
-    if Reason.CARD_MIG_TOPOLOGY_INFEASIBLE in refusal.text:
+    told = describe_device_rejection(refusal, cells, family.wishes(pod)) or refusal.detail
+    if DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE in refusal.text:
         # Only the family knows whether the card is full or its geometries are not configured.
         ask = next(each for each in pod_class.asks if each.family == refusal.rule)
         inventory = tables.ledger.devices[refusal.rule].inventory_at(rows[0])
         assert inventory is not None
-        only_mig = replace(refusal, reasons=(Reason.CARD_MIG_TOPOLOGY_INFEASIBLE,))
+        only_mig = replace(refusal, reasons=(DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE,))
         told = family.detail(ask, inventory, only_mig) or told
-    return with_numbers(told, refusal, pod_class=pod_class, tables=tables)
+    return with_quota_detail(told, refusal, pod_class=pod_class, tables=tables)
 
 
-def _gates(pod: Pod, node: str) -> Iterator[Change]:
+def _gates(pod: Pod, node: str) -> Iterator[SuggestedChange]:
     gates = " ".join(pod.spec.scheduling_gates)
     if gates:
-        yield Change(
+        yield SuggestedChange(
             kind=ChangeKind.LIFT_GATES,
             text=f"remove the scheduling gates {gates}",
             subject=gates,
@@ -150,30 +157,53 @@ def _gates(pod: Pod, node: str) -> Iterator[Change]:
 
 
 def _changes(
-    pod: Pod, pod_class: PodClass, answers: Sequence[GroupAnswer], scene: Scene
-) -> Iterator[Change]:
-    yield from _of_pod(pod, Trial(scene.tables, scene.classifier))
+    pod: Pod, pod_class: PodClass, answers: Sequence[NewNodeResult], scene: ExplainInput
+) -> Iterator[SuggestedChange]:
+    yield from _pod_changes(pod, PodTrial(scene.tables, scene.classifier))
     tables, overlay, evictable = scene.tables, scene.overlay, scene.evictable
-    lower = list(freed(pod, pod_class, tables, overlay=overlay, evictable=evictable))
+    lower = list(suggest_preemption(pod, pod_class, tables, overlay=overlay, evictable=evictable))
     yield from lower or release_devices(pod_class, tables, overlay=overlay, evictable=evictable)
-    yield from additions(answers)
+    yield from suggest_scale_ups(answers)
     if all(each.refusal is not None for each in answers):
         yield from _on_new_nodes(pod, answers, scene)
 
 
-def _of_pod(pod: Pod, trial: Trial) -> Iterator[Change]:
+def _pod_changes(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
     """Yield the changes of the pod itself, of what its nodes are tainted with, and of its quota."""
-    yield from tolerated(pod, trial)
-    yield from dropped(pod, trial)
-    yield from less(pod, trial)
-    yield from raised(pod, trial)
+    yield from suggest_tolerations(pod, trial)
+    yield from suggest_relaxations(pod, trial)
+    yield from suggest_reductions(pod, trial)
+    yield from suggest_quota(pod, trial)
 
 
-def _on_new_nodes(pod: Pod, answers: Sequence[GroupAnswer], scene: Scene) -> list[Change]:
+def _on_new_nodes(
+    pod: Pod, answers: Sequence[NewNodeResult], scene: ExplainInput
+) -> list[SuggestedChange]:
     """Return the changes with which a new node takes a pod that none takes as it is."""
     with scene.overlay.trial():
-        new = added(answers)
+        new = add_template_nodes(answers)
         if not new:
             return []
-        changes = _of_pod(pod, Trial(scene.tables, scene.classifier, new))
+        changes = _pod_changes(pod, PodTrial(scene.tables, scene.classifier, new))
         return [each for each in changes if each.node in new.values()]
+
+
+def suggest_quota(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
+    """Yield the smallest quota with which some row takes the pod, if it has too small a one."""
+    found = cheapest_row(trial.class_of(pod), trial.tables)
+    if found is None or not found[1]:
+        return
+    row, short = found
+    yield SuggestedChange(
+        kind=ChangeKind.RAISE_QUOTA,
+        text=f"raise the quota of namespace {pod.namespace}: {', '.join(map(_format_quota_change, short))}",
+        subject=" and ".join(each.name for each in short),
+        before=" and ".join(str(each.stated) for each in short),
+        after=" and ".join(str(each.enough) for each in short),
+        node=trial.name(row),
+        size=max(each.enough - each.stated for each in short),
+    )
+
+
+def _format_quota_change(each: QuotaShortage) -> str:
+    return f"{each.name} {each.enough} instead of {each.stated}"

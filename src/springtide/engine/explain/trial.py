@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 from types import MappingProxyType
 
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.placing import Placement
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.result import Placement
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Rows
 from springtide.model.pod import Pod
 
 
-class Trial:
+class PodTrial:
     """Which rows take a pod; equal questions are answered once.
 
     Rows of nodes that do not exist yet have a name of their own in `new`.
@@ -18,8 +18,8 @@ class Trial:
 
     def __init__(
         self,
-        tables: Tables,
-        classifier: Classifier,
+        tables: ClassTables,
+        classifier: PodClassifier,
         new: Mapping[int, str] = MappingProxyType({}),
     ) -> None:
         self.tables = tables

@@ -6,33 +6,38 @@ from collections.abc import Sequence
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.engine.headroom.columns import filled
-from springtide.engine.headroom.room import stands_alone
-from springtide.engine.headroom.walking import Walks
-from springtide.engine.placement.classes import Classifier, without_quota
-from springtide.engine.placement.tables import Tables
+from springtide.engine.headroom.compute import is_node_local
+from springtide.engine.headroom.exact import ExactHeadroom
+from springtide.engine.headroom.vectorized import vectorized_headroom
+from springtide.engine.placement.classes import PodClassifier, without_quota
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Int64, Rows
-from springtide.model.neighbours import ALONE
 from springtide.model.pod import Pod
+from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
 
 
 def upper_bounds(
-    pods: Sequence[Pod], domains: Sequence[Rows], tables: Tables, classifier: Classifier
+    pods: Sequence[Pod], domains: Sequence[Rows], tables: ClassTables, classifier: PodClassifier
 ) -> list[int]:
     """Return for each domain its headroom for the pods, ignoring affinity, claims and quotas."""
     relaxed = (
-        replace(pod, spec=replace(pod.spec, neighbours=ALONE, volumes=(), device_claims=()))
+        replace(
+            pod,
+            spec=replace(
+                pod.spec, neighbours=NO_INTER_POD_CONSTRAINTS, volumes=(), device_claims=()
+            ),
+        )
         for pod in pods
     )
-    walks = Walks(tables)
+    walks = ExactHeadroom(tables)
     # Classes with equal requests, such as a leader and its workers, compete for one headroom.
     headroom: dict[object, Int64] = {}
     wanted = Counter[object]()
     for pod_class, count in Counter(map(classifier.found, relaxed)).items():
-        if not stands_alone(pod_class, tables):
+        if not is_node_local(pod_class, tables):
             return [len(pods)] * len(domains)
         requests = (pod_class.amounts, pod_class.asks, pod_class.ports)
-        counts = filled(without_quota(pod_class), tables, walks).counts
+        counts = vectorized_headroom(without_quota(pod_class), tables, walks).counts
         headroom[requests] = np.maximum(counts, headroom.get(requests, 0))
         wanted[requests] += count
     limits = [(wanted[requests], counts) for requests, counts in headroom.items()]

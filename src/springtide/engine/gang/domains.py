@@ -12,7 +12,7 @@ from typing import Protocol, runtime_checkable
 import msgspec
 import numpy as np
 
-from springtide.base.selectors import MalformedSelector, compile_selector
+from springtide.base.selectors import MalformedSelectorError, compile_selector
 from springtide.model.columns import Rows
 from springtide.model.gang import Gang
 from springtide.model.ledger import Ledger
@@ -23,7 +23,7 @@ Placer = Callable[[Sequence[Pod]], tuple[Pod, ...]]
 """Places pods and returns those that do not fit."""
 
 
-class Domain(msgspec.Struct, frozen=True):
+class TopologyDomain(msgspec.Struct, frozen=True):
     """The existing nodes and the node groups that share one value of a topology key.
 
     Nodes that the groups add get the rows from `first_new` on.
@@ -47,14 +47,14 @@ class DomainTarget(Protocol):
     def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
         """Return at most how many of the pods fit each set of rows."""
 
-    def domains(self, key: str) -> list[Domain]:
+    def domains(self, key: str) -> list[TopologyDomain]:
         """Return the domains of a topology key."""
 
-    def place(self, pods: Sequence[Pod], domain: Domain | None = None) -> tuple[Pod, ...]:
+    def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
         """Place pods, inside the domain if one is given, and return those that do not fit."""
 
 
-def list_domains(key: str, ledger: Ledger, templates: Mapping[str, Node]) -> list[Domain]:
+def list_domains(key: str, ledger: Ledger, templates: Mapping[str, Node]) -> list[TopologyDomain]:
     """Return the domains of a key, sorted by value; `templates` has a new node of each group."""
     is_hostname = key == HOSTNAME_LABEL
     members: dict[str | None, tuple[list[int], list[str]]] = {}
@@ -66,7 +66,7 @@ def list_domains(key: str, ledger: Ledger, templates: Mapping[str, Node]) -> lis
         members.setdefault(value, ([], []))[1].append(group)
     members.pop(None, None)
     return [
-        Domain(np.array(rows, np.intp), tuple(groups), ledger.count)
+        TopologyDomain(np.array(rows, np.intp), tuple(groups), ledger.count)
         for _, (rows, groups) in sorted(members.items())
     ]
 
@@ -76,7 +76,7 @@ def colocated(gang: Gang) -> dict[str, set[str]]:
     pods = gang.pods
     tied: dict[str, set[str]] = {}
     for term in dict.fromkeys(term for pod in pods for term in pod.spec.neighbours.affinity):
-        with suppress(MalformedSelector):  # The filter reports it.
+        with suppress(MalformedSelectorError):  # The filter reports it.
             selector = compile_selector(term.selector)
             selected = [pod.uid for pod in pods if selector.matches(pod.labels)]
             owners = [pod.uid for pod in pods if term in pod.spec.neighbours.affinity]
@@ -94,14 +94,14 @@ def placers(gang: Gang, target: DomainTarget) -> Iterator[Placer]:
         tied = [pod for pod in gang.pods if pod.uid in uids]
         needed = gang.minimum - gang.standing - (len(gang.waiting) - len(tied))
         for rows in _existing(domains, tied, target, needed=needed):
-            yield partial(within, Domain(rows))
+            yield partial(within, TopologyDomain(rows))
         scale_ups += [partial(within, each) for each in domains if each.groups]
     yield target.place
     yield from scale_ups
 
 
 def _existing(
-    domains: Sequence[Domain], pods: Sequence[Pod], target: DomainTarget, *, needed: int
+    domains: Sequence[TopologyDomain], pods: Sequence[Pod], target: DomainTarget, *, needed: int
 ) -> list[Rows]:
     """Return the rows of the domains that may take enough pods, or else of the largest one."""
     existing = [each.rows for each in domains if len(each.rows)]
@@ -117,7 +117,7 @@ def _existing(
 
 
 def _place_within(
-    target: DomainTarget, uids: set[str], domain: Domain, pods: Sequence[Pod]
+    target: DomainTarget, uids: set[str], domain: TopologyDomain, pods: Sequence[Pod]
 ) -> tuple[Pod, ...]:
     # A pod without affinity of its own is one that the others follow, so it goes first.
     tied = [pod for pod in pods if pod.uid in uids]

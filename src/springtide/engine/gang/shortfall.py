@@ -6,43 +6,45 @@ from typing import TypeVar
 import msgspec
 
 from springtide.engine.gang.domains import Placer
-from springtide.engine.gang.ground import Ground, alternatives, trial
-from springtide.engine.gang.tally import Tally, first_needed, tally, without
+from springtide.engine.gang.tally import GangTally, required_pods, tally, without
+from springtide.engine.gang.target import PlacementTarget, alternatives, trial
 from springtide.model.gang import Gang
 from springtide.model.pod import Pod
 
-Explained = TypeVar("Explained")
+ResultT = TypeVar("ResultT")
 
 
-class Shortfall(msgspec.Struct, frozen=True, kw_only=True):
+class GangShortfall(msgspec.Struct, frozen=True, kw_only=True):
     """How far a gang gets on some ground; `left` are its pods that fit nowhere, those it needs first."""
 
-    tally: Tally
+    tally: GangTally
     left: tuple[Pod, ...]
 
 
-def shortfall(gang: Gang, ground: Ground) -> Shortfall:
+def shortfall(gang: Gang, ground: PlacementTarget) -> GangShortfall:
     """Return how far the gang gets; nothing of it stays on the ground."""
-    return explained(gang, ground, lambda lack: lack)
+    return explain_shortfall(gang, ground, lambda lack: lack)
 
 
-def explained(gang: Gang, ground: Ground, explain: Callable[[Shortfall], Explained]) -> Explained:
+def explain_shortfall(
+    gang: Gang, ground: PlacementTarget, explain: Callable[[GangShortfall], ResultT]
+) -> ResultT:
     """Return what `explain` makes of the shortfall while the pods that fit are still there."""
     with trial(ground):
-        return explain(placed(gang, ground))
+        return explain(place_partially(gang, ground))
 
 
-def placed(gang: Gang, ground: Ground) -> Shortfall:
+def place_partially(gang: Gang, ground: PlacementTarget) -> GangShortfall:
     """Place what fits of the gang, the pods that it needs first, and return what is left."""
     place = _best_placer(gang, ground)
     left = _place(gang, place)
     if left and place != ground.place:
         # Explanations need pods that fit nowhere, not only nowhere in that domain.
         left = ground.place(left)
-    return Shortfall(tally=tally(gang, {pod.uid for pod in left}), left=left)
+    return GangShortfall(tally=tally(gang, {pod.uid for pod in left}), left=left)
 
 
-def _best_placer(gang: Gang, ground: Ground) -> Placer:
+def _best_placer(gang: Gang, ground: PlacementTarget) -> Placer:
     """Return the first way to place the gang that leaves it the least short."""
     options = list(alternatives(gang, ground))
     if len(options) == 1:
@@ -57,7 +59,7 @@ def _best_placer(gang: Gang, ground: Ground) -> Placer:
 
 
 def _place(gang: Gang, place: Placer) -> tuple[Pod, ...]:
-    needed = first_needed(gang)
+    needed = required_pods(gang)
     left = place(needed)
     others = without(gang.pods, needed)
     return (*left, *place(others)) if others else left

@@ -22,7 +22,7 @@ class TaskTally(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return max(0, self.minimum - self.running)
 
 
-class Tally(msgspec.Struct, frozen=True, kw_only=True):
+class GangTally(msgspec.Struct, frozen=True, kw_only=True):
     """How many pods of a gang would run, in all and of every task that has a minimum."""
 
     minimum: int
@@ -36,11 +36,11 @@ class Tally(msgspec.Struct, frozen=True, kw_only=True):
         return max(of_tasks, self.minimum - self.running, 0)
 
 
-def tally(gang: Gang, left: Collection[str]) -> Tally:
+def tally(gang: Gang, left: Collection[str]) -> GangTally:
     """Return how far the gang gets if all of its pods but those `left`, by uid, have a place."""
     placed = [member for member in gang.waiting if member.pod.uid not in left]
     of_tasks = Counter(member.task for member in placed) if gang.tasks else Counter()
-    return Tally(
+    return GangTally(
         minimum=gang.minimum,
         running=gang.standing + len(placed),
         tasks=tuple(
@@ -57,7 +57,7 @@ def is_met(gang: Gang, left: Collection[str]) -> bool:
     return not tally(gang, left).missing
 
 
-def first_needed(gang: Gang) -> tuple[Pod, ...]:
+def required_pods(gang: Gang) -> tuple[Pod, ...]:
     """Return as few pods as let the gang start: what its tasks need, then in their order.
 
     There may be fewer than it takes. None is returned if enough have their places already.

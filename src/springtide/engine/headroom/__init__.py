@@ -6,6 +6,6 @@ family cannot tell from columns, `walking` places on each distinct state of devi
 until it fails, and leave the ledger as it was.
 """
 
-from springtide.engine.headroom.room import Room, room
+from springtide.engine.headroom.compute import ClassHeadroom, compute_headroom
 
-__all__ = ["Room", "room"]
+__all__ = ["ClassHeadroom", "compute_headroom"]

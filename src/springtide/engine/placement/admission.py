@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.engine.placement.family import DeviceFamily
+from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.placement.quota import shortages
 from springtide.model.pod import Pod
-from springtide.model.quotas import Quotas
-from springtide.model.refusal import Refusal
+from springtide.model.quotas import QuotaTracker
+from springtide.model.rejection import Rejection
 
 EXCEEDED: Final = "exceeding resource quota"
 """What admission says, in HAMi's words."""
@@ -20,17 +20,17 @@ EXCEEDED: Final = "exceeding resource quota"
 Families = Mapping[str, DeviceFamily]
 
 
-def admitted(pod: Pod, families: Families) -> Pod | Refusal:
+def admit_pod(pod: Pod, families: Families) -> Pod | Rejection:
     """Return a pod that is to be created as admission would store it, or why it would be denied."""
     for family in families.values():
         answer = family.admit(pod)
-        if isinstance(answer, Refusal):
+        if isinstance(answer, Rejection):
             return answer
         pod = replace(pod, spec=answer)
     return pod
 
 
-def denial(pod: Pod, families: Families, *, quotas: Quotas) -> Refusal | None:
+def quota_denial(pod: Pod, families: Families, *, quotas: QuotaTracker) -> Rejection | None:
     """Return why admission would deny a pod whose spec has its defaults, or None if it would not.
 
     What is asked as a part of a card is nobody's number yet: only placing the pod can tell.
@@ -44,5 +44,5 @@ def denial(pod: Pod, families: Families, *, quotas: Quotas) -> Refusal | None:
         short = shortages(pod.namespace, stated, quotas=quotas, families=families)
         if short:
             detail = "; ".join(each.text for each in short)
-            return Refusal(rule=name, reasons=(EXCEEDED,), is_unresolvable=True, detail=detail)
+            return Rejection(rule=name, reasons=(EXCEEDED,), is_unresolvable=True, detail=detail)
     return None

@@ -11,32 +11,32 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.names import PODS
-from springtide.engine.framework.ask import PodAsk, ask_of
-from springtide.engine.framework.claims import held_claims, named_disks
-from springtide.engine.framework.default_selector import DefaultSelectors
-from springtide.engine.framework.requests import (
+from springtide.base.resource_names import PODS
+from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
+from springtide.engine.placement.admission import admit_pod
+from springtide.engine.placement.quota import is_limited
+from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
+from springtide.engine.scheduler.framework.nonzero_requests import nonzero_surplus
+from springtide.engine.scheduler.framework.pod_info import PodInfo, build_pod_info
+from springtide.engine.scheduler.framework.requests import (
     SPEC_CACHE_ENTRIES,
     held_requests,
     pod_host_ports,
     pod_requests,
 )
-from springtide.engine.framework.unstated import unstated
-from springtide.engine.placement.admission import admitted
-from springtide.engine.placement.family import Ask, DeviceFamily
-from springtide.engine.placement.quota import is_limited
-from springtide.model.device import Share
+from springtide.engine.scheduler.framework.volume_claims import held_claims, named_disks
+from springtide.model.device import DeviceShare
 from springtide.model.device_model import HAMI_MODEL, DeviceModel
-from springtide.model.ledger import Holding, Unstated
+from springtide.model.ledger import Holding, ScoringDefaults
 from springtide.model.pod import HostPort, Pod, PodSpec
-from springtide.model.presence import Presence, presence
-from springtide.model.quotas import Quotas
-from springtide.model.refusal import Refusal
-from springtide.model.resource_claims import DeviceObjects
+from springtide.model.pod_label_index import IndexedPod, make_indexed_pod
+from springtide.model.quotas import QuotaTracker
+from springtide.model.rejection import Rejection
+from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import AmountList
 from springtide.model.volumes import DiskVolume
 
-NO_QUOTAS: Final = Quotas()
+NO_QUOTAS: Final = QuotaTracker()
 """What classifies where no namespace has a quota."""
 
 PODS_MAX: Final = 262_144
@@ -53,15 +53,15 @@ class PodClass(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
     asked. `quota` is their namespace where it has a quota of what they ask.
     """
 
-    framework: PodAsk
-    asks: tuple[Ask, ...] = ()
-    refusal: Refusal | None = None
+    framework: PodInfo
+    asks: tuple[PodDeviceRequest, ...] = ()
+    refusal: Rejection | None = None
     amounts: tuple[tuple[str, int], ...] = ()
     ports: tuple[HostPort, ...] = ()
     claims: tuple[str, ...] = ()
     disks: tuple[DiskVolume, ...] = ()
-    presence: Presence | None = None
-    unstated: Unstated | None = None
+    presence: IndexedPod | None = None
+    unstated: ScoringDefaults | None = None
     appearance: str = ""
     quota: str = ""
 
@@ -76,7 +76,7 @@ class PodClass(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
         return any(ask.names_devices for ask in self.asks)
 
 
-_Key = tuple[PodAsk, tuple[tuple[str, str], ...], str, str]
+_Key = tuple[PodInfo, tuple[tuple[str, str], ...], str, str]
 """The framework's ask, the annotations that families read, the appearance, the limited namespace."""
 
 
@@ -85,7 +85,7 @@ def without_quota(pod_class: PodClass) -> PodClass:
     return replace(pod_class, quota="")
 
 
-class Classifier:
+class PodClassifier:
     """Finds the class of a pod; equal pods get the identical class object.
 
     `keys` are the labels that rules between pods read. With None there are no such rules, and
@@ -100,10 +100,10 @@ class Classifier:
         families: Mapping[str, DeviceFamily],
         *,
         keys: frozenset[str] | None = None,
-        devices: DeviceObjects | None = None,
+        devices: DraObjects | None = None,
         appearance: Callable[[Pod], str] | None = None,
         defaults: DefaultSelectors | None = None,
-        quotas: Quotas = NO_QUOTAS,
+        quotas: QuotaTracker = NO_QUOTAS,
         device_model: Callable[[Pod], DeviceModel] | None = None,
     ) -> None:
         self._device_model = device_model
@@ -136,7 +136,7 @@ class Classifier:
         """Return the pod's class, and keep nothing of the pod itself."""
         annotations = pod.annotations
         read = self._read_by_families(annotations) if annotations else ()
-        ask = ask_of(
+        ask = build_pod_info(
             pod,
             with_identity=self.has_rules_between,
             keys=self._keys,
@@ -166,7 +166,7 @@ class Classifier:
         """Return whether any rule of any pod reads other pods."""
         return self._keys is not None
 
-    def _build(self, pod: Pod, ask: PodAsk, appearance: str) -> PodClass:
+    def _build(self, pod: Pod, ask: PodInfo, appearance: str) -> PodClass:
         asks, refusal = self._device_requests(pod, ask.device_model)
         return PodClass(
             framework=ask,
@@ -176,31 +176,33 @@ class Classifier:
             ports=pod_host_ports(pod.spec),
             claims=held_claims(pod),
             disks=named_disks(pod.spec.volumes),
-            presence=presence(ask.namespace, ask.labels, ask.spec)
+            presence=make_indexed_pod(ask.namespace, ask.labels, ask.spec)
             if self.has_rules_between
             else None,
-            unstated=unstated(pod.spec),
+            unstated=nonzero_surplus(pod.spec),
             appearance=appearance,
             quota=self._quota_of(pod, asks),
         )
 
-    def _device_requests(self, pod: Pod, model: DeviceModel) -> tuple[list[Ask], Refusal | None]:
+    def _device_requests(
+        self, pod: Pod, model: DeviceModel
+    ) -> tuple[list[PodDeviceRequest], Rejection | None]:
         if model.is_plain:
             return [], None
         # The webhook's defaults apply on HAMi nodes only, so they are not in the pod's spec.
-        if model.per_node and isinstance(mutated := admitted(pod, self._families), Pod):
+        if model.per_node and isinstance(mutated := admit_pod(pod, self._families), Pod):
             pod = mutated
-        asks: list[Ask] = []
-        refusal: Refusal | None = None
+        asks: list[PodDeviceRequest] = []
+        refusal: Rejection | None = None
         for family in self._families.values():
             answer = family.ask(pod)
-            if isinstance(answer, Refusal):
+            if isinstance(answer, Rejection):
                 refusal = refusal or answer
             elif answer is not None:
                 asks.append(answer)
         return asks, refusal
 
-    def _quota_of(self, pod: Pod, asks: Sequence[Ask]) -> str:
+    def _quota_of(self, pod: Pod, asks: Sequence[PodDeviceRequest]) -> str:
         families = (self._families[ask.family] for ask in asks)
         return pod.namespace if is_limited(families, pod.namespace, quotas=self._quotas) else ""
 
@@ -211,19 +213,19 @@ def held_amounts(spec: PodSpec) -> tuple[tuple[str, int], ...]:
     return ((PODS, 1), *sorted(pod_requests(spec).items()))
 
 
-def standing_amounts(pod: Pod) -> tuple[tuple[str, int], ...]:
+def bound_amounts(pod: Pod) -> tuple[tuple[str, int], ...]:
     """Return what a pod that runs already takes of its node, a resize in progress included."""
     if pod.resize is None:
         return held_amounts(pod.spec)
     return ((PODS, 1), *sorted(held_requests(pod).items()))
 
 
-def standing_holding(
+def bound_holding(
     pod: Pod,
     row: int,
     *,
-    shares: tuple[tuple[str, tuple[Share, ...]], ...] = (),
-    presence: Presence | None = None,
+    shares: tuple[tuple[str, tuple[DeviceShare, ...]], ...] = (),
+    presence: IndexedPod | None = None,
     charges: AmountList = (),
 ) -> Holding:
     """Return what a pod that runs already holds of its row.
@@ -233,13 +235,13 @@ def standing_holding(
     return Holding(
         uid=pod.uid,
         row=row,
-        amounts=standing_amounts(pod),
+        amounts=bound_amounts(pod),
         ports=pod_host_ports(pod.spec),
         shares=shares,
         claims=held_claims(pod),
         disks=named_disks(pod.spec.volumes),
         presence=presence,
-        unstated=unstated(pod.spec, pod.resize),
+        unstated=nonzero_surplus(pod.spec, pod.resize),
         namespace=pod.namespace if charges else "",
         charges=charges,
     )

@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.family import DeviceFamily
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Container, Pod, PodSpec
 from springtide.model.resources import Resources
@@ -20,7 +20,7 @@ CLASSIFIED_MAX: Final = 100_000
 """Classes are looked up anew after so many pods, so that those of long ago do not stay for ever."""
 
 
-class Classes:
+class DeviceClassifier:
     """The classes of pods by what they ask of devices."""
 
     def __init__(self, families: Mapping[str, DeviceFamily], ledger: Ledger) -> None:
@@ -31,7 +31,7 @@ class Classes:
         )
         self._bare: dict[PodSpec, PodSpec] = {}
         self._count = 0
-        self._classifier = Classifier(families, quotas=ledger.quotas)
+        self._classifier = PodClassifier(families, quotas=ledger.quotas)
 
     def of(self, pod: Pod) -> PodClass:
         """Return the class of a pod."""
@@ -43,7 +43,7 @@ class Classes:
     def renew(self) -> None:
         """Forget all classes, as is needed where namespaces have other limits."""
         self._count = 0
-        self._classifier = Classifier(self._families, quotas=self._ledger.quotas)
+        self._classifier = PodClassifier(self._families, quotas=self._ledger.quotas)
 
     def _bare_of(self, spec: PodSpec) -> PodSpec:
         """Return what a spec says of devices."""

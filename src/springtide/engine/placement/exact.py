@@ -2,33 +2,33 @@
 
 from typing import Final
 
-from springtide.engine.placement.family import Ask
-from springtide.engine.placement.grounds import Grounds
+from springtide.engine.devices.family import PodDeviceRequest
+from springtide.engine.placement.context import PlacementContext
 from springtide.engine.placement.policy import Ranks
 from springtide.model.device import Allocation, DeviceView
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 
-ANSWERS_MAX: Final = 65_536
+CACHED_FITS_MAX: Final = 65_536
 """What many new nodes alike ask for; each takes about a kilobyte."""
 
 
 class ExactFit:
     """What families say of one ask on one node, in the order that a policy may give the devices."""
 
-    def __init__(self, grounds: Grounds, *, answers_max: int = ANSWERS_MAX) -> None:
+    def __init__(self, grounds: PlacementContext, *, answers_max: int = CACHED_FITS_MAX) -> None:
         self._ledger = grounds.ledger
         self._families = grounds.families
         self._policies = grounds.policies
         self._answers_max = answers_max
-        self._answers: dict[tuple[Ask, DeviceView, Ranks], Allocation | Refusal] = {}
+        self._answers: dict[tuple[PodDeviceRequest, DeviceView, Ranks], Allocation | Rejection] = {}
 
-    def on_row(self, ask: Ask, row: int) -> Allocation | Refusal:
+    def on_row(self, ask: PodDeviceRequest, row: int) -> Allocation | Rejection:
         """Return the placement on a row as it is now; its devices must be registered."""
         view = self._ledger.view(row, ask.family)
         assert view is not None
         return self.on(ask, view)
 
-    def on(self, ask: Ask, view: DeviceView) -> Allocation | Refusal:
+    def on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
         """Return the placement on a view."""
         policy = self._policies.for_devices(ask)
         ranks = () if policy is None else policy.ranks(ask, view)

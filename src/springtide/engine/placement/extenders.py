@@ -17,23 +17,23 @@ import msgspec
 
 from springtide.engine.placement.classes import PodClass
 from springtide.model.pod import PodSpec
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 
 RULE: Final = "ExtenderFilter"
 """The rule of a refusal that an extender gave for a node."""
 FAILURE: Final = "SchedulerError"
 """The rule of a refusal that stands for a failed extender: kube-scheduler's reason for such a pod."""
-ANSWERS_MAX: Final = 1 << 21
+RESULTS_MAX: Final = 1 << 21
 
 
-class Question(msgspec.Struct, frozen=True, kw_only=True):
+class ExtenderQuery(msgspec.Struct, frozen=True, kw_only=True):
     """What a filter call asks: which of these nodes would do for pods that look like this."""
 
     appearance: str
     nodes: tuple[str, ...]
 
 
-class Filtered(msgspec.Struct, frozen=True, kw_only=True):
+class ExtenderVerdict(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes that an extender keeps, and why it does not keep others, where it says so.
 
     Of a node in both maps, eviction does not help. A kept node counts as kept whatever the maps say.
@@ -44,7 +44,7 @@ class Filtered(msgspec.Struct, frozen=True, kw_only=True):
     unresolvable: Mapping[str, str] = {}
 
 
-class Failed(msgspec.Struct, frozen=True, kw_only=True):
+class ExtenderFailure(msgspec.Struct, frozen=True, kw_only=True):
     """The call as a whole failed. `is_answer`: the extender was reached, and itself says so."""
 
     text: str
@@ -68,16 +68,18 @@ class FilterExtender(Protocol):
         """Return whether it has a say in pods of this spec."""
         ...
 
-    def filter(self, questions: Sequence[Question]) -> Sequence[Filtered | Failed]:
+    def filter(
+        self, questions: Sequence[ExtenderQuery]
+    ) -> Sequence[ExtenderVerdict | ExtenderFailure]:
         """Return the answer to each of these questions, none of which depends on another."""
         ...
 
 
-Asked = Sequence[tuple[PodClass, Sequence[str]]]
+ClassNodes = Sequence[tuple[PodClass, Sequence[str]]]
 """Classes of pods, each with the names of nodes."""
 
 
-class Extenders:
+class ExtenderChain:
     """The extenders in the order in which they are called, and their answers so far.
 
     `failures` counts for each the questions that it failed to answer, by how.
@@ -85,13 +87,13 @@ class Extenders:
 
     def __init__(self, members: Iterable[FilterExtender]) -> None:
         self.members = tuple(sorted(members, key=lambda each: each.is_ignorable))
-        self.failures: dict[FilterExtender, Counter[Failed]] = {
+        self.failures: dict[FilterExtender, Counter[ExtenderFailure]] = {
             each: Counter() for each in self.members
         }
-        self._answers: dict[tuple[str, str], Refusal | None] = {}
-        self._failed: dict[str, Refusal] = {}
+        self._answers: dict[tuple[str, str], Rejection | None] = {}
+        self._failed: dict[str, Rejection] = {}
 
-    def answers(self, pod_class: PodClass, nodes: Sequence[str]) -> list[Refusal | None]:
+    def answers(self, pod_class: PodClass, nodes: Sequence[str]) -> list[Rejection | None]:
         """Return why each of these nodes is refused to the class, None where it is not."""
         self.learn([(pod_class, nodes)])
         appearance = pod_class.appearance
@@ -100,13 +102,13 @@ class Extenders:
             return [failed] * len(nodes)
         return [self._answers[appearance, node] for node in nodes]
 
-    def learn(self, asked: Asked) -> None:
+    def learn(self, asked: ClassNodes) -> None:
         """Ask whatever is not known yet of all of this, so that `answers` need not."""
         left = [(pod_class, self._unknown(pod_class, nodes)) for pod_class, nodes in asked]
         count = sum(len(nodes) for _, nodes in left)
         if not count:
             return
-        if count + len(self._answers) > ANSWERS_MAX:
+        if count + len(self._answers) > RESULTS_MAX:
             self._answers.clear()
             left = [(pod_class, self._unknown(pod_class, nodes)) for pod_class, nodes in asked]
         for member in self.members:
@@ -132,7 +134,7 @@ class Extenders:
             if nodes and member.is_interested(pod_class.framework.spec)
         ]
         questions = [
-            Question(appearance=pod_class.appearance, nodes=nodes)
+            ExtenderQuery(appearance=pod_class.appearance, nodes=nodes)
             for pod_class, nodes in (left[index] for index in asked)
         ]
         through = list(left)
@@ -143,20 +145,23 @@ class Extenders:
         return through
 
     def _taken(
-        self, member: FilterExtender, question: Question, answer: Filtered | Failed
+        self,
+        member: FilterExtender,
+        question: ExtenderQuery,
+        answer: ExtenderVerdict | ExtenderFailure,
     ) -> tuple[str, ...]:
         """Take in an answer and return the nodes that are left, in the order of the question."""
-        answer = _checked(member.name, question, answer)
-        if isinstance(answer, Failed):
+        answer = _validate(member.name, question, answer)
+        if isinstance(answer, ExtenderFailure):
             return self._without(member, question, answer)
         kept = frozenset(answer.kept)
         for node in question.nodes:
             if node not in kept:
-                self._answers[question.appearance, node] = _refusal(member.name, node, answer)
+                self._answers[question.appearance, node] = _rejection(member.name, node, answer)
         return tuple(node for node in question.nodes if node in kept)
 
     def _without(
-        self, member: FilterExtender, question: Question, answer: Failed
+        self, member: FilterExtender, question: ExtenderQuery, answer: ExtenderFailure
     ) -> tuple[str, ...]:
         """Return what is left if the extender fails: all nodes, or none if it must agree."""
         name = member.name
@@ -164,40 +169,42 @@ class Extenders:
         if member.is_ignorable:
             return question.nodes
         detail = "" if name in answer.text else f"from extender {name}"
-        self._failed[question.appearance] = Refusal(
+        self._failed[question.appearance] = Rejection(
             rule=FAILURE, reasons=(answer.text,), detail=detail
         )
         return ()
 
 
-def _checked(name: str, question: Question, answer: Filtered | Failed) -> Filtered | Failed:
+def _validate(
+    name: str, question: ExtenderQuery, answer: ExtenderVerdict | ExtenderFailure
+) -> ExtenderVerdict | ExtenderFailure:
     """Return the answer, or a failure if it keeps what it was not asked about, or keeps it twice."""
-    if isinstance(answer, Failed):
+    if isinstance(answer, ExtenderFailure):
         return answer
     asked = frozenset(question.nodes)
     seen: set[str] = set()
     for node in answer.kept:
         if node not in asked:
-            return Failed(
+            return ExtenderFailure(
                 text=f'extender "{name}" claims a filtered node "{node}" which is not found in the '
                 "input node list"
             )
         if node in seen:
-            return Failed(text=f'extender "{name}" returns the node "{node}" twice')
+            return ExtenderFailure(text=f'extender "{name}" returns the node "{node}" twice')
         seen.add(node)
     return answer
 
 
-def _refusal(name: str, node: str, answer: Filtered) -> Refusal:
+def _rejection(name: str, node: str, answer: ExtenderVerdict) -> Rejection:
     is_unresolvable = node in answer.unresolvable
     told = (answer.unresolvable if is_unresolvable else answer.failed).get(node, "")
     if not told:
-        return Refusal(
+        return Rejection(
             rule=RULE,
             reasons=(f"node(s) filtered out by extender {name}",),
             is_unresolvable=is_unresolvable,
         )
-    return Refusal(
+    return Rejection(
         rule=RULE,
         reasons=(told,),
         is_unresolvable=is_unresolvable,

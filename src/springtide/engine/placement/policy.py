@@ -9,8 +9,8 @@ the same; once that changes, all that the policy said before is out of date.
 from collections.abc import Mapping
 from typing import Protocol
 
+from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask
 from springtide.model.columns import Float32, Rows
 from springtide.model.device import DeviceView
 from springtide.model.ledger import Ledger
@@ -19,7 +19,7 @@ Ranks = tuple[int, ...]
 """A number per device of a node, by position; the lowest is tried first. Empty: all are equal."""
 
 
-class Policy(Protocol):
+class PlacementPolicy(Protocol):
     """How nodes and devices are preferred where a class of pods, or the configuration, names it."""
 
     @property
@@ -35,7 +35,7 @@ class Policy(Protocol):
         """Return the scores of rows that take a pod of this class; the highest is preferred."""
         ...
 
-    def ranks(self, ask: Ask, view: DeviceView) -> Ranks:
+    def ranks(self, ask: PodDeviceRequest, view: DeviceView) -> Ranks:
         """Return in which order the devices of a node are tried."""
         ...
 
@@ -46,17 +46,17 @@ class PolicyTable:
     `by_default` scores nodes for classes that ask for no device, and so name no policy.
     """
 
-    def __init__(self, named: Mapping[str, Policy], *, by_default: str = "") -> None:
+    def __init__(self, named: Mapping[str, PlacementPolicy], *, by_default: str = "") -> None:
         self._named = named
         self._by_default = named.get(by_default)
 
-    def for_nodes(self, pod_class: PodClass) -> Policy | None:
+    def for_nodes(self, pod_class: PodClass) -> PlacementPolicy | None:
         """Return what scores nodes for this class, None where its families do."""
         if not pod_class.asks:
             return self._by_default
         return self._named.get(pod_class.asks[0].node_policy)
 
-    def for_devices(self, ask: Ask) -> Policy | None:
+    def for_devices(self, ask: PodDeviceRequest) -> PlacementPolicy | None:
         """Return what ranks devices for this ask, None where its family alone does."""
         if not self._named:
             return None

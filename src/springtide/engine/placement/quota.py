@@ -9,18 +9,18 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from springtide.engine.placement.family import Ask, DeviceFamily
-from springtide.engine.placement.reasons import Reason
+from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
+from springtide.engine.devices.reasons import DeviceReason
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
-from springtide.model.quotas import LIMITS, Quotas
-from springtide.model.refusal import Refusal
+from springtide.model.quotas import LIMITS_PREFIX, QuotaTracker
+from springtide.model.rejection import Rejection
 from springtide.model.resources import AmountList
 
 Families = Mapping[str, DeviceFamily]
 
 
-class Shortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One resource of which a namespace has too little left for a pod.
 
     Amounts are in the unit in which devices are counted, `factor` times the one of limits.
@@ -41,7 +41,7 @@ class Shortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     @property
     def name(self) -> str:
         """Return what a quota calls it."""
-        return f"{LIMITS}{self.resource}"
+        return f"{LIMITS_PREFIX}{self.resource}"
 
     @property
     def stated(self) -> int:
@@ -57,25 +57,29 @@ class Shortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         )
 
 
-def is_limited(families: Iterable[DeviceFamily], namespace: str, *, quotas: Quotas) -> bool:
+def is_limited(families: Iterable[DeviceFamily], namespace: str, *, quotas: QuotaTracker) -> bool:
     """Return whether a namespace has a limit of anything that these families count."""
     limits = quotas.limited(namespace)
     return bool(limits) and any(not limits.keys().isdisjoint(f.quota_factors()) for f in families)
 
 
-def bounded(
-    asks: Iterable[Ask], namespace: str, *, ledger: Ledger, families: Families
-) -> tuple[Ask, ...]:
+def cap_requests(
+    asks: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
+) -> tuple[PodDeviceRequest, ...]:
     """Return the asks with what the namespace's quota leaves of what they might take."""
     left = ledger.quotas.left(namespace)
     return tuple(
-        _bounded(ask, families[ask.family], ledger.devices.get(ask.family), left) for ask in asks
+        _cap_request(ask, families[ask.family], ledger.devices.get(ask.family), left)
+        for ask in asks
     )
 
 
-def _bounded(
-    ask: Ask, family: DeviceFamily, columns: DeviceColumns | None, left: Mapping[str, int]
-) -> Ask:
+def _cap_request(
+    ask: PodDeviceRequest,
+    family: DeviceFamily,
+    columns: DeviceColumns | None,
+    left: Mapping[str, int],
+) -> PodDeviceRequest:
     if columns is None:
         return ask
     most = family.most(ask, columns)
@@ -83,14 +87,17 @@ def _bounded(
     return family.within(ask, short) if short else ask
 
 
-def may_bind(
-    wanted: Iterable[tuple[str, tuple[Ask, ...], int]], *, ledger: Ledger, families: Families
+def may_exceed(
+    wanted: Iterable[tuple[str, tuple[PodDeviceRequest, ...], int]],
+    *,
+    ledger: Ledger,
+    families: Families,
 ) -> bool:
     """Return whether so many pods of namespaces may take more than a quota leaves them."""
     sums: dict[str, dict[str, int]] = {}
     for namespace, asks, count in wanted:
         taken = sums.setdefault(namespace, {})
-        for name, amount in _most(asks, ledger, families).items():
+        for name, amount in _max_charges(asks, ledger, families).items():
             taken[name] = taken.get(name, 0) + count * amount
     return any(
         taken.get(name, 0) > left
@@ -100,7 +107,9 @@ def may_bind(
     )
 
 
-def _most(asks: Iterable[Ask], ledger: Ledger, families: Families) -> dict[str, int]:
+def _max_charges(
+    asks: Iterable[PodDeviceRequest], ledger: Ledger, families: Families
+) -> dict[str, int]:
     """Return the most that a pod of these asks could take on any node, by resource."""
     most: dict[str, int] = {}
     for ask in asks:
@@ -111,15 +120,15 @@ def _most(asks: Iterable[Ask], ledger: Ledger, families: Families) -> dict[str, 
 
 
 def shortages(
-    namespace: str, charges: AmountList, *, quotas: Quotas, families: Families
-) -> tuple[Shortage, ...]:
+    namespace: str, charges: AmountList, *, quotas: QuotaTracker, families: Families
+) -> tuple[QuotaShortage, ...]:
     """Return of what a namespace has too little left for a pod that takes so much."""
     limits = quotas.limited(namespace)
     factors = {
         name: f for family in families.values() for name, f in family.quota_factors().items()
     }
     return tuple(
-        Shortage(
+        QuotaShortage(
             namespace=namespace,
             resource=name,
             used=used,
@@ -132,14 +141,16 @@ def shortages(
     )
 
 
-def is_refused_by_quota(refusal: Refusal) -> bool:
+def is_rejected_by_quota(refusal: Rejection) -> bool:
     """Return whether a quota has a part in this refusal."""
-    return any(Reason.RESOURCE_QUOTA_NOT_FIT in reason for reason in refusal.reasons)
+    return any(DeviceReason.RESOURCE_QUOTA_NOT_FIT in reason for reason in refusal.reasons)
 
 
-def numbers(asks: Iterable[Ask], namespace: str, *, ledger: Ledger, families: Families) -> str:
+def describe_remaining(
+    asks: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
+) -> str:
     """Return how little a namespace's quota leaves of what these asks might take, for people."""
-    most = _most(asks, ledger, families)
+    most = _max_charges(asks, ledger, families)
     limits, left = ledger.quotas.limited(namespace), ledger.quotas.left(namespace)
     short = [name for name, amount in most.items() if name in left and left[name] < amount]
     parts = (f"{max(left[name], 0)} of {limits[name]} {name}" for name in short)

@@ -13,18 +13,18 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from springtide.engine.framework.framework import PreparedAsk
-from springtide.engine.framework.verdicts import PASSES, Verdicts
+from springtide.engine.devices.family import ABSENT, PodDeviceRequest
+from springtide.engine.devices.fast_filter import FastFilter
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import ABSENT, Ask
-from springtide.engine.placement.policy import Policy
-from springtide.engine.placement.screening import Screen
-from springtide.model.columns import Bool, Float32, Rows, grown
-from springtide.model.refusal import Refusal
+from springtide.engine.placement.policy import PlacementPolicy
+from springtide.engine.scheduler.framework.filter_results import PASSES, FilterResults
+from springtide.engine.scheduler.framework.framework import PreFilterState
+from springtide.model.columns import Bool, Float32, Rows, grow_array
+from springtide.model.rejection import Rejection
 
 FITS: Final = 0
 # Framework rules count from 1; what comes after them starts here.
-SENSELESS: Final = 249
+INVALID_REQUEST: Final = 249
 UNREGISTERED: Final = 250
 CLOSED: Final = 251
 DEVICES: Final = 252
@@ -37,7 +37,7 @@ _PER_ROW: Final = (
 )  # fmt: skip
 
 
-class Table:
+class ClassTable:
     """The verdicts of one class, by row.
 
     `detail` and `unresolvable` belong to a framework rule and mean nothing where none refuses,
@@ -50,13 +50,15 @@ class Table:
     the version of the policy that scored, if there is one.
     """
 
-    def __init__(self, pod_class: PodClass, rows: int, *, policy: Policy | None = None) -> None:
+    def __init__(
+        self, pod_class: PodClass, rows: int, *, policy: PlacementPolicy | None = None
+    ) -> None:
         self.pod_class = pod_class
         self.policy = policy
         self.scored_by = -1
-        self.asks: tuple[Ask, ...] = pod_class.asks
-        self.screens: tuple[Screen | None, ...] = ()
-        self.prepared: PreparedAsk | None = None
+        self.asks: tuple[PodDeviceRequest, ...] = pod_class.asks
+        self.screens: tuple[FastFilter | None, ...] = ()
+        self.prepared: PreFilterState | None = None
         self.position = -1
         self.asked_at = -1
         self.has_families = len(pod_class.asks) > 1
@@ -73,15 +75,15 @@ class Table:
         self.rank: Float32 = np.full(rows, _NOWHERE, np.float32)
         self.told: Bool = np.zeros(rows, np.bool_)
         self.device_codes: npt.NDArray[np.uint8] = np.zeros((0, 0), np.uint8)
-        self.exact: dict[int, Refusal] = {}
-        self.covered: _Covered | None = None
+        self.exact: dict[int, Rejection] = {}
+        self.covered: _SavedRows | None = None
 
     def grow(self, rows: int) -> None:
         """Make room for this many rows."""
         for name in _PER_ROW:
-            setattr(self, name, grown(getattr(self, name), rows))
+            setattr(self, name, grow_array(getattr(self, name), rows))
         known = len(self.rank)
-        self.rank = grown(self.rank, rows)
+        self.rank = grow_array(self.rank, rows)
         self.rank[known:] = _NOWHERE
 
     @property
@@ -89,7 +91,7 @@ class Table:
         """Return whether the policy, if there is one, still says what it said."""
         return self.policy is None or self.scored_by == self.policy.version
 
-    def judge(self, rows: Rows, verdicts: Verdicts) -> Rows:
+    def judge(self, rows: Rows, verdicts: FilterResults) -> Rows:
         """Store what the framework says of these rows, and return those that pass."""
         self.rank[rows] = _NOWHERE
         passes = verdicts.rule == PASSES
@@ -105,10 +107,10 @@ class Table:
     def lasting(self, below: int) -> Bool:
         """Return which rows below one a framework rule refuses so that evicting pods cannot help."""
         code = self.code[:below]
-        found: Bool = self.unresolvable[:below] & (code != FITS) & (code < SENSELESS)
+        found: Bool = self.unresolvable[:below] & (code != FITS) & (code < INVALID_REQUEST)
         return found
 
-    def refuse(self, row: int, refusal: Refusal) -> None:
+    def refuse(self, row: int, refusal: Rejection) -> None:
         """Write back what an exact placement or an extender said."""
         self.code[row] = EXACT
         self.exact[row] = refusal
@@ -130,8 +132,8 @@ class Table:
     def tell(self, rows: Rows, codes: npt.NDArray[np.uint8]) -> None:
         """Store the devices' codes [rows, width] of these rows."""
         width, before = codes.shape[1], self.device_codes.shape[1]
-        table = grown(self.device_codes, len(self.code))
-        self.device_codes = grown(table, width, axis=1)
+        table = grow_array(self.device_codes, len(self.code))
+        self.device_codes = grow_array(table, width, axis=1)
         # What was told when nodes were narrower has no device there.
         self.device_codes[:, before:] = ABSENT
         self.device_codes[rows, :width] = codes
@@ -144,9 +146,9 @@ class Table:
         if self.has_told:
             self.told[rows] = False
 
-    def cover(self, rows: Rows, verdicts: Verdicts) -> None:
+    def cover(self, rows: Rows, verdicts: FilterResults) -> None:
         """Let these verdicts stand for the rows until they are uncovered."""
-        self.covered = _Covered(
+        self.covered = _SavedRows(
             rows=rows,
             code=self.code[rows],
             detail=self.detail[rows],
@@ -169,7 +171,7 @@ class Table:
             self.covered = None
 
 
-class _Covered(msgspec.Struct, frozen=True, kw_only=True):
+class _SavedRows(msgspec.Struct, frozen=True, kw_only=True):
     """What some rows of a table said by themselves."""
 
     rows: Rows

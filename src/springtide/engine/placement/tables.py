@@ -16,26 +16,22 @@ from typing import Final
 
 import numpy as np
 
-from springtide.engine.framework.framework import Framework
+from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.exact import ANSWERS_MAX, ExactFit
-from springtide.engine.placement.extenders import Extenders
-from springtide.engine.placement.family import Ask, DeviceFamily
-from springtide.engine.placement.grounds import Grounds
-from springtide.engine.placement.placing import Placement
+from springtide.engine.placement.context import PlacementContext
+from springtide.engine.placement.exact import CACHED_FITS_MAX, ExactFit
+from springtide.engine.placement.extenders import ExtenderChain
 from springtide.engine.placement.policy import PolicyTable
-from springtide.engine.placement.quota import may_bind
-from springtide.engine.placement.refreshing import Refresher
-from springtide.engine.placement.refusing import Refusals
-from springtide.engine.placement.table import (
-    EXACT,
-    FITS,
-    Table,
-)
+from springtide.engine.placement.quota import may_exceed
+from springtide.engine.placement.refresh import TableRefresher
+from springtide.engine.placement.rejections import RejectionBuilder
+from springtide.engine.placement.result import Placement
+from springtide.engine.placement.table import EXACT, FITS, ClassTable
+from springtide.engine.scheduler.framework.framework import Framework
 from springtide.model.columns import Rows
-from springtide.model.device import Allocation, DeviceView, Share
+from springtide.model.device import Allocation, DeviceShare, DeviceView
 from springtide.model.ledger import Ledger
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import HeldClaim
 from springtide.model.resources import AmountList
 
@@ -44,7 +40,7 @@ CELLS_MAX: Final = 8_000_000
 TABLES_MIN: Final = 64
 
 
-class Tables:
+class ClassTables:
     """The verdicts of all classes over one ledger."""
 
     def __init__(
@@ -54,12 +50,12 @@ class Tables:
         families: Mapping[str, DeviceFamily],
         *,
         by_scheduler: Mapping[str, Framework] = MappingProxyType({}),
-        extenders: Extenders | None = None,
+        extenders: ExtenderChain | None = None,
         policies: PolicyTable | None = None,
         is_kept: bool = True,
         is_strict: bool = False,
         cells_max: int = CELLS_MAX,
-        answers_max: int = ANSWERS_MAX,
+        answers_max: int = CACHED_FITS_MAX,
     ) -> None:
         """Judge by the framework of the scheduler that a pod names, or else by the first one.
 
@@ -74,8 +70,8 @@ class Tables:
         self._extenders = extenders
         self._is_kept = is_kept
         self._cells_max = cells_max
-        self._tables: OrderedDict[PodClass, Table] = OrderedDict()
-        self._grounds = Grounds(
+        self._tables: OrderedDict[PodClass, ClassTable] = OrderedDict()
+        self._grounds = PlacementContext(
             ledger=ledger,
             framework=framework,
             families=families,
@@ -83,15 +79,15 @@ class Tables:
             policies=PolicyTable({}) if policies is None else policies,
             is_strict=is_strict,
         )
-        self._refresher = Refresher(self._grounds)
+        self._refresher = TableRefresher(self._grounds)
         self._exact = ExactFit(self._grounds, answers_max=answers_max)
-        self._refusals = Refusals(self._grounds, self._exact)
+        self._refusals = RejectionBuilder(self._grounds, self._exact)
 
     def framework_of(self, pod_class: PodClass) -> Framework:
         """Return the framework that judges pods of this class."""
         return self._grounds.framework_of(pod_class)
 
-    def asks_of(self, pod_class: PodClass) -> tuple[Ask, ...]:
+    def asks_of(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
         """Return the asks of the class, bounded by what the quota of its namespace leaves now."""
         return self._grounds.asks_of(pod_class)
 
@@ -110,7 +106,7 @@ class Tables:
 
     # Looking
 
-    def table(self, pod_class: PodClass) -> Table:
+    def table(self, pod_class: PodClass) -> ClassTable:
         """Return the class's table, up to date with the ledger."""
         table = self._judged(pod_class)
         if self._extenders is not None and pod_class.appearance:
@@ -126,7 +122,7 @@ class Tables:
             [(table.pod_class, self._nodes(self._unasked(table))) for table in tables]
         )
 
-    def _judged(self, pod_class: PodClass) -> Table:
+    def _judged(self, pod_class: PodClass) -> ClassTable:
         """Return the class's table as far as extenders are not needed for it."""
         table = self._tables.get(pod_class)
         position = self.ledger.changes.position
@@ -139,16 +135,16 @@ class Tables:
         self._refresher.refresh(table)
         return table
 
-    def _new(self, pod_class: PodClass) -> Table:
+    def _new(self, pod_class: PodClass) -> ClassTable:
         policy = self._grounds.policies.for_nodes(pod_class)
-        table = Table(pod_class, len(self.ledger.born), policy=policy)
+        table = ClassTable(pod_class, len(self.ledger.born), policy=policy)
         self._tables[pod_class] = table
         self._refresher.bind(table)
         while len(self._tables) > max(self._cells_max // len(self.ledger.born), TABLES_MIN):
             self._tables.popitem(last=False)
         return table
 
-    def told(self, pod_class: PodClass) -> Table:
+    def told(self, pod_class: PodClass) -> ClassTable:
         """Return the class's table with the codes of all devices that have been judged."""
         table = self.table(pod_class)
         self._refresher.tell(table)
@@ -167,13 +163,13 @@ class Tables:
                 return placement
         return None
 
-    def place(self, pod_class: PodClass, row: int) -> Placement | Refusal:
+    def place(self, pod_class: PodClass, row: int) -> Placement | Rejection:
         """Return the exact placement of a pod of this class on a row, or why there is none."""
         table = self.table(pod_class)
         if table.code[row] != FITS:
             return self.refusal(pod_class, row)
         answer = self.allocate(pod_class, row)
-        if isinstance(answer, Refusal):
+        if isinstance(answer, Rejection):
             table.refuse(row, answer)
         return answer
 
@@ -184,18 +180,18 @@ class Tables:
             if isinstance(self.place(pod_class, row), Placement):
                 table.prove(row)
 
-    def allocate(self, pod_class: PodClass, row: int) -> Placement | Refusal:
+    def allocate(self, pod_class: PodClass, row: int) -> Placement | Rejection:
         """Return what a row's devices give, or their refusal; no other rule is asked."""
         claims = self._claimed(pod_class, row)
-        if isinstance(claims, Refusal):
+        if isinstance(claims, Rejection):
             return claims
         allocations: list[Allocation] = []
-        shares: list[tuple[str, tuple[Share, ...]]] = []
+        shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
         for ask in self.asks_of(pod_class):
             if pod_class.allows_plain_nodes and ask.family not in self.ledger.inventories_at(row):
                 continue
             answer = self._exact.on_row(ask, row)
-            if isinstance(answer, Refusal):
+            if isinstance(answer, Rejection):
                 return answer
             inventory = self.ledger.devices[ask.family].inventory_at(row)
             assert inventory is not None
@@ -212,7 +208,7 @@ class Tables:
     def quotas_bind(self, wanted: Iterable[tuple[PodClass, int]]) -> bool:
         """Return whether so many pods of these classes may come upon the quotas of their namespaces."""
         pods = [(each.quota, each.asks, count) for each, count in wanted if each.quota]
-        return bool(pods) and may_bind(pods, ledger=self.ledger, families=self.families)
+        return bool(pods) and may_exceed(pods, ledger=self.ledger, families=self.families)
 
     def charges(self, allocations: Iterable[Allocation]) -> AmountList:
         """Return what these allocations count for against a quota."""
@@ -220,7 +216,7 @@ class Tables:
             pair for each in allocations for pair in self.families[each.family].charges(each)
         )
 
-    def _claimed(self, pod_class: PodClass, row: int) -> tuple[HeldClaim, ...] | Refusal:
+    def _claimed(self, pod_class: PodClass, row: int) -> tuple[HeldClaim, ...] | Rejection:
         rule = self.framework_of(pod_class).device_rule
         if not rule.is_asked(pod_class.framework):
             return ()
@@ -240,17 +236,17 @@ class Tables:
         """Return the rows below one that the framework's rule of this code refuses."""
         return np.flatnonzero(self.table(pod_class).code[:below] == code).tolist()
 
-    def refusal(self, pod_class: PodClass, row: int) -> Refusal:
+    def refusal(self, pod_class: PodClass, row: int) -> Rejection:
         """Return why this row refuses the class; the row must refuse."""
         return self._refusals.of(self.told(pod_class), row)
 
-    def histogram(self, pod_class: PodClass, *, below: int) -> list[tuple[Refusal, int]]:
+    def histogram(self, pod_class: PodClass, *, below: int) -> list[tuple[Rejection, int]]:
         """Return the distinct refusals of the rows below one, with how many rows each has."""
         found = self._refusals.grouped(self.told(pod_class), below=below).items()
         counts = [(refusal, sum(map(len, groups))) for refusal, groups in found]
         return sorted(counts, key=lambda item: (-item[1], item[0].text))
 
-    def refusals(self, pod_class: PodClass, *, below: int) -> dict[Refusal, list[int]]:
+    def refusals(self, pod_class: PodClass, *, below: int) -> dict[Rejection, list[int]]:
         """Return the distinct refusals of the rows below one, each with its rows, ascending."""
         found = self._refusals.grouped(self.told(pod_class), below=below).items()
         return {refusal: np.sort(np.concatenate(groups)).tolist() for refusal, groups in found}
@@ -266,7 +262,7 @@ class Tables:
 
     # Scheduler extenders
 
-    def _ask(self, table: Table, extenders: Extenders) -> None:
+    def _ask(self, table: ClassTable, extenders: ExtenderChain) -> None:
         """Let extenders judge the rows that are left; what they said of a node stands."""
         if table.asked_at == table.position:
             return
@@ -281,7 +277,7 @@ class Tables:
             else:
                 table.refuse(row, answer)
 
-    def _unasked(self, table: Table) -> Rows:
+    def _unasked(self, table: ClassTable) -> Rows:
         count = self.ledger.count
         return np.flatnonzero((table.code[:count] == FITS) & ~table.agreed[:count])
 
@@ -291,6 +287,6 @@ class Tables:
 
     # Devices
 
-    def place_on(self, ask: Ask, view: DeviceView) -> Allocation | Refusal:
+    def place_on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
         """Return the exact placement on a view."""
         return self._exact.on(ask, view)

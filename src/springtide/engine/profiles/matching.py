@@ -6,35 +6,35 @@ Nodes are matched anew only where their labels or a profile have changed.
 
 from collections.abc import Mapping
 
-from springtide.engine.simulation.profiled import PROFILE_ANNOTATION
-from springtide.model.node import Node
-from springtide.model.profile import (
+from springtide.engine.templates.device_profiles import PROFILE_ANNOTATION
+from springtide.model.device_profile import (
     DeviceProfile,
     StoredProfile,
-    describing,
-    opposed,
-    unknown_vendor,
+    conflicting_profiles,
+    matching_profiles,
+    unknown_vendor_error,
 )
+from springtide.model.node import Node
 
 
-def named(node: Node) -> str:
+def annotated_profile(node: Node) -> str:
     """Return the profile that a node names, empty if it names none."""
     return node.annotations.get(PROFILE_ANNOTATION, "")
 
 
-def selecting(profiles: Mapping[str, DeviceProfile], node: Node) -> tuple[str, ...]:
+def matching_names(profiles: Mapping[str, DeviceProfile], node: Node) -> tuple[str, ...]:
     """Return the names of the profiles that select a node, in order."""
     ordered = [profiles[name] for name in sorted(profiles)]
-    return tuple(each.name for each in describing(ordered, node.labels))
+    return tuple(each.name for each in matching_profiles(ordered, node.labels))
 
 
-def contradictions(
+def find_conflicts(
     profiles: Mapping[str, DeviceProfile], selected: Mapping[str, tuple[str, ...]]
 ) -> dict[str, str]:
     """Return why profiles are of no use beside each other; `selected` are profiles by node."""
     found: dict[str, str] = {}
     for node in sorted(selected):
-        for name, other in opposed([profiles[each] for each in selected[node]]):
+        for name, other in conflicting_profiles([profiles[each] for each in selected[node]]):
             found.setdefault(
                 name,
                 f"It selects {node} as {other} does, with other devices; neither is used. "
@@ -43,9 +43,9 @@ def contradictions(
     return found
 
 
-def fault_of(stored: StoredProfile, families: Mapping[str, object]) -> str:
+def profile_error(stored: StoredProfile, families: Mapping[str, object]) -> str:
     """Return why a profile is of no use by itself, empty if it is."""
     if stored.profile is None:
         return stored.fault
-    fault = unknown_vendor(stored.profile, families)
+    fault = unknown_vendor_error(stored.profile, families)
     return f"spec.devices[].vendor: {fault}" if fault else ""

@@ -5,27 +5,36 @@
 devices hold in the end and what of the rest is of no use.
 """
 
-from springtide.engine.replay.fates import Change, Fate, change, fate
-from springtide.engine.replay.fragmentation import Fragments, Shape, fragments, shapes
-from springtide.engine.replay.placing import Answer, placed_in_turn
-from springtide.engine.replay.turns import Turn, arrivals, turns
-from springtide.engine.replay.usage import DevicesUse, rows_in_use, usage
+from springtide.engine.replay.fragmentation import (
+    FamilyFragmentation,
+    WeightedShape,
+    measure_fragmentation,
+    typical_shapes,
+)
+from springtide.engine.replay.outcomes import (
+    OutcomeChange,
+    PodOutcome,
+    compare_outcomes,
+    pod_outcome,
+)
+from springtide.engine.replay.placement import replay_pods
+from springtide.engine.replay.timeline import TimelineEvent, arrivals_only, build_timeline
+from springtide.engine.replay.usage import FamilyUtilization, measure_usage, rows_in_use
 
 __all__ = [
-    "Answer",
-    "Change",
-    "DevicesUse",
-    "Fate",
-    "Fragments",
-    "Shape",
-    "Turn",
-    "arrivals",
-    "change",
-    "fate",
-    "fragments",
-    "placed_in_turn",
+    "FamilyFragmentation",
+    "FamilyUtilization",
+    "OutcomeChange",
+    "PodOutcome",
+    "TimelineEvent",
+    "WeightedShape",
+    "arrivals_only",
+    "build_timeline",
+    "compare_outcomes",
+    "measure_fragmentation",
+    "measure_usage",
+    "pod_outcome",
+    "replay_pods",
     "rows_in_use",
-    "shapes",
-    "turns",
-    "usage",
+    "typical_shapes",
 ]

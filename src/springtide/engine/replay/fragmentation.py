@@ -16,9 +16,9 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.family import ACCEPTED
-from springtide.engine.placement.tables import Tables
+from springtide.engine.devices.family import ACCEPTED
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.columns import Int64
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.pod import Pod
@@ -29,14 +29,14 @@ SHAPES_MAX: Final = 256
 _Key = tuple[object, ...]
 
 
-class Shape(msgspec.Struct, frozen=True, kw_only=True):
+class WeightedShape(msgspec.Struct, frozen=True, kw_only=True):
     """A pod that stands for all of its shape, and how many they are."""
 
     pod: Pod
     count: int
 
 
-class Fragments(msgspec.Struct, frozen=True, kw_only=True):
+class FamilyFragmentation(msgspec.Struct, frozen=True, kw_only=True):
     """The free memory of one family's devices that serve, and what of it is of no use, on average."""
 
     family: str
@@ -44,7 +44,7 @@ class Fragments(msgspec.Struct, frozen=True, kw_only=True):
     unusable_mib: float
 
 
-def shapes(pods: Iterable[Pod], classifier: Classifier) -> tuple[Shape, ...]:
+def typical_shapes(pods: Iterable[Pod], classifier: PodClassifier) -> tuple[WeightedShape, ...]:
     """Return the typical shapes among pods that ask for devices, the most frequent first.
 
     They are as many as it takes to stand for 95 % of the pods, and at most `SHAPES_MAX`.
@@ -58,29 +58,31 @@ def shapes(pods: Iterable[Pod], classifier: Classifier) -> tuple[Shape, ...]:
             counts[key] += 1
             first.setdefault(key, pod)
     wanted = counts.total() * TYPICAL_PERCENT / 100
-    found: list[Shape] = []
+    found: list[WeightedShape] = []
     for key, count in counts.most_common(SHAPES_MAX):
         if sum(shape.count for shape in found) >= wanted:
             break
-        found.append(Shape(pod=first[key], count=count))
+        found.append(WeightedShape(pod=first[key], count=count))
     return tuple(found)
 
 
-def fragments(
-    typical: Sequence[Shape], classifier: Classifier, tables: Tables
-) -> tuple[Fragments, ...]:
+def measure_fragmentation(
+    typical: Sequence[WeightedShape], classifier: PodClassifier, tables: ClassTables
+) -> tuple[FamilyFragmentation, ...]:
     """Return the figure of every family that some shape asks for, in the order of their names."""
     ledger = tables.ledger
     weighted = [(classifier.classify(shape.pod), shape.count) for shape in typical]
     found = []
     for family, columns in sorted(ledger.devices.items()):
-        asking = [(each, count) for each, count in weighted if _asks(each, family)]
+        asking = [(each, count) for each, count in weighted if _requests_family(each, family)]
         free = _free(columns, ledger.count)
         total = sum(count for _, count in asking)
         if total and free.size:
             unusable = sum(count * _unusable(each, family, tables, free) for each, count in asking)
             found.append(
-                Fragments(family=family, free_mib=int(free.sum()), unusable_mib=unusable / total)
+                FamilyFragmentation(
+                    family=family, free_mib=int(free.sum()), unusable_mib=unusable / total
+                )
             )
     return tuple(found)
 
@@ -97,7 +99,7 @@ def _key(pod_class: PodClass) -> _Key:
     )
 
 
-def _asks(pod_class: PodClass, family: str) -> bool:
+def _requests_family(pod_class: PodClass, family: str) -> bool:
     return any(ask.family == family for ask in pod_class.asks)
 
 
@@ -109,7 +111,7 @@ def _free(columns: DeviceColumns, count: int) -> Int64:
     return np.where(serves, np.maximum(free, 0), 0)
 
 
-def _unusable(pod_class: PodClass, family: str, tables: Tables, free: Int64) -> int:
+def _unusable(pod_class: PodClass, family: str, tables: ClassTables, free: Int64) -> int:
     rows = tables.candidates(pod_class)
     left = int(free.sum())
     for ask in pod_class.asks:

@@ -7,7 +7,7 @@ import msgspec
 from springtide.model.ledger import Ledger
 
 
-class DevicesUse(msgspec.Struct, frozen=True, kw_only=True):
+class FamilyUtilization(msgspec.Struct, frozen=True, kw_only=True):
     """All devices of one family: how many, how many of them hold something, and how much."""
 
     family: str
@@ -19,7 +19,7 @@ class DevicesUse(msgspec.Struct, frozen=True, kw_only=True):
     cores_used: int
 
 
-def usage(ledger: Ledger) -> tuple[DevicesUse, ...]:
+def measure_usage(ledger: Ledger) -> tuple[FamilyUtilization, ...]:
     """Return the use of every family that has devices, in the order of the families' names."""
     found = []
     for family, columns in sorted(ledger.devices.items()):
@@ -31,7 +31,7 @@ def usage(ledger: Ledger) -> tuple[DevicesUse, ...]:
         )
         in_use = (slots > 0) | (memory > 0) | (cores > 0)
         found.append(
-            DevicesUse(
+            FamilyUtilization(
                 family=family,
                 devices=int(columns.count[rows].sum()),
                 in_use=int(in_use.sum()),

@@ -5,7 +5,7 @@ import msgspec
 MINUTE_S = 60.0
 
 
-class Bounds(msgspec.Struct, frozen=True, kw_only=True):
+class SimulationBounds(msgspec.Struct, frozen=True, kw_only=True):
     """Nodes of one call without state; sessions, what each may hold, and for how long it is kept.
 
     A session remembers the answers to `operations_max` changes, of `answers_bytes_max` together, and a

@@ -13,19 +13,19 @@ SimulationFault
 from springtide.base.errors import SpringtideError
 
 
-class SimulationFault(SpringtideError):
+class SimulationStateError(SpringtideError):
     """A call about a simulation cannot be answered."""
 
 
-class NoSuchSession(SimulationFault):
+class UnknownSessionError(SimulationStateError):
     """The client has opened no such session, or longer ago than is remembered."""
 
 
-class SessionEnded(SimulationFault):
+class SessionEndedError(SimulationStateError):
     """There was such a session, but it is gone."""
 
 
-class RevisionMoved(SimulationFault):
+class RevisionMismatchError(SimulationStateError):
     """The session is at another revision than the call is for."""
 
     def __init__(self, *, wanted: int, revision: int) -> None:
@@ -36,7 +36,7 @@ class RevisionMoved(SimulationFault):
         self.revision = revision
 
 
-class OperationReused(SimulationFault):
+class OperationReusedError(SimulationStateError):
     """The id of an operation was used for another call before."""
 
     def __init__(self, operation: str) -> None:
@@ -45,13 +45,13 @@ class OperationReused(SimulationFault):
         )
 
 
-class Contradiction(SimulationFault):
+class InvalidOperationError(SimulationStateError):
     """The call names what is not there, or adds what is there already."""
 
 
-class TooLarge(SimulationFault):
+class SimulationTooLargeError(SimulationStateError):
     """A bound of one call or one session is reached."""
 
 
-class TooMany(SimulationFault):
+class SessionCapacityError(SimulationStateError):
     """There are as many sessions as there may be."""

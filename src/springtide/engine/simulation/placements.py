@@ -6,7 +6,7 @@ from itertools import count
 import msgspec
 
 
-class Placed(msgspec.Struct, frozen=True, kw_only=True):
+class SessionPod(msgspec.Struct, frozen=True, kw_only=True):
     """One pod on its node, with the annotations that it would have got; `order` is that of placing."""
 
     uid: str
@@ -17,12 +17,12 @@ class Placed(msgspec.Struct, frozen=True, kw_only=True):
     order: int
 
 
-class Placements:
+class SessionPods:
     """Pods by uid. While a level is open, `changes` counts what may have to be taken back."""
 
     def __init__(self) -> None:
-        self._placed: dict[str, Placed] = {}
-        self._undo: list[tuple[str, Placed | None]] = []
+        self._placed: dict[str, SessionPod] = {}
+        self._undo: list[tuple[str, SessionPod | None]] = []
         self._marks: list[int] = []
         self._order = count()
 
@@ -30,7 +30,7 @@ class Placements:
         """Return how many pods are placed."""
         return len(self._placed)
 
-    def __iter__(self) -> Iterator[Placed]:
+    def __iter__(self) -> Iterator[SessionPod]:
         """Iterate over the pods in the order in which they were placed."""
         return iter(sorted(self._placed.values(), key=lambda each: each.order))
 
@@ -48,17 +48,17 @@ class Placements:
         """Return the place of the next pod in the order of placing."""
         return next(self._order)
 
-    def get(self, uid: str) -> Placed | None:
+    def get(self, uid: str) -> SessionPod | None:
         """Return where a pod is, None if it is not placed."""
         return self._placed.get(uid)
 
-    def add(self, placed: Placed) -> None:
+    def add(self, placed: SessionPod) -> None:
         """Place a pod; a level must be open."""
         assert placed.uid not in self._placed, placed.uid
         self._placed[placed.uid] = placed
         self._undo.append((placed.uid, None))
 
-    def take(self, uid: str) -> Placed:
+    def take(self, uid: str) -> SessionPod:
         """Take a pod away; a level must be open."""
         placed = self._placed.pop(uid)
         self._undo.append((uid, placed))

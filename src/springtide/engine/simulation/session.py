@@ -11,23 +11,27 @@ from contextlib import contextmanager
 import msgspec
 import numpy as np
 
-from springtide.engine.placement.reasons import NODE_UNREGISTERED
-from springtide.engine.simulation.bounds import Bounds
-from springtide.engine.simulation.errors import Contradiction, TooLarge
-from springtide.engine.simulation.filtering import Seen, Sight, named
-from springtide.engine.simulation.judge import Fit
-from springtide.engine.simulation.placements import Placed, Placements
-from springtide.engine.simulation.verdicts import SAID_BY_NODE, Refusing, Verdicts
+from springtide.engine.devices.reasons import NODE_UNREGISTERED
+from springtide.engine.simulation.bounds import SimulationBounds
+from springtide.engine.simulation.errors import InvalidOperationError, SimulationTooLargeError
+from springtide.engine.simulation.evaluator import DeviceFit
+from springtide.engine.simulation.placements import SessionPod, SessionPods
+from springtide.engine.simulation.session_tables import (
+    BLOCKED_BY_NODE,
+    RejectedRowSet,
+    SessionTables,
+)
+from springtide.engine.simulation.stateless import InspectedNode, NodeInspector, with_node_name
 from springtide.model.columns import Rows
 from springtide.model.device import DeviceView, Inventory
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 
 
-class Refused(msgspec.Struct, frozen=True, kw_only=True):
+class RejectedNodeSet(msgspec.Struct, frozen=True, kw_only=True):
     """Nodes that refuse for one reason; evicting pods cannot help the unresolvable."""
 
     reason: str
@@ -35,24 +39,24 @@ class Refused(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]
 
 
-class Evaluation(msgspec.Struct, frozen=True, kw_only=True):
+class SessionEvaluation(msgspec.Struct, frozen=True, kw_only=True):
     """What nodes say to a pod: each of those asked is in it once."""
 
     fitting: tuple[str, ...]
-    refused: tuple[Refused, ...]
+    refused: tuple[RejectedNodeSet, ...]
 
 
-class Session:
+class SessionState:
     """The state of one what-if."""
 
-    def __init__(self, sight: Sight, bounds: Bounds) -> None:
+    def __init__(self, sight: NodeInspector, bounds: SimulationBounds) -> None:
         self._sight = sight
         self._judge = judge = sight.judge
         self._bounds = bounds
         self._ledger = Ledger()
         self._overlay = Overlay(self._ledger)
-        self._verdicts = Verdicts(self._ledger, judge)
-        self._placements = Placements()
+        self._verdicts = SessionTables(self._ledger, judge)
+        self._placements = SessionPods()
 
     # What there is
 
@@ -71,14 +75,14 @@ class Session:
         """Return how many pods are placed."""
         return len(self._placements)
 
-    def content(self) -> dict[str, list[Placed]]:
+    def content(self) -> dict[str, list[SessionPod]]:
         """Return all nodes, each with the pods on it in the order in which they were placed."""
-        found: dict[str, list[Placed]] = {name: [] for name in self._names()}
+        found: dict[str, list[SessionPod]] = {name: [] for name in self._names()}
         for each in self._placements:
             found[each.node].append(each)
         return found
 
-    def uses(self) -> dict[str, list[tuple[str, DeviceView | Refusal]]]:
+    def uses(self) -> dict[str, list[tuple[str, DeviceView | Rejection]]]:
         """Return the devices of all nodes with what is in use of them, for comparisons."""
         return {
             name: [(family, self._verdicts.devices(row, family)) for family in self._judge.families]
@@ -98,7 +102,7 @@ class Session:
         """Add nodes with the pods that stand on them."""
         wanted = self.node_count + len(nodes)
         if wanted > self._bounds.session_nodes_max:
-            raise TooLarge(
+            raise SimulationTooLargeError(
                 f"the session would have {wanted} nodes, and {self._bounds.session_nodes_max} are the "
                 "most; ask about fewer nodes"
             )
@@ -110,7 +114,7 @@ class Session:
     def _add(self, node: Node, vacant: list[int]) -> None:
         ledger, seen = self._ledger, self._sight.seen(node)
         if node.name in ledger.rows:
-            raise Contradiction(
+            raise InvalidOperationError(
                 f"the session has a node {node.name} already; names of nodes must be unique"
             )
         bare = Node(name=node.name)
@@ -126,21 +130,21 @@ class Session:
         for held in seen.standing.held:
             self._hold(held.pod, row, held.fit)
 
-    def _close(self, row: int, seen: Seen, inventories: Mapping[str, Inventory]) -> None:
+    def _close(self, row: int, seen: InspectedNode, inventories: Mapping[str, Inventory]) -> None:
         """Let nobody onto devices that are not known, or of which somebody holds nobody knows what."""
         for family, each in seen.supply.found:
-            if isinstance(each, Refusal) and not _is_bare(each):
-                self._ledger.close(row, family, SAID_BY_NODE, each.text)
+            if isinstance(each, Rejection) and not _is_unregistered(each):
+                self._ledger.close(row, family, BLOCKED_BY_NODE, each.text)
         for shut in seen.standing.shut:
             if shut.family in inventories:
                 self._ledger.close(row, shut.family, shut.uid or shut.why, shut.why)
 
-    def remove_nodes(self, names: Sequence[str]) -> tuple[Placed, ...]:
+    def remove_nodes(self, names: Sequence[str]) -> tuple[SessionPod, ...]:
         """Take nodes away, and return the pods that went with them."""
         with self._step():
             rows = [self._row(name) for name in names]
             if len(set(rows)) < len(rows):
-                raise Contradiction("a node is named twice; name every node once")
+                raise InvalidOperationError("a node is named twice; name every node once")
             leaving = set(rows)
             gone = [uid for uid, each in self._ledger.holdings.items() if each.row in leaving]
             taken = tuple(self._release(uid) for uid in gone)
@@ -150,22 +154,22 @@ class Session:
 
     # Pods
 
-    def evaluate(self, pod: Pod, names: Sequence[str] | None = None) -> Evaluation:
+    def evaluate(self, pod: Pod, names: Sequence[str] | None = None) -> SessionEvaluation:
         """Return which nodes take a pod and why the others do not; of all nodes unless some are named."""
         pod_class = self._judge.class_of(pod)
         rows = self._asked(names)
         if not pod_class.asks and pod_class.refusal is None:
-            return Evaluation(fitting=self._named(rows), refused=())
+            return SessionEvaluation(fitting=self._named(rows), refused=())
         fits = self._verdicts.fitting(pod_class, rows)
         refusing = rows[~fits]
         groups = self._verdicts.refusing(pod_class, refusing) if len(refusing) else ()
-        return Evaluation(
+        return SessionEvaluation(
             fitting=self._named(rows[fits]),
             refused=tuple(self._refused(each) for each in groups),
         )
 
-    def _refused(self, group: Refusing) -> Refused:
-        return Refused(
+    def _refused(self, group: RejectedRowSet) -> RejectedNodeSet:
+        return RejectedNodeSet(
             reason=group.reason,
             is_unresolvable=group.is_unresolvable,
             nodes=self._named(group.rows),
@@ -174,31 +178,31 @@ class Session:
     def annotations(self, pod: Pod, name: str) -> dict[str, str]:
         """Return the annotations that a pod would get on a node; it must fit there."""
         answer = self._verdicts.answer(self._judge.class_of(pod), self._row(name))
-        assert isinstance(answer, Fit), answer
-        return named(self._judge.annotations(answer), name)
+        assert isinstance(answer, DeviceFit), answer
+        return with_node_name(self._judge.annotations(answer), name)
 
-    def place(self, pod: Pod, name: str) -> Placed | Refusal:
+    def place(self, pod: Pod, name: str) -> SessionPod | Rejection:
         """Place a pod on a node, or return why it does not fit there; `together` with others or alone."""
         row = self._row(name)
         there = self._placements.get(pod.uid)
         if there is not None:
-            raise Contradiction(
+            raise InvalidOperationError(
                 f"pod {pod.key} with uid {pod.uid} is on node {there.node} already; remove it first"
             )
         if self.pod_count >= self._bounds.session_pods_max:
-            raise TooLarge(
+            raise SimulationTooLargeError(
                 f"the session has {self.pod_count} pods, and these are the most; remove some"
             )
         answer = self._verdicts.answer(self._judge.class_of(pod), row)
-        if isinstance(answer, Refusal):
+        if isinstance(answer, Rejection):
             return answer
         with self._step():
             return self._hold(pod, row, answer)
 
-    def remove(self, uid: str) -> Placed:
+    def remove(self, uid: str) -> SessionPod:
         """Take a pod away that was placed."""
         if self._placements.get(uid) is None:
-            raise Contradiction(f"no pod with uid {uid} is placed in the session")
+            raise InvalidOperationError(f"no pod with uid {uid} is placed in the session")
         with self._step():
             return self._release(uid)
 
@@ -207,7 +211,7 @@ class Session:
     def fork(self) -> None:
         """Open a level that can be reverted or committed."""
         if self.levels >= self._bounds.levels_max:
-            raise TooLarge(
+            raise SimulationTooLargeError(
                 f"{self.levels} forks are open, and these are the most; commit or revert one"
             )
         self._open()
@@ -235,7 +239,7 @@ class Session:
 
     def _must_be_forked(self) -> None:
         if not self.levels:
-            raise Contradiction("no fork is open: fork before you revert or commit")
+            raise InvalidOperationError("no fork is open: fork before you revert or commit")
 
     @contextmanager
     def _step(self) -> Iterator[None]:
@@ -264,33 +268,33 @@ class Session:
 
     # Changes
 
-    def _hold(self, pod: Pod, row: int, fit: Fit) -> Placed:
+    def _hold(self, pod: Pod, row: int, fit: DeviceFit) -> SessionPod:
         if self._placements.get(pod.uid) is not None:
-            raise Contradiction(
+            raise InvalidOperationError(
                 f"pod {pod.key} with uid {pod.uid} stands on two nodes; uids must be unique"
             )
         self._must_have_room()
         node = self._ledger.names[row]
-        placed = Placed(
+        placed = SessionPod(
             uid=pod.uid,
             namespace=pod.namespace,
             name=pod.name,
             node=node,
-            annotations=named(self._judge.annotations(fit), node),
+            annotations=with_node_name(self._judge.annotations(fit), node),
             order=self._placements.next_order(),
         )
         self._overlay.hold(Holding(uid=pod.uid, row=row, shares=fit.shares))
         self._placements.add(placed)
         return placed
 
-    def _release(self, uid: str) -> Placed:
+    def _release(self, uid: str) -> SessionPod:
         self._must_have_room()
         self._overlay.release(uid)
         return self._placements.take(uid)
 
     def _must_have_room(self) -> None:
         if self._placements.changes >= self._bounds.changes_max:
-            raise TooLarge(
+            raise SimulationTooLargeError(
                 f"{self._placements.changes} changes are in open forks, and these are the most; commit or "
                 "revert them"
             )
@@ -300,7 +304,7 @@ class Session:
     def _row(self, name: str) -> int:
         row = self._ledger.rows.get(name)
         if row is None:
-            raise Contradiction(f"the session has no node {name}; add it first")
+            raise InvalidOperationError(f"the session has no node {name}; add it first")
         return row
 
     def _asked(self, names: Sequence[str] | None) -> Rows:
@@ -319,6 +323,6 @@ class Session:
         return tuple([names[row] for row in rows.tolist()])
 
 
-def _is_bare(refusal: Refusal) -> bool:
+def _is_unregistered(refusal: Rejection) -> bool:
     """Return whether a node merely has nothing of a family."""
     return refusal.reasons == (NODE_UNREGISTERED,)

@@ -6,37 +6,35 @@ is the cluster while it fills, `tables` keep what a policy thinks of each node f
 what is allocated, what is a fragment for the typical pods (`typical`, `fragmentation`), and what failed.
 """
 
-from springtide.engine.trace.chance import Chance, Stream
-from springtide.engine.trace.errors import UnusableTrace
-from springtide.engine.trace.fragmentation import LABELS, Fragmentation
-from springtide.engine.trace.measuring import measured
-from springtide.engine.trace.policy import Placing, Policy, Setting
-from springtide.engine.trace.replay import Placed, Replay, replayed
-from springtide.engine.trace.run import NOWHERE, Capacity, Run
-from springtide.engine.trace.shape import Shape, shape_of
-from springtide.engine.trace.state import State
-from springtide.engine.trace.workload import Workload, recorded, seeded
+from springtide.engine.trace.errors import UnusableTraceError
+from springtide.engine.trace.fragmentation import FragmentationMeasure
+from springtide.engine.trace.measurement import measure_run
+from springtide.engine.trace.policy import TraceContext, TracePlacer, TracePolicy
+from springtide.engine.trace.replay import TraceAssignment, TraceReplay, replay_trace
+from springtide.engine.trace.rng import RandomStream, SplitMix64
+from springtide.engine.trace.run import NOWHERE, TraceCapacity, TraceRun
+from springtide.engine.trace.shape import shape_of
+from springtide.engine.trace.state import TraceCluster
+from springtide.engine.trace.workload import TraceWorkload, recorded_workload, seeded_workload
 
 __all__ = [
-    "LABELS",
     "NOWHERE",
-    "Capacity",
-    "Chance",
-    "Fragmentation",
-    "Placed",
-    "Placing",
-    "Policy",
-    "Replay",
-    "Run",
-    "Setting",
-    "Shape",
-    "State",
-    "Stream",
-    "UnusableTrace",
-    "Workload",
-    "measured",
-    "recorded",
-    "replayed",
-    "seeded",
+    "FragmentationMeasure",
+    "RandomStream",
+    "SplitMix64",
+    "TraceAssignment",
+    "TraceCapacity",
+    "TraceCluster",
+    "TraceContext",
+    "TracePlacer",
+    "TracePolicy",
+    "TraceReplay",
+    "TraceRun",
+    "TraceWorkload",
+    "UnusableTraceError",
+    "measure_run",
+    "recorded_workload",
+    "replay_trace",
+    "seeded_workload",
     "shape_of",
 ]

@@ -3,5 +3,5 @@
 from springtide.base.errors import SpringtideError
 
 
-class UnusableTrace(SpringtideError):
+class UnusableTraceError(SpringtideError):
     """Nodes, pods, order and ratio do not go together; the message says what to change."""

@@ -16,13 +16,13 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.trace.typical import TypicalPod
+from springtide.engine.trace.typical_pods import TypicalPod
 
 LABELS: Final = ("q1", "q2", "q3", "q4", "xl", "xr", "no_access")
-MEMO_ENTRIES_MAX: Final = 2**18
+CACHE_ENTRIES_MAX: Final = 2**18
 
 
-class _Ask(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class _GpuRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A typical pod on a node: which of the distinct parts it asks, of how many GPUs, its share."""
 
     part: int
@@ -30,17 +30,17 @@ class _Ask(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     share: float
 
 
-class _Sorted(msgspec.Struct, frozen=True, kw_only=True):
+class _PodCategories(msgspec.Struct, frozen=True, kw_only=True):
     """Typical pods by what does not depend on a node's GPUs; shares where nothing else matters."""
 
-    fitting: tuple[_Ask, ...]
-    short: tuple[_Ask, ...]
+    fitting: tuple[_GpuRequest, ...]
+    short: tuple[_GpuRequest, ...]
     cpu_fitting: tuple[float, ...]
     cpu_short: tuple[float, ...]
     no_access: tuple[float, ...]
 
 
-class Fragmentation:
+class FragmentationMeasure:
     """The measure for one list of typical pods.
 
     A node counts by its model, by its CPU only as far as typical pods tell it apart, its `level`, and
@@ -48,14 +48,14 @@ class Fragmentation:
     """
 
     def __init__(
-        self, typical: Sequence[TypicalPod], *, entries_max: int = MEMO_ENTRIES_MAX
+        self, typical: Sequence[TypicalPod], *, entries_max: int = CACHE_ENTRIES_MAX
     ) -> None:
         self._entries_max = entries_max
         self._typical = tuple(typical)
         self._parts = sorted({pod.gpu_milli for pod in typical if pod.gpus})
         self._steps = sorted({pod.cpu_milli for pod in typical})
         self.levels = len(self._steps) + 1
-        self._sorted: dict[tuple[str, int], _Sorted] = {}
+        self._sorted: dict[tuple[str, int], _PodCategories] = {}
         self._amounts: dict[tuple[str, int, tuple[int, ...]], float] = {}
 
     def level(self, cpu_milli: int) -> int:
@@ -101,13 +101,13 @@ class Fragmentation:
         found = [bisect_right(gpus, part - 1) for part in self._parts]
         return [len(gpus) - index for index in found], [sums[index] for index in found]
 
-    def _sort(self, model: str, level: int) -> _Sorted:
+    def _sort(self, model: str, level: int) -> _PodCategories:
         """Sort the typical pods for nodes of this model and level of CPU, each in their order."""
         cpu_free = self._steps[level - 1] if level else -1
         of_cpu = [pod for pod in self._typical if not pod.gpus]
         of_gpus = [pod for pod in self._typical if pod.gpus]
         allowed = [pod for pod in of_gpus if not pod.models or model in pod.models]
-        found = self._sorted[model, level] = _Sorted(
+        found = self._sorted[model, level] = _PodCategories(
             fitting=tuple(self._ask(pod) for pod in allowed if pod.cpu_milli <= cpu_free),
             short=tuple(self._ask(pod) for pod in allowed if pod.cpu_milli > cpu_free),
             cpu_fitting=tuple(pod.share for pod in of_cpu if pod.cpu_milli <= cpu_free),
@@ -116,5 +116,5 @@ class Fragmentation:
         )
         return found
 
-    def _ask(self, pod: TypicalPod) -> _Ask:
-        return _Ask(part=self._parts.index(pod.gpu_milli), gpus=pod.gpus, share=pod.share)
+    def _ask(self, pod: TypicalPod) -> _GpuRequest:
+        return _GpuRequest(part=self._parts.index(pod.gpu_milli), gpus=pod.gpus, share=pod.share)

@@ -6,30 +6,30 @@ from typing import Protocol
 import msgspec
 
 from springtide.base.clock import Rng
-from springtide.engine.trace.fragmentation import Fragmentation
-from springtide.engine.trace.shape import Shape
-from springtide.engine.trace.state import State
+from springtide.engine.trace.fragmentation import FragmentationMeasure
+from springtide.engine.trace.shape import PodShape
+from springtide.engine.trace.state import TraceCluster
 from springtide.model.columns import Float64
 
 
-class Scores(Protocol):
+class ScoreBuffer(Protocol):
     """Scores by rows, to be written one by one."""
 
     def __setitem__(self, row: int, score: float) -> None: ...
 
 
-class Setting(msgspec.Struct, frozen=True, kw_only=True):
+class TraceContext(msgspec.Struct, frozen=True, kw_only=True):
     """What a policy may read and draw from while one cluster fills."""
 
-    state: State
-    fragmentation: Fragmentation
+    state: TraceCluster
+    fragmentation: FragmentationMeasure
     rng: Rng
 
 
-class Placing(Protocol):
+class TracePlacer(Protocol):
     """A policy at work on one cluster."""
 
-    def score(self, shape: Shape, rows: Sequence[int], scores: Scores) -> None:
+    def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
         """Write what it thinks of these rows, which take the pod; one left out is refused."""
         ...
 
@@ -37,7 +37,7 @@ class Placing(Protocol):
         """Return the row to place on; refused rows have minus infinity, and one has not."""
         ...
 
-    def devices(self, shape: Shape, row: int) -> tuple[int, ...]:
+    def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
         """Return the indices of the GPUs that the pod gets on this row."""
         ...
 
@@ -46,4 +46,4 @@ class Placing(Protocol):
         ...
 
 
-Policy = Callable[[Setting], Placing]
+TracePolicy = Callable[[TraceContext], TracePlacer]

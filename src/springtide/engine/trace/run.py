@@ -12,7 +12,7 @@ NOWHERE = -1
 """The row of a pod that fits no node."""
 
 
-class Capacity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class TraceCapacity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """All that the nodes have together."""
 
     cpu_milli: int
@@ -21,7 +21,7 @@ class Capacity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     gpus: int
 
 
-class Run(msgspec.Struct, frozen=True, kw_only=True):
+class TraceRun(msgspec.Struct, frozen=True, kw_only=True):
     """One replay; arrays have one item an arrival, in the order of arrival.
 
     `nodes` are rows of the workload's nodes or -1, `devices` the GPUs on them. `arrived_milli`,
@@ -40,7 +40,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     memory_used_mib: int
     nodes_used: int
     gpus_touched: int
-    capacity: Capacity
+    capacity: TraceCapacity
     failed_by_class: Mapping[str, int]
 
     @property
@@ -54,10 +54,10 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         return int(np.count_nonzero(self.nodes == NOWHERE))
 
 
-def capacity_of(nodes: tuple[TraceNode, ...]) -> Capacity:
+def capacity_of(nodes: tuple[TraceNode, ...]) -> TraceCapacity:
     """Return what these nodes have together."""
     gpus = sum(node.gpus for node in nodes)
-    return Capacity(
+    return TraceCapacity(
         cpu_milli=sum(node.cpu_milli for node in nodes),
         memory_mib=sum(node.memory_mib for node in nodes),
         gpu_milli=gpus * GPU_MILLI,

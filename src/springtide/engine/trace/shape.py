@@ -12,7 +12,7 @@ KINDS: Final = (CPU_KIND, FRACTIONAL_KIND, "1", "2", "4", "8")
 """The kinds of pods that public tables count; a pod of another number of GPUs is a kind too."""
 
 
-class Shape(msgspec.Struct, frozen=True, kw_only=True):
+class PodShape(msgspec.Struct, frozen=True, kw_only=True):
     """One ask: nothing of a GPU, a part of one, or `gpus` whole ones, of these models or of any."""
 
     cpu_milli: int
@@ -39,9 +39,9 @@ class Shape(msgspec.Struct, frozen=True, kw_only=True):
         return FRACTIONAL_KIND if self.is_fractional else str(self.gpus)
 
 
-def shape_of(pod: TracePod) -> Shape:
+def shape_of(pod: TracePod) -> PodShape:
     """Return what a pod asks for."""
-    return Shape(
+    return PodShape(
         cpu_milli=pod.cpu_milli,
         memory_mib=pod.memory_mib,
         gpus=pod.gpus,

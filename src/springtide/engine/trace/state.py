@@ -8,14 +8,14 @@ is no other invalidation. Policies read all of it and write none.
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from springtide.engine.trace.shape import Shape
+from springtide.engine.trace.shape import PodShape
 from springtide.model.trace import GPU_MILLI, TraceNode
 
 PODS_MAX: Final = 1001
 """So many pods fit a node of the published experiments."""
 
 
-class State:
+class TraceCluster:
     """What is free, by rows."""
 
     __slots__ = (
@@ -49,7 +49,7 @@ class State:
         """Which kinds of pods with GPUs a node has."""
         self.log: list[int] = []
 
-    def feasible(self, shape: Shape, rows: Iterable[int]) -> list[int]:
+    def feasible(self, shape: PodShape, rows: Iterable[int]) -> list[int]:
         """Return those of the rows that take a pod of this shape."""
         cpu_free, memory_free, slots_free = self.cpu_free, self.memory_free, self.slots_free
         cpu_milli, memory_mib = shape.cpu_milli, shape.memory_mib
@@ -69,7 +69,7 @@ class State:
         models, allowed = self.models, shape.models
         return [row for row in found if models[row] in allowed]
 
-    def take(self, row: int, shape: Shape, devices: Sequence[int]) -> None:
+    def take(self, row: int, shape: PodShape, devices: Sequence[int]) -> None:
         """Place a pod on the node's GPUs with these indices; it stays."""
         assert len(set(devices)) == len(devices) == shape.gpus
         self.cpu_free[row] -= shape.cpu_milli
@@ -82,7 +82,7 @@ class State:
             self._take_gpus(row, shape, devices)
         self.log.append(row)
 
-    def _take_gpus(self, row: int, shape: Shape, devices: Sequence[int]) -> None:
+    def _take_gpus(self, row: int, shape: PodShape, devices: Sequence[int]) -> None:
         free, pods = self.gpus_free[row], self.pods_on[row]
         for device in devices:
             free[device] -= shape.gpu_milli

@@ -5,24 +5,27 @@ the order of the file plays no part: the order of pods; how their number is tune
 cluster's GPUs (`tuning`); and the rank of nodes, the lowest of which wins among equals.
 """
 
+import math
 from collections.abc import Iterable, Sequence
 from operator import attrgetter
+from typing import Final
 
 import msgspec
 import numpy as np
 
-from springtide.engine.trace.chance import Chance, Stream
-from springtide.engine.trace.errors import UnusableTrace
-from springtide.engine.trace.run import Capacity, capacity_of
-from springtide.engine.trace.tuning import tuned
-from springtide.engine.trace.typical import TypicalPod, typical_pods
+from springtide.engine.trace.errors import UnusableTraceError
+from springtide.engine.trace.rng import RandomStream, SplitMix64
+from springtide.engine.trace.run import TraceCapacity, capacity_of
+from springtide.engine.trace.typical_pods import TypicalPod, typical_pods
 from springtide.model.columns import Bool, Int32
 from springtide.model.trace import TraceNode, TracePod
+
+ARRIVALS_MAX: Final = 10_000_000
 
 _NAME = attrgetter("name")
 
 
-class Workload(msgspec.Struct, frozen=True, kw_only=True):
+class TraceWorkload(msgspec.Struct, frozen=True, kw_only=True):
     """All that a replay starts from.
 
     `nodes` stand in the order of their ranks, `pods` are the list in the order of names. `arrivals`
@@ -34,45 +37,47 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True):
     arrivals: Int32
     is_clone: Bool
     typical: tuple[TypicalPod, ...]
-    capacity: Capacity
+    capacity: TraceCapacity
 
 
-def seeded(
+def seeded_workload(
     nodes: Sequence[TraceNode], pods: Sequence[TracePod], *, seed: int, tune: float
-) -> Workload:
+) -> TraceWorkload:
     """Return the workload of a seed, tuned to this share of the GPUs; 0 leaves the list as it is."""
     pods = sorted(pods, key=_NAME)
     ranked = sorted(nodes, key=_NAME)
-    Chance(seed, Stream.RANKS).shuffle(ranked)
+    SplitMix64(seed, RandomStream.RANKS).shuffle(ranked)
     capacity = _capacity(ranked)
     order = list(range(len(pods)))
-    Chance(seed, Stream.ORDER).shuffle(order)
+    SplitMix64(seed, RandomStream.ORDER).shuffle(order)
     target_milli = tune * capacity.gpu_milli
-    arrivals = tuned(order, pods, target_milli=target_milli, chance=Chance(seed, Stream.TUNING))
+    arrivals = tune_arrivals(
+        order, pods, target_milli=target_milli, chance=SplitMix64(seed, RandomStream.TUNING)
+    )
     is_clone = np.arange(len(arrivals)) >= len(pods)
     return _workload(ranked, pods, arrivals=arrivals, is_clone=is_clone.tolist())
 
 
-def recorded(
+def recorded_workload(
     nodes: Sequence[TraceNode],
     pods: Sequence[TracePod],
     *,
     arrivals: Iterable[tuple[str, bool]],
     ranks: Sequence[str],
-) -> Workload:
+) -> TraceWorkload:
     """Return the workload of a recording: names of pods, whether they are clones, names of nodes."""
     pods = sorted(pods, key=_NAME)
     by_name = {node.name: node for node in nodes}
     if unmatched := by_name.keys() ^ set(ranks):
         name = min(unmatched)
         side = "nodes" if name in by_name else "ranks"
-        raise UnusableTrace(
+        raise UnusableTraceError(
             f"{name} is only in the list of {side}; give the list of nodes of the recording."
         )
     indices = {pod.name: index for index, pod in enumerate(pods)}
     named = list(arrivals)
     if unknown := next((name for name, _ in named if name not in indices), None):
-        raise UnusableTrace(
+        raise UnusableTraceError(
             f"{unknown} comes in the recording but is not in the list of pods;"
             " give the list of pods of the recording."
         )
@@ -90,8 +95,8 @@ def _workload(
     *,
     arrivals: Sequence[int],
     is_clone: Sequence[bool],
-) -> Workload:
-    return Workload(
+) -> TraceWorkload:
+    return TraceWorkload(
         nodes=tuple(nodes),
         pods=tuple(pods),
         arrivals=np.array(arrivals, np.int32),
@@ -101,8 +106,71 @@ def _workload(
     )
 
 
-def _capacity(nodes: Sequence[TraceNode]) -> Capacity:
+def _capacity(nodes: Sequence[TraceNode]) -> TraceCapacity:
     capacity = capacity_of(tuple(nodes))
     if not capacity.gpus:
-        raise UnusableTrace("The nodes have no GPU, and shares of GPUs are measured; add nodes.")
+        raise UnusableTraceError(
+            "The nodes have no GPU, and shares of GPUs are measured; add nodes."
+        )
     return capacity
+
+
+def tune_arrivals(
+    order: Sequence[int],
+    pods: Sequence[TracePod],
+    *,
+    target_milli: float,
+    chance: SplitMix64,
+    arrivals_max: int = ARRIVALS_MAX,
+) -> list[int]:
+    """Return the order with clones added or pods left out; a target of 0 changes nothing."""
+    if not math.isfinite(target_milli) or target_milli < 0:
+        raise UnusableTraceError("The share of GPUs to ask for is no number from 0 on; give one.")
+    total_milli = sum(pod.gpus * pod.gpu_milli for pod in pods)
+    if target_milli == 0:
+        return list(order)
+    if total_milli > target_milli:
+        return _drop_pods(order, pods, excess_milli=total_milli - target_milli, chance=chance)
+    if not total_milli:
+        raise UnusableTraceError("No pod asks for a GPU, so clones add none; tune to 0.")
+    arrivals = _add_clones(
+        order,
+        pods,
+        room_milli=target_milli - total_milli,
+        chance=chance,
+        arrivals_max=arrivals_max,
+    )
+    if len(arrivals) >= arrivals_max:
+        raise UnusableTraceError(
+            f"It takes {arrivals_max:,} pods or more to ask for that many GPUs; tune to less."
+        )
+    return arrivals
+
+
+def _add_clones(
+    order: Sequence[int],
+    pods: Sequence[TracePod],
+    *,
+    room_milli: float,
+    chance: SplitMix64,
+    arrivals_max: int,
+) -> list[int]:
+    arrivals = list(order)
+    while len(arrivals) < arrivals_max:
+        drawn = chance.choice_index(len(pods))
+        pod = pods[drawn]
+        if pod.gpu_milli > room_milli:
+            break
+        room_milli -= pod.gpus * pod.gpu_milli
+        arrivals.append(drawn)
+    return arrivals
+
+
+def _drop_pods(
+    order: Sequence[int], pods: Sequence[TracePod], *, excess_milli: float, chance: SplitMix64
+) -> list[int]:
+    arrivals = list(order)
+    while excess_milli > 0:
+        pod = pods[arrivals.pop(chance.choice_index(len(arrivals)))]
+        excess_milli -= pod.gpus * pod.gpu_milli
+    return arrivals

@@ -4,24 +4,30 @@ Names and rules are those of Cluster Autoscaler's expanders; `least-waste` also 
 memory and cores, `price` takes prices from the node groups, `priority` the groups' own numbers.
 """
 
-from springtide.policies.expanders.counts import LeastNodes, MostPods
-from springtide.policies.expanders.price import Price, PriceModel
-from springtide.policies.expanders.priority import Priority
-from springtide.policies.expanders.random import Random
-from springtide.policies.expanders.table import NAMES, UnknownExpander, chain
-from springtide.policies.expanders.waste import LeastWaste, Waste, waste
+from springtide.policies.expanders.basic import (
+    LeastNodesExpander,
+    MostPodsExpander,
+    PriorityExpander,
+    RandomExpander,
+)
+from springtide.policies.expanders.price import PriceExpander, PriceModel
+from springtide.policies.expanders.registry import (
+    EXPANDER_NAMES,
+    InvalidExpanderError,
+    build_expanders,
+)
+from springtide.policies.expanders.waste import LeastWasteExpander, compute_waste
 
 __all__ = [
-    "NAMES",
-    "LeastNodes",
-    "LeastWaste",
-    "MostPods",
-    "Price",
+    "EXPANDER_NAMES",
+    "InvalidExpanderError",
+    "LeastNodesExpander",
+    "LeastWasteExpander",
+    "MostPodsExpander",
+    "PriceExpander",
     "PriceModel",
-    "Priority",
-    "Random",
-    "UnknownExpander",
-    "Waste",
-    "chain",
-    "waste",
+    "PriorityExpander",
+    "RandomExpander",
+    "build_expanders",
+    "compute_waste",
 ]

@@ -12,9 +12,9 @@ from math import tanh
 
 import msgspec
 
-from springtide.base.names import CPU, MEMORY
-from springtide.engine.capacity.options import Judgement, Option
-from springtide.engine.framework.requests import pod_requests
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
+from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import has_accelerators
 from springtide.model.resources import Amounts, amounts
 
@@ -54,7 +54,7 @@ class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
         return next(fitting, _PREFERRED_CPU_LARGEST)
 
 
-class Price:
+class PriceExpander:
     """Keeps the options with the lowest score; an option without a price is dropped."""
 
     name = "price"
@@ -62,16 +62,16 @@ class Price:
     def __init__(self, model: PriceModel) -> None:
         self._model = model
 
-    def judge(self, options: Sequence[Option]) -> list[Judgement]:
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         """Return a judgement for every option."""
         scores = [self._score(option) for option in options]
         least = min((score for score in scores if score is not None), default=None)
         return [
-            Judgement(option, score is not None and score == least, _why(option))
+            OptionVerdict(option, score is not None and score == least, _price_reason(option))
             for option, score in zip(options, scores, strict=True)
         ]
 
-    def _score(self, option: Option) -> float | None:
+    def _score(self, option: ExpansionOption) -> float | None:
         price = option.group.price
         if price is None or price <= 0:
             return None
@@ -80,7 +80,7 @@ class Price:
         worth = sum(self._model.worth(pod_requests(pod.spec)) for pod in option.estimate.placed)
         return self._factor(option, count) * (price * count + calm) / (worth + calm)
 
-    def _factor(self, option: Option, count: int) -> float:
+    def _factor(self, option: ExpansionOption, count: int) -> float:
         if option.template.inventories or has_accelerators(option.template.node):
             return _DEVICE_FACTOR
         have = amounts(option.template.node.capacity).get(CPU, 0)
@@ -91,7 +91,7 @@ class Price:
         return (distance - 1.0) * (1.0 - tanh((count - 1) / _FADING_NODES)) + 1.0
 
 
-def _why(option: Option) -> str:
+def _price_reason(option: ExpansionOption) -> str:
     if not option.group.price or option.group.price < 0:
         return "the group has no price"
     total = option.group.price * option.node_count

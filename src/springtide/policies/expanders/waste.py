@@ -9,9 +9,9 @@ from collections.abc import Sequence
 
 import msgspec
 
-from springtide.base.names import CPU, MEMORY
-from springtide.engine.capacity.options import Judgement, Option
-from springtide.engine.framework.requests import pod_requests
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
+from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.resources import amounts
 
 
@@ -41,22 +41,22 @@ class Waste(msgspec.Struct, frozen=True, kw_only=True):
         return f"{', '.join(shares[:-1])} and {shares[-1]} stay free"
 
 
-class LeastWaste:
+class LeastWasteExpander:
     """Keeps the options with the smallest waste; exact ties stay."""
 
     name = "least-waste"
 
-    def judge(self, options: Sequence[Option]) -> list[Judgement]:
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         """Return a judgement for every option."""
-        wastes = [waste(option) for option in options]
+        wastes = [compute_waste(option) for option in options]
         least = min(item.total for item in wastes)
         return [
-            Judgement(option, item.total == least, item.text)
+            OptionVerdict(option, item.total == least, item.text)
             for option, item in zip(options, wastes, strict=True)
         ]
 
 
-def waste(option: Option) -> Waste:
+def compute_waste(option: ExpansionOption) -> Waste:
     """Return the unused parts of the option's new nodes."""
     capacity = amounts(option.template.node.capacity)
     count = option.node_count
@@ -66,8 +66,8 @@ def waste(option: Option) -> Waste:
         for name in wanted:
             wanted[name] += requests.get(name, 0)
     devices = option.estimate.devices
-    memory_total = _of_all(option, sum(item.memory_total_mib for item in devices))
-    cores_total = _of_all(option, sum(item.cores_total for item in devices))
+    memory_total = _scale_to_node_count(option, sum(item.memory_total_mib for item in devices))
+    cores_total = _scale_to_node_count(option, sum(item.cores_total for item in devices))
     return Waste(
         cpu=_unused(wanted[CPU], count * capacity.get(CPU, 0)),
         memory=_unused(wanted[MEMORY], count * capacity.get(MEMORY, 0)),
@@ -80,7 +80,7 @@ def waste(option: Option) -> Waste:
     )
 
 
-def _of_all(option: Option, total: int) -> int:
+def _scale_to_node_count(option: ExpansionOption, total: int) -> int:
     """Return what all nodes have that are paid for, from what those have that take pods."""
     return total * option.node_count // max(1, option.estimate.node_count)
 

@@ -9,6 +9,6 @@ thousandths of a GPU to memory, cores and slots of any device, from CPU that is 
 so many pods more, and from a list of typical pods given beforehand to one learned on the way.
 """
 
-from springtide.policies.fragmentation.policy import NAME, Fragmentation
+from springtide.policies.fragmentation.policy import NAME, FragmentationPolicy
 
-__all__ = ["NAME", "Fragmentation"]
+__all__ = ["NAME", "FragmentationPolicy"]

@@ -5,16 +5,21 @@ from typing import Final
 
 import numpy as np
 
+from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask, DeviceFamily
 from springtide.engine.placement.policy import Ranks
 from springtide.model.columns import Float32, Float64, Int64, Rows
 from springtide.model.device import DeviceView
 from springtide.model.ledger import Ledger
-from springtide.policies.fragmentation.shapes import Shapes
-from springtide.policies.fragmentation.states import States
-from springtide.policies.fragmentation.usefulness import Usefulness
-from springtide.policies.fragmentation.worth import PARTS, Worth, free_of, taken_by
+from springtide.policies.fragmentation.device_states import DeviceStateTable
+from springtide.policies.fragmentation.device_utility import DeviceUtility
+from springtide.policies.fragmentation.node_utility import (
+    PARTS,
+    NodeUtility,
+    cpu_deltas,
+    free_cpu_before_after,
+)
+from springtide.policies.fragmentation.shapes import ShapeHistogram
 
 NAME: Final = "fragmentation"
 STEP_MILLI: Final = 80
@@ -26,18 +31,18 @@ CLASSES_MAX: Final = 4_096
 RANKED_MAX: Final = 65_536
 
 
-class Fragmentation:
+class FragmentationPolicy:
     """Prefers nodes and devices whose free devices stay useful to the pods that come."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
         self._families = families
-        self._shapes = Shapes()
-        self._states = {name: States(family) for name, family in families.items()}
-        self._useful: dict[str, Usefulness] = {}
-        self._worths: dict[str, Worth] = {}
+        self._shapes = ShapeHistogram()
+        self._states = {name: DeviceStateTable(family) for name, family in families.items()}
+        self._useful: dict[str, DeviceUtility] = {}
+        self._worths: dict[str, NodeUtility] = {}
         self._ledger: Ledger | None = None
-        self._classes: dict[PodClass, tuple[dict[str, Ask], Int64]] = {}
-        self._ranked: dict[tuple[Ask, tuple[int, ...]], Ranks] = {}
+        self._classes: dict[PodClass, tuple[dict[str, PodDeviceRequest], Int64]] = {}
+        self._ranked: dict[tuple[PodDeviceRequest, tuple[int, ...]], Ranks] = {}
         self._seen_as = -1
 
     @property
@@ -53,21 +58,21 @@ class Fragmentation:
         """Return the scores of rows that take a pod of this class; the highest is preferred."""
         self._follow(ledger)
         asks, taken = self._read(pod_class)
-        free = free_of(ledger, rows, taken)
+        free = free_cpu_before_after(ledger, rows, taken)
         gain: Float64 = np.zeros(len(rows))
         for family, worth in self._worths.items():
             gain += worth.gained(worth.amounts(rows, asks.get(family)), rows, free)
         scores: Float32 = (gain // self._step).astype(np.float32)
         return scores
 
-    def _read(self, pod_class: PodClass) -> tuple[dict[str, Ask], Int64]:
+    def _read(self, pod_class: PodClass) -> tuple[dict[str, PodDeviceRequest], Int64]:
         """Return what pods of a class ask of each family, and of nodes."""
         known = self._classes.get(pod_class)
         if known is None:
             if len(self._classes) >= CLASSES_MAX:
                 self._classes.clear()
             asks = {ask.family: ask for ask in pod_class.asks}
-            known = self._classes[pod_class] = asks, taken_by(pod_class)
+            known = self._classes[pod_class] = asks, cpu_deltas(pod_class)
         return known
 
     @property
@@ -75,7 +80,7 @@ class Fragmentation:
         """Return by how much losses differ that are told apart, as they are counted."""
         return max(PARTS * STEP_MILLI * self._shapes.weight, 1)
 
-    def ranks(self, ask: Ask, view: DeviceView) -> Ranks:
+    def ranks(self, ask: PodDeviceRequest, view: DeviceView) -> Ranks:
         """Return in which order the devices of a node are tried: the least spoilt first."""
         self._forget()
         key = ask, self._states[ask.family].codes(view)
@@ -99,13 +104,13 @@ class Fragmentation:
             worth = self._worths.get(family)
             if worth is None:
                 useful = self._useful_of(family)
-                worth = self._worths[family] = Worth(useful, self._shapes.picked, ledger)
+                worth = self._worths[family] = NodeUtility(useful, self._shapes.picked, ledger)
             worth.follow(columns)
 
-    def _useful_of(self, family: str) -> Usefulness:
+    def _useful_of(self, family: str) -> DeviceUtility:
         useful = self._useful.get(family)
         if useful is None:
-            useful = Usefulness(self._states[family], self._shapes.picked)
+            useful = DeviceUtility(self._states[family], self._shapes.picked)
             self._useful[family] = useful
         return useful
 
@@ -113,7 +118,7 @@ class Fragmentation:
         """Drop what is out of date, and all states of a family if there are too many."""
         for name, states in self._states.items():
             if len(states) > STATES_MAX and len(states) > 2 * self._devices(name):
-                self._states[name] = States(self._families[name])
+                self._states[name] = DeviceStateTable(self._families[name])
                 self._useful.pop(name, None)
                 self._ranked.clear()
                 self._worths.pop(name, None)

@@ -9,9 +9,9 @@ from typing import Final
 
 import msgspec
 
-from springtide.base.names import CPU
+from springtide.base.resource_names import CPU
+from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.placement.family import Ask
 
 FIRST_PODS: Final = 64
 SEEN_MAX: Final = 65_536
@@ -20,33 +20,33 @@ SHAPES_MAX: Final = 128
 COVERED_PCT: Final = 95
 
 
-class Shape(msgspec.Struct, frozen=True, kw_only=True):
+class RequestShape(msgspec.Struct, frozen=True, kw_only=True):
     """What a number of pods ask for: of devices, and CPU of a node.
 
     No shape asks for less than a thousandth of a core, so that room for it can be counted.
     """
 
-    asks: tuple[Ask, ...]
+    asks: tuple[PodDeviceRequest, ...]
     cpu_milli: int
     weight: int
 
-    def ask_of(self, family: str) -> Ask | None:
+    def ask_of(self, family: str) -> PodDeviceRequest | None:
         """Return what it asks of a family, None if nothing."""
         return next((ask for ask in self.asks if ask.family == family), None)
 
 
-_Kind = tuple[tuple[Ask, ...], int]
+_ShapeKey = tuple[tuple[PodDeviceRequest, ...], int]
 
 
-class Shapes:
+class ShapeHistogram:
     """The shapes of the pods seen so far; `weight` is of all, `version` counts how often they were picked."""
 
     def __init__(self) -> None:
         self.version = 0
-        self.picked: tuple[Shape, ...] = ()
+        self.picked: tuple[RequestShape, ...] = ()
         self.weight = 0
-        self._counts: dict[_Kind, int] = {}
-        self._kinds: dict[PodClass, _Kind] = {}
+        self._counts: dict[_ShapeKey, int] = {}
+        self._kinds: dict[PodClass, _ShapeKey] = {}
         self._seen = 0
         self._since = 0
 
@@ -56,7 +56,7 @@ class Shapes:
             return
         kind = self._kinds.get(pod_class)
         if kind is None:
-            kind = self._kinds[pod_class] = _kind_of(pod_class)
+            kind = self._kinds[pod_class] = _shape_key(pod_class)
         self._counts[kind] = self._counts.get(kind, 0) + count
         self._seen += count
         self._since += count
@@ -68,7 +68,7 @@ class Shapes:
     def _pick(self) -> None:
         self._since = 0
         self.version += 1
-        kept: list[Shape] = []
+        kept: list[RequestShape] = []
         covered = 0
         # Sorting is stable: of kinds seen equally often, the one seen first comes first.
         for kind, count in sorted(self._counts.items(), key=lambda item: -item[1]):
@@ -76,7 +76,7 @@ class Shapes:
                 break
             covered += count
             asks, cpu_milli = kind
-            kept.append(Shape(asks=asks, cpu_milli=cpu_milli, weight=count))
+            kept.append(RequestShape(asks=asks, cpu_milli=cpu_milli, weight=count))
         self.picked = tuple(kept)
         self.weight = sum(shape.weight for shape in kept)
 
@@ -88,5 +88,5 @@ class Shapes:
         self._kinds.clear()
 
 
-def _kind_of(pod_class: PodClass) -> _Kind:
+def _shape_key(pod_class: PodClass) -> _ShapeKey:
     return pod_class.asks, max(dict(pod_class.amounts).get(CPU, 0), 1)

@@ -8,23 +8,25 @@ does. Scores are whole numbers where the origin truncates them: ties are common 
 from collections.abc import Mapping
 from typing import Final
 
-from springtide.engine.trace.policy import Policy
-from springtide.policies.published.bestfit import BestFit
-from springtide.policies.published.dotprod import DotProd
+from springtide.engine.trace.policy import TracePolicy
+from springtide.policies.published.baselines import (
+    BestFit,
+    DotProd,
+    FirstFit,
+    GpuClustering,
+    GpuPacking,
+    RandomFit,
+)
 from springtide.policies.published.fgd import Fgd
-from springtide.policies.published.first_fit import FirstFit
-from springtide.policies.published.gpu_clustering import GpuClustering
-from springtide.policies.published.gpu_packing import GpuPacking
 from springtide.policies.published.hami import hami_binpack, hami_default, hami_spread
-from springtide.policies.published.random import Random
 
-PUBLISHED: Final[Mapping[str, Policy]] = {
+PUBLISHED: Final[Mapping[str, TracePolicy]] = {
     "fgd": Fgd,
     "bestfit": BestFit,
     "dotprod": DotProd,
     "gpu-packing": GpuPacking,
     "gpu-clustering": GpuClustering,
-    "random": Random,
+    "random": RandomFit,
     "first-fit": FirstFit,
     "hami-binpack": hami_binpack,
     "hami-default": hami_default,

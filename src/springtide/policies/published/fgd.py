@@ -10,12 +10,12 @@ from collections.abc import Sequence
 from math import exp
 from typing import Final
 
-from springtide.engine.trace.policy import Scores, Setting
-from springtide.engine.trace.shape import Shape
+from springtide.engine.trace.policy import ScoreBuffer, TraceContext
+from springtide.engine.trace.shape import PodShape
 from springtide.model.trace import GPU_MILLI
 from springtide.policies.published.scoring import HighestScore, idle_gpus
 
-MEMO_ENTRIES_MAX: Final = 2**17
+CACHE_ENTRIES_MAX: Final = 2**17
 
 
 class _Node:
@@ -32,14 +32,14 @@ class _Node:
 class Fgd(HighestScore):
     """Scores are remembered by what a node is to the measure: many nodes are the same one."""
 
-    def __init__(self, setting: Setting, *, entries_max: int = MEMO_ENTRIES_MAX) -> None:
+    def __init__(self, setting: TraceContext, *, entries_max: int = CACHE_ENTRIES_MAX) -> None:
         super().__init__(setting)
         self._entries_max = entries_max
         self._measure = setting.fragmentation
         self._nodes = [self._node(row) for row in range(len(self.state.models))]
         self._remembered: dict[tuple[object, ...], int] = {}
 
-    def score(self, shape: Shape, rows: Sequence[int], scores: Scores) -> None:
+    def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
         """Score by the best that the pod can do to fragmentation on each node."""
         cpu_free, nodes, level = self.state.cpu_free, self._nodes, self._measure.level
         remembered = self._remembered
@@ -55,7 +55,7 @@ class Fgd(HighestScore):
                 score = remembered[key] = max(self._by_part(shape, node, level_after).values())
             scores[row] = score
 
-    def devices(self, shape: Shape, row: int) -> tuple[int, ...]:
+    def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
         """Return whole GPUs, or the one with the highest score, the lowest index among equals."""
         free = self.state.gpus_free[row]
         if not shape.is_fractional:
@@ -75,11 +75,11 @@ class Fgd(HighestScore):
         key = state.models[row], measure.level(state.cpu_free[row]), gpus
         return _Node(key, measure.amount(*key))
 
-    def _by_part(self, shape: Shape, node: _Node, level_after: int) -> dict[int, int]:
+    def _by_part(self, shape: PodShape, node: _Node, level_after: int) -> dict[int, int]:
         """Return the score of each way to place the pod, by what the GPU has free before."""
         if shape.is_fractional:
             fitting = {milli for milli in node.gpus if milli >= shape.gpu_milli}
-            after = {milli: _less(node.gpus, milli, shape.gpu_milli) for milli in fitting}
+            after = {milli: _subtract(node.gpus, milli, shape.gpu_milli) for milli in fitting}
         else:
             kept = len(node.gpus) - shape.gpus
             after = {GPU_MILLI: (*[0] * shape.gpus, *node.gpus[:kept])}
@@ -90,7 +90,7 @@ class Fgd(HighestScore):
         }
 
 
-def _less(gpus: tuple[int, ...], milli: int, taken_milli: int) -> tuple[int, ...]:
+def _subtract(gpus: tuple[int, ...], milli: int, taken_milli: int) -> tuple[int, ...]:
     """Return what is free, in ascending order, once a part of a GPU with so much free is taken."""
     left = list(gpus)
     left.remove(milli)

@@ -9,30 +9,30 @@ same node score, though in a cluster HAMi leaves them to the default scheduler. 
 from collections.abc import Sequence
 from typing import Final
 
-from springtide.engine.trace.policy import Scores, Setting
-from springtide.engine.trace.shape import Shape
+from springtide.engine.trace.policy import ScoreBuffer, TraceContext
+from springtide.engine.trace.shape import PodShape
 from springtide.model.trace import GPU_MILLI
 from springtide.policies.published.scoring import HighestScore
 
 SLOTS: Final = 10
 
 
-class Hami(HighestScore):
+class HamiPolicy(HighestScore):
     """HAMi's scheduler with a policy for nodes and one for devices."""
 
-    def __init__(self, setting: Setting, *, packs_nodes: bool, packs_devices: bool) -> None:
+    def __init__(self, setting: TraceContext, *, packs_nodes: bool, packs_devices: bool) -> None:
         super().__init__(setting)
         self._packs_nodes = packs_nodes
         self._packs_devices = packs_devices
 
-    def score(self, shape: Shape, rows: Sequence[int], scores: Scores) -> None:
+    def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
         """Score by what is in use; a node without enough devices that have a slot is refused."""
         sign = 1 if self._packs_nodes else -1
         for row in rows:
             if len(self._fitting(shape, row)) >= shape.gpus:
                 scores[row] = sign * self._in_use(row)
 
-    def devices(self, shape: Shape, row: int) -> tuple[int, ...]:
+    def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
         """Return the devices that would have the most in use, or the least."""
         sign = -1 if self._packs_devices else 1
         ordered = sorted(
@@ -41,7 +41,7 @@ class Hami(HighestScore):
         )
         return tuple(sorted(ordered[: shape.gpus]))
 
-    def _fitting(self, shape: Shape, row: int) -> list[int]:
+    def _fitting(self, shape: PodShape, row: int) -> list[int]:
         free, pods = self.state.gpus_free[row], self.state.pods_on[row]
         milli = shape.gpu_milli
         return [index for index, each in enumerate(free) if each >= milli and pods[index] < SLOTS]
@@ -53,7 +53,7 @@ class Hami(HighestScore):
         used_milli = gpus * GPU_MILLI - self.state.total_free[row]
         return _sum(sum(self.state.pods_on[row]), used_milli) / gpus
 
-    def _device_in_use(self, shape: Shape, row: int, index: int) -> int:
+    def _device_in_use(self, shape: PodShape, row: int, index: int) -> int:
         used_milli = GPU_MILLI - self.state.gpus_free[row][index] + shape.gpu_milli
         return _sum(self.state.pods_on[row][index] + 1, used_milli)
 
@@ -66,16 +66,16 @@ def _sum(slots: int, used_milli: int) -> int:
     return slots * GPU_MILLI // SLOTS + 2 * used_milli
 
 
-def hami_binpack(setting: Setting) -> Hami:
+def hami_binpack(setting: TraceContext) -> HamiPolicy:
     """Return full nodes first, and on them full devices."""
-    return Hami(setting, packs_nodes=True, packs_devices=True)
+    return HamiPolicy(setting, packs_nodes=True, packs_devices=True)
 
 
-def hami_default(setting: Setting) -> Hami:
+def hami_default(setting: TraceContext) -> HamiPolicy:
     """Return what HAMi ships: full nodes first, and on them empty devices."""
-    return Hami(setting, packs_nodes=True, packs_devices=False)
+    return HamiPolicy(setting, packs_nodes=True, packs_devices=False)
 
 
-def hami_spread(setting: Setting) -> Hami:
+def hami_spread(setting: TraceContext) -> HamiPolicy:
     """Return empty nodes first, and on them empty devices."""
-    return Hami(setting, packs_nodes=False, packs_devices=False)
+    return HamiPolicy(setting, packs_nodes=False, packs_devices=False)

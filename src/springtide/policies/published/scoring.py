@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import Final
 
-from springtide.engine.trace.policy import Setting
-from springtide.engine.trace.shape import Shape
-from springtide.engine.trace.state import State
+from springtide.engine.trace.policy import TraceContext
+from springtide.engine.trace.shape import PodShape
+from springtide.engine.trace.state import TraceCluster
 from springtide.model.columns import Float64
 from springtide.model.trace import GPU_MILLI
 
@@ -17,14 +17,14 @@ GPUS_MILLI_MAX: Final = 8_000
 class HighestScore:
     """A policy whose highest score wins, and the lowest rank among equals."""
 
-    def __init__(self, setting: Setting) -> None:
+    def __init__(self, setting: TraceContext) -> None:
         self.state = setting.state
 
     def chosen(self, scores: Float64) -> int:
         """Return the first row of the highest score."""
         return int(scores.argmax())
 
-    def devices(self, shape: Shape, row: int) -> tuple[int, ...]:
+    def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
         """Return whole GPUs, or the one whose free part is the smallest that suffices."""
         return best_fit(shape, self.state.gpus_free[row])
 
@@ -32,7 +32,7 @@ class HighestScore:
         """Pay no heed: scores are worked out from the state."""
 
 
-def best_fit(shape: Shape, free: Sequence[int]) -> tuple[int, ...]:
+def best_fit(shape: PodShape, free: Sequence[int]) -> tuple[int, ...]:
     """Return the GPUs of a node by best fit, the lowest index among equals."""
     if not shape.gpus:
         return ()
@@ -42,13 +42,13 @@ def best_fit(shape: Shape, free: Sequence[int]) -> tuple[int, ...]:
     return idle_gpus(shape, free)
 
 
-def idle_gpus(shape: Shape, free: Sequence[int]) -> tuple[int, ...]:
+def idle_gpus(shape: PodShape, free: Sequence[int]) -> tuple[int, ...]:
     """Return as many wholly idle GPUs as are asked for, the lowest indices first."""
     idle = [index for index, milli in enumerate(free) if milli == GPU_MILLI]
     return tuple(idle[: shape.gpus])
 
 
-def gpus_asked(shape: Shape, state: State, row: int) -> list[int]:
+def fullest_fitting_gpus(shape: PodShape, state: TraceCluster, row: int) -> list[int]:
     """Return what is free of the GPUs that a pod would take, the fullest first."""
     free = sorted(milli for milli in state.gpus_free[row] if milli >= shape.gpu_milli)
     return free[: shape.gpus]

@@ -6,12 +6,12 @@ substring of their type.
 
 from typing import Final
 
-from springtide.engine.placement.family import DeviceFamily
-from springtide.vendors.ascend.ask import AscendAsk
+from springtide.engine.devices.family import DeviceFamily
 from springtide.vendors.ascend.config import AscendConfig, config_from
 from springtide.vendors.ascend.family import Ascend
+from springtide.vendors.ascend.request import AscendPodRequest
 
 FAMILY: Final[DeviceFamily] = Ascend()
 """The family with the chips of HAMi's chart and its default policies."""
 
-__all__ = ["FAMILY", "Ascend", "AscendAsk", "AscendConfig", "config_from"]
+__all__ = ["FAMILY", "Ascend", "AscendConfig", "AscendPodRequest", "config_from"]

@@ -5,15 +5,15 @@ file or a workload's template has not been through this; without it, it would as
 """
 
 from springtide.base.quantity import Quantity
-from springtide.engine.placement.amounts import first, with_amount
-from springtide.engine.placement.family import Additions
+from springtide.engine.devices.family import AdmissionAdditions
+from springtide.engine.devices.requests import effective_quantity, with_amount
 from springtide.model.pod import Container, Pod
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.model.resources import lookup
 from springtide.vendors.ascend.config import FAMILY_NAME, AscendConfig, Chip
 
 
-def additions_of(pod: Pod, config: AscendConfig) -> Additions:
+def additions_of(pod: Pod, config: AscendConfig) -> AdmissionAdditions:
     """Return the variables that the containers of a pod with its resources filled in are given."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
     taken = [
@@ -22,7 +22,7 @@ def additions_of(pod: Pod, config: AscendConfig) -> Additions:
         for chip in config.chips
         if _limit(container, chip.count_name) is not None
     ]
-    return Additions(
+    return AdmissionAdditions(
         environment=tuple(
             (container.name, "ASCEND_VISIBLE_DEVICES", "")
             for container in containers
@@ -36,17 +36,17 @@ def additions_of(pod: Pod, config: AscendConfig) -> Additions:
 
 def mutate_container(
     container: Container, config: AscendConfig, *, is_soft: bool
-) -> Container | Refusal:
+) -> Container | Rejection:
     """Return a container as admission stores it, or why the pod is denied."""
     for chip in config.chips:
         answer = _with_chip(container, chip, is_soft=is_soft)
-        if isinstance(answer, Refusal):
+        if isinstance(answer, Rejection):
             return answer
         container = answer
     return container
 
 
-def _with_chip(container: Container, chip: Chip, *, is_soft: bool) -> Container | Refusal:
+def _with_chip(container: Container, chip: Chip, *, is_soft: bool) -> Container | Rejection:
     asked = _limit(container, chip.count_name)
     if asked is None:
         return container
@@ -56,18 +56,18 @@ def _with_chip(container: Container, chip: Chip, *, is_soft: bool) -> Container 
             return _denied(f"{chip.word} device request must be 1 or 2*n, got {count}")
         if count == 1:
             container = with_amount(container, chip.count_name, 2)
-    cores = first(container, chip.cores_name)
+    cores = effective_quantity(container, chip.cores_name)
     if not is_soft and cores is not None and cores.value() > 0:
         return _denied(f"{chip.cores_name} is only supported in hami-core (soft split) mode")
     memory_mib = _memory(container, chip, is_soft=is_soft)
-    if isinstance(memory_mib, Refusal):
+    if isinstance(memory_mib, Rejection):
         return memory_mib
     if count > 1 and not is_soft and memory_mib != chip.allocatable_mib:
         return _denied("vNPU not supported for multiple devices")
     return with_amount(container, chip.memory_name, memory_mib) if chip.memory_name else container
 
 
-def _memory(container: Container, chip: Chip, *, is_soft: bool) -> int | Refusal:
+def _memory(container: Container, chip: Chip, *, is_soft: bool) -> int | Rejection:
     """Return the memory that is written into the container."""
     asked = _limit(container, chip.memory_name)
     if asked is None:
@@ -84,5 +84,5 @@ def _limit(container: Container, name: str) -> Quantity | None:
     return lookup(container.limits, name) if name else None
 
 
-def _denied(reason: str) -> Refusal:
-    return Refusal(rule=FAMILY_NAME, reasons=(reason,), is_unresolvable=True)
+def _denied(reason: str) -> Rejection:
+    return Rejection(rule=FAMILY_NAME, reasons=(reason,), is_unresolvable=True)

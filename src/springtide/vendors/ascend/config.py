@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 from msgspec import structs
 
+from springtide.engine.devices.config import read_section
 from springtide.engine.devices.standard_request import ChipConfig
-from springtide.engine.placement.configured import read_section
 
 FAMILY_NAME: Final = "Ascend"
 """The family's name: all kinds of chip together."""
@@ -26,7 +26,7 @@ SOFT: Final = "hami-core"
 """The soft split: shared by memory and cores without templates, if pod and node agree on it."""
 
 
-class Template(msgspec.Struct, frozen=True, gc=False):
+class VnpuTemplate(msgspec.Struct, frozen=True, gc=False):
     """One shape that a chip can be cut into."""
 
     name: str = ""
@@ -47,7 +47,7 @@ class Chip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
     is_super_pod: bool = msgspec.field(name="superPod", default=False)
     hides_chips: bool = msgspec.field(name="overwriteEnv", default=False)
     runtime_class: str = msgspec.field(name="runtimeClassName", default="")
-    templates: tuple[Template, ...] = ()
+    templates: tuple[VnpuTemplate, ...] = ()
 
     @property
     def is_paired(self) -> bool:
@@ -59,7 +59,7 @@ class Chip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
         """Return whether these chips may be part of fast networks."""
         return self.word.startswith(NETWORKED_PREFIX)
 
-    def trimmed(self, memory_mib: int) -> Template:
+    def trimmed(self, memory_mib: int) -> VnpuTemplate:
         """Return the smallest template with so much memory, or a nameless one: the whole chip.
 
         Its memory is 0 where not even the whole chip has so much.
@@ -67,7 +67,7 @@ class Chip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
         for template in self.templates:
             if memory_mib <= template.memory_mib:
                 return template
-        return Template("", self.allocatable_mib if memory_mib <= self.capacity_mib else 0)
+        return VnpuTemplate("", self.allocatable_mib if memory_mib <= self.capacity_mib else 0)
 
 
 def ascend_chip(chip: ChipConfig) -> Chip:
@@ -76,7 +76,7 @@ def ascend_chip(chip: ChipConfig) -> Chip:
     return chip
 
 
-def _chip(word: str, *templates: Template, mib: int, is_super_pod: bool = False) -> Chip:
+def _chip(word: str, *templates: VnpuTemplate, mib: int, is_super_pod: bool = False) -> Chip:
     return Chip(
         word=word,
         count_name=f"huawei.com/{word}",
@@ -89,38 +89,38 @@ def _chip(word: str, *templates: Template, mib: int, is_super_pod: bool = False)
     )
 
 
-_QUARTER, _HALF = Template("vir05_1c_16g", 16384), Template("vir10_3c_32g", 32768)
+_QUARTER, _HALF = VnpuTemplate("vir05_1c_16g", 16384), VnpuTemplate("vir10_3c_32g", 32768)
 
 DEFAULT_CHIPS: Final = (
     _chip(
         "Ascend910A",
-        Template("vir02", 2184),
-        Template("vir04", 4369),
-        Template("vir08", 8738),
-        Template("vir16", 17476),
+        VnpuTemplate("vir02", 2184),
+        VnpuTemplate("vir04", 4369),
+        VnpuTemplate("vir08", 8738),
+        VnpuTemplate("vir16", 17476),
         mib=32768,
     ),
     _chip(
         "Ascend910B2",
-        Template("vir03_1c_8g", 8192),
-        Template("vir06_1c_16g", 16384),
-        Template("vir12_3c_32g", 32768),
+        VnpuTemplate("vir03_1c_8g", 8192),
+        VnpuTemplate("vir06_1c_16g", 16384),
+        VnpuTemplate("vir12_3c_32g", 32768),
         mib=65536,
     ),
     _chip("Ascend910B3", _QUARTER, _HALF, mib=65536),
     _chip("Ascend910B4-1", _QUARTER, _HALF, mib=65536),
     _chip(
         "Ascend910B4",
-        Template("vir05_1c_8g", 8192),
-        Template("vir10_3c_16g", 16384),
+        VnpuTemplate("vir05_1c_8g", 8192),
+        VnpuTemplate("vir10_3c_16g", 16384),
         mib=32768,
     ),
     structs.replace(
         _chip(
             "Ascend310P",
-            Template("vir01", 3072),
-            Template("vir02", 6144),
-            Template("vir04", 12288),
+            VnpuTemplate("vir01", 3072),
+            VnpuTemplate("vir02", 6144),
+            VnpuTemplate("vir04", 12288),
             mib=21527,
         ),
         capacity_mib=24576,
@@ -161,9 +161,9 @@ def config_from(document: Mapping[str, object]) -> AscendConfig:
     # Older configurations have the list of chips here.
     whole = {"configs": section} if isinstance(section, list) else section
     config = read_section(whole, AscendConfig, name="vnpus")
-    return structs.replace(config, chips=tuple(_in_order(chip) for chip in config.chips))
+    return structs.replace(config, chips=tuple(_sort_templates(chip) for chip in config.chips))
 
 
-def _in_order(chip: Chip) -> Chip:
+def _sort_templates(chip: Chip) -> Chip:
     templates = sorted(chip.templates, key=lambda template: template.memory_mib)
     return structs.replace(chip, templates=tuple(templates))

@@ -6,20 +6,19 @@ from typing import Final
 import msgspec
 from msgspec.structs import asdict, replace
 
+from springtide.engine.devices.containers import Grants
+from springtide.engine.devices.family import AdmissionAdditions, DevicePortion, PodResources
+from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.devices.standard_request import ChipConfig, StandardPodRequest
-from springtide.engine.placement.containers import Grants
-from springtide.engine.placement.family import Additions, Portion, Spelling
-from springtide.engine.placement.reasons import Reason
 from springtide.model.columns import Float32, Rows
 from springtide.model.device import Device, Inventory
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.node import Node
 from springtide.model.pod import Container, Pod
-from springtide.model.refusal import Refusal
-from springtide.vendors.ascend import preference
+from springtide.model.rejection import Rejection
+from springtide.vendors.ascend import node_scores
 from springtide.vendors.ascend.admission import additions_of, mutate_container
-from springtide.vendors.ascend.ask import AscendAsk, needs_pairs
 from springtide.vendors.ascend.config import (
     DEFAULT_CONFIG,
     FAMILY_NAME,
@@ -28,6 +27,7 @@ from springtide.vendors.ascend.config import (
     ascend_chip,
 )
 from springtide.vendors.ascend.fit import AscendFit
+from springtide.vendors.ascend.request import AscendPodRequest, needs_pairs
 from springtide.wire.hami import register
 from springtide.wire.hami.codec import AnnotationReader, HamiCodec
 
@@ -73,7 +73,7 @@ class Ascend(StandardFamily):
         self.chips = self.config.chips
         super().__init__(node_policy=node_policy, device_policy=device_policy, is_strict=is_strict)
 
-    def inventory(self, node: Node) -> Inventory | Refusal | None:
+    def inventory(self, node: Node) -> Inventory | Rejection | None:
         found = super().inventory(node)
         if not isinstance(found, Inventory):
             return found
@@ -82,19 +82,19 @@ class Ascend(StandardFamily):
         mode = SOFT if is_soft else ""
         return Inventory(self.name, tuple(replace(each, mode=mode) for each in found.devices))
 
-    def mutate(self, container: Container, options: Mapping[str, str]) -> Container | Refusal:
+    def mutate(self, container: Container, options: Mapping[str, str]) -> Container | Rejection:
         return mutate_container(container, self.config, is_soft=options.get(SPLIT_MODE) == SOFT)
 
-    def additions(self, pod: Pod) -> Additions:
+    def additions(self, pod: Pod) -> AdmissionAdditions:
         return additions_of(pod, self.config)
 
-    def ask(self, pod: Pod) -> AscendAsk | Refusal | None:
+    def ask(self, pod: Pod) -> AscendPodRequest | Rejection | None:
         request = super().ask(pod)
         if not isinstance(request, StandardPodRequest):
             return request
-        return AscendAsk(**asdict(request), is_soft=pod.annotations.get(SPLIT_MODE) == SOFT)
+        return AscendPodRequest(**asdict(request), is_soft=pod.annotations.get(SPLIT_MODE) == SOFT)
 
-    def spell(self, portion: Portion) -> Spelling | Refusal:
+    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
         if portion.cores:
             return self.reject(f"Ascend cores are shared only with {SPLIT_MODE}: {SOFT}")
         return super().spell(portion)
@@ -105,8 +105,8 @@ class Ascend(StandardFamily):
     def scores(
         self, ask: Hashable, columns: DeviceColumns, rows: Rows, *, loads: Float32
     ) -> Float32:
-        assert isinstance(ask, AscendAsk)
-        return preference.scores(ask, columns, rows, loads=loads)
+        assert isinstance(ask, AscendPodRequest)
+        return node_scores.scores(ask, columns, rows, loads=loads)
 
     def extra_annotations(
         self, chip: ChipConfig, granted: Sequence[Grants], at_s: int | None
@@ -122,6 +122,6 @@ class Ascend(StandardFamily):
     def explain(self, pod: StandardPodRequest, devices: tuple[Device, ...]) -> dict[str, str]:
         texts = super().explain(pod, devices)
         if needs_pairs(pod, max(pod.all_requests(), key=lambda request: request.count)):
-            texts[Reason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST] += ", in whole modules of two"
+            texts[DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST] += ", in whole modules of two"
         mode = f"soft split asked, and the node does not support it ({SOFT_SPLIT})"
-        return {**texts, Reason.MODE_NOT_FIT: mode}
+        return {**texts, DeviceReason.MODE_NOT_FIT: mode}

@@ -5,18 +5,25 @@ from collections.abc import Iterator
 import numpy as np
 from msgspec.structs import replace
 
+from springtide.engine.devices import checks
+from springtide.engine.devices.cells import (
+    Codes,
+    DeviceCells,
+    count_per_row,
+    look_up,
+    lookup_table,
+    record_check,
+)
+from springtide.engine.devices.family import ACCEPTED, DeviceResults
 from springtide.engine.devices.standard_fit import StandardFit, candidate_positions
 from springtide.engine.devices.standard_request import ChipRequest, StandardPodRequest
-from springtide.engine.placement import checks
-from springtide.engine.placement.cells import Cells, Codes, looked_up, note, per_row, table
-from springtide.engine.placement.family import ACCEPTED, Verdicts
-from springtide.engine.placement.trial import Trial
-from springtide.model.columns import Bool, Int32, distinct
-from springtide.model.device import Grant
-from springtide.model.refusal import Refusal
+from springtide.engine.devices.trial import DeviceTrial
+from springtide.model.columns import Bool, Int32, sorted_unique
+from springtide.model.device import DeviceGrant
+from springtide.model.rejection import Rejection
 from springtide.vendors.ascend import topology
-from springtide.vendors.ascend.ask import AscendAsk, needs_pairs
 from springtide.vendors.ascend.config import FAMILY_NAME, SOFT, ascend_chip
+from springtide.vendors.ascend.request import AscendPodRequest, needs_pairs
 
 
 class AscendFit(StandardFit):
@@ -24,9 +31,11 @@ class AscendFit(StandardFit):
 
     def __init__(self, pod: StandardPodRequest) -> None:
         super().__init__(pod)
-        self._is_soft = isinstance(pod, AscendAsk) and pod.is_soft
+        self._is_soft = isinstance(pod, AscendPodRequest) and pod.is_soft
 
-    def search(self, request: ChipRequest, trial: Trial, order: list[int]) -> list[int] | Refusal:
+    def search(
+        self, request: ChipRequest, trial: DeviceTrial, order: list[int]
+    ) -> list[int] | Rejection:
         if self._is_soft and any(trial.devices[position].mode != SOFT for position in order):
             return checks.node_mode(FAMILY_NAME, len(order))
         if not needs_pairs(self.pod, request):
@@ -37,11 +46,11 @@ class AscendFit(StandardFit):
         if len(picked) == request.count:
             return picked
         # HAMi counts pairs out of the requested chips, not out of the candidates.
-        return checks.refusal_of(
+        return checks.rejection_of(
             FAMILY_NAME, rejected, picked=len(picked), total=request.count, tells_none=True
         )
 
-    def select(self, request: ChipRequest, trial: Trial, passing: Iterator[int]) -> list[int]:
+    def select(self, request: ChipRequest, trial: DeviceTrial, passing: Iterator[int]) -> list[int]:
         if request.count == 1 or not ascend_chip(request.chip).is_networked:
             return super().select(request, trial, passing)
         candidates = candidate_positions(request.chip.word, trial.inventory)
@@ -49,7 +58,7 @@ class AscendFit(StandardFit):
             return super().select(request, trial, passing)
         return topology.nearest(trial.devices, list(passing), request.count)
 
-    def grant(self, request: ChipRequest, trial: Trial, position: int) -> Grant:
+    def grant(self, request: ChipRequest, trial: DeviceTrial, position: int) -> DeviceGrant:
         grant = super().grant(request, trial, position)
         if self._is_soft:
             return grant
@@ -58,23 +67,27 @@ class AscendFit(StandardFit):
     def is_countable(self, request: ChipRequest) -> bool:
         return not needs_pairs(self.pod, request)
 
-    def search_rows(self, request: ChipRequest, cells: Cells, is_candidate: Bool) -> Verdicts:
+    def search_rows(
+        self, request: ChipRequest, cells: DeviceCells, is_candidate: Bool
+    ) -> DeviceResults:
         results = super().search_rows(request, cells, is_candidate)
         if needs_pairs(self.pod, request):
             accepts = (results.codes == ACCEPTED) & is_candidate
             results = _in_pairs(cells, request, results.codes, accepts)
         if self._is_soft:
-            is_hard = table([mode != SOFT for mode in cells.columns.modes.values])
-            rejected: Bool = per_row(looked_up(is_hard, cells.mode) & is_candidate) > 0
-            note(results.codes, rejected[:, None] & is_candidate, checks.NODE_MODE)
+            is_hard = lookup_table([mode != SOFT for mode in cells.columns.modes.values])
+            rejected: Bool = count_per_row(look_up(is_hard, cells.mode) & is_candidate) > 0
+            record_check(results.codes, rejected[:, None] & is_candidate, checks.NODE_MODE)
             results.fits[rejected] = False
             results.is_exact[rejected] = True
         return results
 
 
-def _in_pairs(cells: Cells, request: ChipRequest, found: Codes, accepts: Bool) -> Verdicts:
+def _in_pairs(
+    cells: DeviceCells, request: ChipRequest, found: Codes, accepts: Bool
+) -> DeviceResults:
     """Return which rows have as many chips in whole modules, per distinct inventory."""
-    present = distinct(cells.inventory)
+    present = sorted_unique(cells.inventory)
     partner: Int32 = np.tile(np.arange(cells.columns.width, dtype=np.int32), (len(present), 1))
     is_clear = np.ones(len(present), np.bool_)
     for index, code in enumerate(present.tolist()):
@@ -88,6 +101,6 @@ def _in_pairs(cells: Cells, request: ChipRequest, found: Codes, accepts: Bool) -
     is_own = others == np.arange(cells.columns.width)
     paired = accepts & np.take_along_axis(accepts, others, axis=1) & ~is_own
     clear = is_clear.take(which)
-    enough = np.where(clear, per_row(paired), per_row(accepts)) >= request.count
+    enough = np.where(clear, count_per_row(paired), count_per_row(accepts)) >= request.count
     fits: Bool = np.logical_and(enough, request.count % 2 == 0)
-    return Verdicts(fits=fits, is_exact=fits & clear, codes=found)
+    return DeviceResults(fits=fits, is_exact=fits & clear, codes=found)

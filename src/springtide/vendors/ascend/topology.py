@@ -6,7 +6,7 @@ Modules are numbered by the registered index: chips 0 and 1, 2 and 3, and so on.
 from collections.abc import Sequence
 from functools import lru_cache
 
-from springtide.engine.placement.trial import INVENTORIES_MAX
+from springtide.engine.devices.trial import INVENTORIES_MAX
 from springtide.model.device import Device, Inventory
 
 _MODULE_SIZE = 2

@@ -7,12 +7,12 @@ choose among linked cards and among MIG placements, `usage` says what an allocat
 
 from typing import Final
 
-from springtide.engine.placement.family import DeviceFamily
-from springtide.vendors.nvidia.ask import NvidiaAsk
+from springtide.engine.devices.family import DeviceFamily
 from springtide.vendors.nvidia.config import NvidiaConfig, config_from
 from springtide.vendors.nvidia.family import Nvidia
+from springtide.vendors.nvidia.request import NvidiaPodRequest
 
 FAMILY: Final[DeviceFamily] = Nvidia()
 """The family with HAMi's default resource names and policies."""
 
-__all__ = ["FAMILY", "Nvidia", "NvidiaAsk", "NvidiaConfig", "config_from"]
+__all__ = ["FAMILY", "Nvidia", "NvidiaConfig", "NvidiaPodRequest", "config_from"]

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from functools import lru_cache, partial
 from typing import Final
 
-from springtide.engine.placement.amounts import each_admitted, first, with_amount
-from springtide.engine.placement.family import Additions
-from springtide.engine.placement.trial import PERCENT
+from springtide.engine.devices.family import AdmissionAdditions
+from springtide.engine.devices.requests import admit_containers, effective_quantity, with_amount
+from springtide.engine.devices.trial import PERCENT
 from springtide.model.pod import Container, Pod, PodSpec
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.model.resources import lookup
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
 
@@ -20,17 +20,17 @@ _SPECS_MAX: Final = 16384
 
 
 @lru_cache(maxsize=_SPECS_MAX)
-def admitted(spec: PodSpec, config: NvidiaConfig) -> PodSpec | Refusal:
+def admit_spec(spec: PodSpec, config: NvidiaConfig) -> PodSpec | Rejection:
     """Return the spec with defaults filled in (the same object if none is missing), or a denial."""
-    return each_admitted(spec, partial(_admitted, config=config))
+    return admit_containers(spec, partial(_admit_container, config=config))
 
 
-def additions_of(pod: Pod, config: NvidiaConfig) -> Additions:
+def additions_of(pod: Pod, config: NvidiaConfig) -> AdmissionAdditions:
     """Return the variables that the containers of a pod with its resources filled in are given."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
     found = [_has_cards(each, config) for each in containers]
     pairs = zip(containers, found, strict=True)
-    return Additions(
+    return AdmissionAdditions(
         environment=tuple(
             (container.name, name, value)
             for container, has_cards in pairs
@@ -55,16 +55,16 @@ def _variables(
 
 def _has_cards(container: Container, config: NvidiaConfig) -> bool:
     """Return whether cards are limited, or requested and given with all cores by admission."""
-    if not config.count_name or first(container, config.count_name) is None:
+    if not config.count_name or effective_quantity(container, config.count_name) is None:
         return False
     named = (config.count_name, config.cores_name)
     return any(name and lookup(container.limits, name) is not None for name in named)
 
 
-def _admitted(container: Container, config: NvidiaConfig) -> Container | Refusal:
-    pct = first(container, config.percentage_name)
+def _admit_container(container: Container, config: NvidiaConfig) -> Container | Rejection:
+    pct = effective_quantity(container, config.percentage_name)
     if pct is not None and not 0 <= pct.value() <= PERCENT:
-        return Refusal(
+        return Rejection(
             rule=FAMILY_NAME,
             reasons=(_denial(container.name, config.percentage_name, pct.value()),),
             is_unresolvable=True,
@@ -95,11 +95,11 @@ def _misses_count(container: Container, config: NvidiaConfig) -> bool:
 
 def _is_exclusive(container: Container, config: NvidiaConfig) -> bool:
     """Return whether whole cards are asked without a word on cores, which claims all cores."""
-    if first(container, config.count_name) is None or not config.cores_name:
+    if effective_quantity(container, config.count_name) is None or not config.cores_name:
         return False
-    if first(container, config.cores_name) is not None:
+    if effective_quantity(container, config.cores_name) is not None:
         return False
-    pct = first(container, config.percentage_name)
+    pct = effective_quantity(container, config.percentage_name)
     if pct is not None:
         return pct.value() == PERCENT
-    return first(container, config.memory_name) is None
+    return effective_quantity(container, config.memory_name) is None

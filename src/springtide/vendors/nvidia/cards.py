@@ -10,15 +10,15 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.placement import checks
-from springtide.engine.placement.filters import type_matches, type_ok, uuid_ok
-from springtide.engine.placement.trial import Added, Trial
+from springtide.engine.devices import checks
+from springtide.engine.devices.filters import type_matches, type_ok, uuid_ok
+from springtide.engine.devices.trial import AddedUsage, DeviceTrial
 from springtide.model.device import Device, DeviceView, Inventory, MigPlacement
 from springtide.vendors.nvidia import mig
-from springtide.vendors.nvidia.ask import NvidiaAsk, Request
 from springtide.vendors.nvidia.config import FAMILY_NAME
 from springtide.vendors.nvidia.geometries import profiles_of
-from springtide.vendors.nvidia.quota import Bound
+from springtide.vendors.nvidia.quota import PodQuotaTracker
+from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
 
 _ELIGIBILITIES_MAX: Final = 16384
 
@@ -38,7 +38,7 @@ class Eligibility(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @lru_cache(maxsize=_ELIGIBILITIES_MAX)
-def eligibility(ask: NvidiaAsk, inventory: Inventory) -> Eligibility:
+def eligibility(ask: NvidiaPodRequest, inventory: Inventory) -> Eligibility:
     """Return which cards may serve the ask as far as nothing but registration counts."""
     devices = inventory.devices
     candidates = tuple(
@@ -48,13 +48,13 @@ def eligibility(ask: NvidiaAsk, inventory: Inventory) -> Eligibility:
     )
     return Eligibility(
         in_order=candidates,
-        codes=tuple(lasting_code(ask, device) for device in devices),
+        codes=tuple(static_rejection_code(ask, device) for device in devices),
         has_mig=any(devices[position].mode == mig.MODE for position in candidates),
         has_bare=any(device.type == FAMILY_NAME for device in devices),
     )
 
 
-def lasting_code(ask: NvidiaAsk, device: Device) -> int:
+def static_rejection_code(ask: NvidiaPodRequest, device: Device) -> int:
     """Return why this card never serves the ask as it is registered, or 0."""
     if not device.is_healthy:
         return checks.UNHEALTHY
@@ -69,12 +69,12 @@ def lasting_code(ask: NvidiaAsk, device: Device) -> int:
     return 0
 
 
-def mode_ok(ask: NvidiaAsk, mode: str) -> bool:
+def mode_ok(ask: NvidiaPodRequest, mode: str) -> bool:
     """Return whether the ask's mode annotation, if any, contains the card's mode."""
     return ask.vgpu_mode is None or mode in ask.vgpu_mode
 
 
-class CardTrial(Trial):
+class CardTrial(DeviceTrial):
     """A trial of cards that may be cut into MIG instances, with what a quota allows the pod."""
 
     __slots__ = ("bound", "eligible", "geometries", "kind", "occupied")
@@ -82,10 +82,10 @@ class CardTrial(Trial):
     def __init__(
         self,
         view: DeviceView,
-        ask: NvidiaAsk,
+        ask: NvidiaPodRequest,
         *,
         kind: Inventory,
-        bound: Bound | None = None,
+        bound: PodQuotaTracker | None = None,
         ranks: tuple[int, ...] = (),
     ) -> None:
         super().__init__(view, ranks)
@@ -96,7 +96,7 @@ class CardTrial(Trial):
         self.occupied = [use.occupied for use in view.uses]
 
     def tries(
-        self, ask: NvidiaAsk, request: Request, *, among: Sequence[int] | None = None
+        self, ask: NvidiaPodRequest, request: GpuRequest, *, among: Sequence[int] | None = None
     ) -> list[int]:
         """Return the candidates, or those among them, in the order in which they are tried."""
         return self.order(
@@ -113,7 +113,7 @@ class CardTrial(Trial):
 
     def instance(
         self, position: int, queued: Sequence[int], *, memory_mib: int
-    ) -> mig.Instance | None:
+    ) -> mig.MigInstance | None:
         """Return the MIG instance that a request would get after those queued, or None."""
         device = self.devices[position]
         profiles = device.mig_profiles or profiles_of(self.geometries, device.type)
@@ -125,22 +125,22 @@ class CardTrial(Trial):
         return mig.select(profiles, occupied, memory_mib=memory_mib)
 
 
-def memory_asked(request: Request, device: Device) -> int:
+def requested_memory(request: GpuRequest, device: Device) -> int:
     """Return the MiB that a request means on this card; memory wins over a percentage."""
     if request.memory_mib:
         return request.memory_mib
     return device.memory_mib * (request.memory_pct or 0) // 100
 
 
-def _added(request: Request, device: Device) -> Added | None:
+def _added(request: GpuRequest, device: Device) -> AddedUsage | None:
     # HAMi adds the request only where the registered type is the bare word, which no plugin
     # writes; real cards are compared by what is used of them.
     if device.type != FAMILY_NAME:
         return None
-    return Added(1, request.cores, _scored_memory(request, device))
+    return AddedUsage(1, request.cores, _scored_memory(request, device))
 
 
-def _scored_memory(request: Request, device: Device) -> int:
+def _scored_memory(request: GpuRequest, device: Device) -> int:
     # In scores, unlike in fitting, a percentage wins over memory.
     if request.memory_pct is None:
         return request.memory_mib

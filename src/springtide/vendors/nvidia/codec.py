@@ -10,18 +10,26 @@ from typing import Final
 
 from msgspec import structs
 
-from springtide.engine.framework.requests import SPEC_CACHE_ENTRIES
-from springtide.engine.placement.containers import sidecars_of
-from springtide.engine.placement.unregistered import malformed, unreadable
-from springtide.model.device import Allocation, Device, Grant, Inventory, MigPlacement
+from springtide.engine.devices.containers import sidecar_positions
+from springtide.engine.devices.rejections import malformed_registration, unreadable_allocation
+from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES
+from springtide.model.device import Allocation, Device, DeviceGrant, Inventory, MigPlacement
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
-from springtide.model.refusal import Refusal
-from springtide.vendors.nvidia.ask import request_of
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
 from springtide.vendors.nvidia.geometries import decode_instance, encode_instance
-from springtide.wire.hami import Malformed, colon, containers, keys, links, mig, register
-from springtide.wire.hami.allocations import fell_back, realigned, without_ended_init
+from springtide.vendors.nvidia.request import request_of
+from springtide.wire.hami import (
+    MalformedAnnotationError,
+    colon,
+    containers,
+    keys,
+    links,
+    mig,
+    register,
+)
+from springtide.wire.hami.allocations import has_failed_bind, realign_grants, without_finished_init
 
 REGISTER: Final = "hami.io/node-nvidia-register"
 PAIR_SCORES: Final = "hami.io/node-nvidia-score"
@@ -32,10 +40,10 @@ HANDSHAKE: Final = "hami.io/node-handshake"
 DEVICE_CORDON: Final = keys.DEVICE_CORDON
 WRITTEN: Final = frozenset({TO_ALLOCATE, ALLOCATED, MIG_ALLOCATIONS})
 
-Grants = tuple[Grant, ...]
+Grants = tuple[DeviceGrant, ...]
 
 
-def inventory_of(node: Node) -> Inventory | Refusal | None:
+def inventory_of(node: Node) -> Inventory | Rejection | None:
     """Return the cards that the node registers; a Refusal if malformed, None if there are none."""
     registration = node.annotations.get(REGISTER)
     if registration is None:
@@ -44,15 +52,15 @@ def inventory_of(node: Node) -> Inventory | Refusal | None:
     decode_devices = colon.decode if colon.matches(registration) else register.decode
     try:
         devices = decode_devices(registration)
-    except Malformed as fault:
-        return malformed(FAMILY_NAME, f"{REGISTER}: {fault}")
+    except MalformedAnnotationError as fault:
+        return malformed_registration(FAMILY_NAME, f"{REGISTER}: {fault}")
     if not devices:
         return None
     try:
         scores = links.decode(node.annotations.get(PAIR_SCORES, "null"))
-    except Malformed as fault:
-        return malformed(FAMILY_NAME, f"{PAIR_SCORES}: {fault}")
-    return Inventory(FAMILY_NAME, _with_notes(devices, scores, _cordoned(node)))
+    except MalformedAnnotationError as fault:
+        return malformed_registration(FAMILY_NAME, f"{PAIR_SCORES}: {fault}")
+    return Inventory(FAMILY_NAME, _with_links_and_cordons(devices, scores, _cordoned(node)))
 
 
 def encode(allocation: Allocation) -> dict[str, str]:
@@ -68,29 +76,29 @@ def encode(allocation: Allocation) -> dict[str, str]:
 
 def decode(
     pod: Pod, config: NvidiaConfig, *, is_strict: bool = False
-) -> Allocation | Refusal | None:
+) -> Allocation | Rejection | None:
     """Return what the pod holds; a Refusal if it cannot be read, None if nothing is written.
 
     A pod that fell back to waiting after a failed bind holds nothing, whatever is still written.
     """
     text = pod.annotations.get(ALLOCATED)
-    if text is None or fell_back(pod):
+    if text is None or has_failed_bind(pod):
         return None
     try:
         written = containers.entries(text)
-    except Malformed as fault:
-        return unreadable(FAMILY_NAME, pod, f"{ALLOCATED}: {fault}")
+    except MalformedAnnotationError as fault:
+        return unreadable_allocation(FAMILY_NAME, pod, f"{ALLOCATED}: {fault}")
     if "[" in text:
         written = tuple(tuple(map(decode_instance, grants)) for grants in written)
     reservations = _read_reservations(pod)
     granted = _with_instances(written, reservations) if reservations else written
     is_asking = _requests_gpus(pod.spec, config)
-    aligned = without_ended_init(realigned(granted, is_asking), pod, is_strict=is_strict)
+    aligned = without_finished_init(realign_grants(granted, is_asking), pod, is_strict=is_strict)
     return Allocation(
         family=FAMILY_NAME,
         containers=aligned,
         init_count=len(pod.spec.init_containers),
-        sidecars=sidecars_of(pod, aligned, is_strict=is_strict),
+        sidecars=sidecar_positions(pod, aligned, is_strict=is_strict),
         unclaimed=_unclaimed(reservations, aligned),
     )
 
@@ -108,7 +116,7 @@ def _cordoned(node: Node) -> frozenset[str]:
     return frozenset(item.strip() for item in value.split(",") if item.strip())
 
 
-def _with_notes(
+def _with_links_and_cordons(
     devices: Sequence[Device], scores: Sequence[tuple[str, links.Links]], cordoned: frozenset[str]
 ) -> tuple[Device, ...]:
     by_id = dict(scores)
@@ -123,14 +131,14 @@ def _with_notes(
     return tuple(noted)
 
 
-def realised(pod: Pod) -> tuple[mig.Reservation, ...]:
+def created_mig_instances(pod: Pod) -> tuple[mig.MigReservation, ...]:
     """Return the MIG instances of a pod that its plugin has made; none if they cannot be read."""
     return tuple(each for each in _read_reservations(pod) if each.is_realised)
 
 
-def _reservations(allocated: Sequence[Grants]) -> Sequence[mig.Reservation]:
+def _reservations(allocated: Sequence[Grants]) -> Sequence[mig.MigReservation]:
     return [
-        mig.Reservation(
+        mig.MigReservation(
             container_index=container_index,
             device_index=device_index,
             device_id=grant.device_id,
@@ -143,18 +151,18 @@ def _reservations(allocated: Sequence[Grants]) -> Sequence[mig.Reservation]:
     ]
 
 
-def _read_reservations(pod: Pod) -> tuple[mig.Reservation, ...]:
+def _read_reservations(pod: Pod) -> tuple[mig.MigReservation, ...]:
     """Return the MIG reservations; unreadable ones count as none, which closes the card."""
     try:
         return mig.decode(pod.annotations.get(MIG_ALLOCATIONS, ""))
-    except Malformed:
+    except MalformedAnnotationError:
         return ()
 
 
 def _with_instances(
-    written: Sequence[Grants], reservations: Sequence[mig.Reservation]
+    written: Sequence[Grants], reservations: Sequence[mig.MigReservation]
 ) -> tuple[Grants, ...]:
-    places: Mapping[tuple[int, int], mig.Reservation] = {
+    places: Mapping[tuple[int, int], mig.MigReservation] = {
         (reservation.container_index, reservation.device_index): reservation
         for reservation in reservations
     }
@@ -167,14 +175,14 @@ def _with_instances(
     )
 
 
-def _with_instance(grant: Grant, reservation: mig.Reservation | None) -> Grant:
+def _with_instance(grant: DeviceGrant, reservation: mig.MigReservation | None) -> DeviceGrant:
     if reservation is None or reservation.device_id != grant.device_id:
         return grant
     return structs.replace(grant, profile=reservation.profile, mig_placement=reservation.placement)
 
 
 def _unclaimed(
-    reservations: Sequence[mig.Reservation], allocated: Sequence[Grants]
+    reservations: Sequence[mig.MigReservation], allocated: Sequence[Grants]
 ) -> tuple[tuple[str, MigPlacement], ...]:
     left = [(reservation.device_id, reservation.placement) for reservation in reservations]
     for grants in allocated:

@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.placement.configured import read_section
+from springtide.engine.devices.config import read_section
 from springtide.vendors.nvidia.geometries import ModelGeometries
 
 FAMILY_NAME: Final = "NVIDIA"

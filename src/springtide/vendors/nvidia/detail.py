@@ -3,64 +3,64 @@
 from collections.abc import Mapping
 from functools import partial
 
-from springtide.engine.placement import detail
-from springtide.engine.placement.detail import Describe, Devices, described
-from springtide.engine.placement.reasons import Reason
-from springtide.engine.placement.trial import PERCENT
+from springtide.engine.devices import detail
+from springtide.engine.devices.detail import Describe, Devices, describe_reasons
+from springtide.engine.devices.reasons import DeviceReason
+from springtide.engine.devices.trial import PERCENT
 from springtide.model.device import Inventory
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import geometries
-from springtide.vendors.nvidia.ask import NvidiaAsk, Request
-from springtide.vendors.nvidia.cards import memory_asked
+from springtide.vendors.nvidia.cards import requested_memory
+from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
 
 
-def detail_of(ask: NvidiaAsk, inventory: Inventory, refusal: Refusal) -> str:
+def detail_of(ask: NvidiaPodRequest, inventory: Inventory, refusal: Rejection) -> str:
     """Return a sentence part with the numbers, empty where there are none to tell."""
-    return described(refusal, inventory.devices, _descriptions(ask))
+    return describe_reasons(refusal, inventory.devices, _descriptions(ask))
 
 
-def _descriptions(ask: NvidiaAsk) -> Mapping[str, Describe]:
+def _descriptions(ask: NvidiaPodRequest) -> Mapping[str, Describe]:
     count = partial(detail.count, max(request.count for request in _requests(ask)))
     return {
-        Reason.NODE_INSUFFICIENT_DEVICE: count,
-        Reason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
-        Reason.NUMA_NOT_FIT: count,
-        Reason.CARD_INSUFFICIENT_MEMORY: partial(_memory, ask),
-        Reason.CARD_INSUFFICIENT_CORE: partial(_cores, ask),
-        Reason.RESOURCE_QUOTA_NOT_FIT: partial(_in_all, ask),
-        Reason.CARD_TYPE_MISMATCH: partial(_types, ask),
-        Reason.CARD_UUID_MISMATCH: partial(detail.ids, ask.use_ids, ask.avoid_ids),
-        Reason.CARD_TIME_SLICING_EXHAUSTED: detail.slots,
-        Reason.CARD_NOT_HEALTH: detail.unhealthy,
-        Reason.CARD_CORDONED: _cordoned,
-        Reason.CARD_MIG_TOPOLOGY_INFEASIBLE: partial(_geometries, ask),
+        DeviceReason.NODE_INSUFFICIENT_DEVICE: count,
+        DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
+        DeviceReason.NUMA_NOT_FIT: count,
+        DeviceReason.CARD_INSUFFICIENT_MEMORY: partial(_memory, ask),
+        DeviceReason.CARD_INSUFFICIENT_CORE: partial(_cores, ask),
+        DeviceReason.RESOURCE_QUOTA_NOT_FIT: partial(_totals, ask),
+        DeviceReason.CARD_TYPE_MISMATCH: partial(_types, ask),
+        DeviceReason.CARD_UUID_MISMATCH: partial(detail.ids, ask.use_ids, ask.avoid_ids),
+        DeviceReason.CARD_TIME_SLICING_EXHAUSTED: detail.slots,
+        DeviceReason.CARD_NOT_HEALTH: detail.unhealthy,
+        DeviceReason.CARD_CORDONED: _cordoned,
+        DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE: partial(_geometries, ask),
     }
 
 
-def _memory(ask: NvidiaAsk, devices: Devices) -> str:
+def _memory(ask: NvidiaPodRequest, devices: Devices) -> str:
     largest = max(devices, key=lambda device: device.memory_mib)
-    request = max(_requests(ask), key=lambda request: memory_asked(request, largest))
-    asked = memory_asked(request, largest)
+    request = max(_requests(ask), key=lambda request: requested_memory(request, largest))
+    asked = requested_memory(request, largest)
     if request.memory_mib or asked > largest.memory_mib:
         return detail.memory(asked, devices)
     sizes = detail.sizes_of(devices)
     return f"{request.memory_pct} % of a card's memory asked, less is free of {sizes} a card"
 
 
-def _cores(ask: NvidiaAsk, devices: Devices) -> str:
+def _cores(ask: NvidiaPodRequest, devices: Devices) -> str:
     asked = max(request.cores for request in _requests(ask))
     return detail.cores(asked, max(device.cores for device in devices))
 
 
-def _in_all(ask: NvidiaAsk, devices: Devices) -> str:
+def _totals(ask: NvidiaPodRequest, devices: Devices) -> str:
     """Return what all requests together take; of cards of several sizes, on the largest."""
     largest = max(devices, key=lambda device: device.memory_mib)
-    memory = sum(each.count * memory_asked(each, largest) for each in _requests(ask))
+    memory = sum(each.count * requested_memory(each, largest) for each in _requests(ask))
     cores = sum(each.count * min(each.cores, PERCENT) for each in _requests(ask))
     return f"{memory} MiB{f' and {cores} cores' if cores else ''} asked in all"
 
 
-def _types(ask: NvidiaAsk, devices: Devices) -> str:
+def _types(ask: NvidiaPodRequest, devices: Devices) -> str:
     present = detail.types_of(devices)
     modes = ", ".join(sorted({device.mode for device in devices if device.mode}))
     asked = [f"type {', '.join(ask.use_types)} asked"] if ask.use_types else []
@@ -69,15 +69,15 @@ def _types(ask: NvidiaAsk, devices: Devices) -> str:
     return f"{', '.join(asked)}; the node has {present}" if asked else f"the node has {present}"
 
 
-def _geometries(ask: NvidiaAsk, devices: Devices) -> str:
+def _geometries(ask: NvidiaPodRequest, devices: Devices) -> str:
     cards = filter(geometries.uses_geometries, devices)
     is_known = all(geometries.profiles_of(ask.geometries, card.type) for card in cards)
     return "" if is_known else geometries.MISSING
 
 
 def _cordoned(devices: Devices) -> str:
-    return detail.listed("cordoned", (device.id for device in devices if device.is_cordoned))
+    return detail.format_list("cordoned", (device.id for device in devices if device.is_cordoned))
 
 
-def _requests(ask: NvidiaAsk) -> list[Request]:
+def _requests(ask: NvidiaPodRequest) -> list[GpuRequest]:
     return [request for request in ask.requests if request is not None]

@@ -9,34 +9,36 @@ strict ask gets them as HAMi gives them: every instance that is free is a candid
 
 from collections.abc import Sequence
 
-from springtide.engine.placement import checks
-from springtide.engine.placement.containers import place_containers
-from springtide.engine.placement.order import MUTEX, TOPOLOGY_AWARE, has_token
-from springtide.engine.placement.trial import PERCENT, charged_positions
-from springtide.model.device import Allocation, DeviceView, Grant, Inventory
-from springtide.model.refusal import Refusal
+from springtide.engine.devices import checks
+from springtide.engine.devices.containers import place_containers
+from springtide.engine.devices.order import MUTEX, TOPOLOGY_AWARE, has_token
+from springtide.engine.devices.trial import PERCENT, charged_positions
+from springtide.model.device import Allocation, DeviceGrant, DeviceView, Inventory
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import mig, topology
-from springtide.vendors.nvidia.ask import NvidiaAsk, Request
-from springtide.vendors.nvidia.cards import CardTrial, memory_asked
+from springtide.vendors.nvidia.cards import CardTrial, requested_memory
 from springtide.vendors.nvidia.config import FAMILY_NAME
+from springtide.vendors.nvidia.fast_filter import ceilings
 from springtide.vendors.nvidia.geometries import uses_geometries
-from springtide.vendors.nvidia.quota import Bound
-from springtide.vendors.nvidia.screening import ceilings
+from springtide.vendors.nvidia.quota import PodQuotaTracker
+from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
 
-Grants = tuple[Grant, ...]
+Grants = tuple[DeviceGrant, ...]
 
 
-def place(ask: NvidiaAsk, view: DeviceView, *, ranks: tuple[int, ...] = ()) -> Allocation | Refusal:
+def place(
+    ask: NvidiaPodRequest, view: DeviceView, *, ranks: tuple[int, ...] = ()
+) -> Allocation | Rejection:
     """Return what each container of the pod gets on this node, or why the pod does not fit."""
     kind = view.inventory if ask.reads_ids else view.but_for_ids
-    bound = None if ask.allowance is None else Bound(ask, ask.allowance)
+    bound = None if ask.allowance is None else PodQuotaTracker(ask, ask.allowance)
 
     def fresh() -> CardTrial:
         return CardTrial(view, ask, kind=kind, bound=bound, ranks=ranks)
 
-    def fit(trial: CardTrial, request: Request) -> Grants | Refusal:
+    def fit(trial: CardTrial, request: GpuRequest) -> Grants | Rejection:
         granted = fit_container(ask, request, trial)
-        if bound is not None and not isinstance(granted, Refusal):
+        if bound is not None and not isinstance(granted, Rejection):
             bound.note(granted)
         return granted
 
@@ -47,14 +49,14 @@ def place(ask: NvidiaAsk, view: DeviceView, *, ranks: tuple[int, ...] = ()) -> A
         fit=fit,
         sidecars=_additive_init(ask, kind),
     )
-    if isinstance(containers, Refusal):
+    if isinstance(containers, Rejection):
         return containers
     return Allocation(
         family=FAMILY_NAME, containers=containers, init_count=ask.init_count, sidecars=ask.sidecars
     )
 
 
-def _additive_init(ask: NvidiaAsk, inventory: Inventory) -> Sequence[int]:
+def _additive_init(ask: NvidiaPodRequest, inventory: Inventory) -> Sequence[int]:
     """Return the positions of the init containers whose usage later containers must see."""
     # The kubelet allocates for all containers before it starts one, and applying another
     # geometry would destroy the instance of an init container.
@@ -63,7 +65,9 @@ def _additive_init(ask: NvidiaAsk, inventory: Inventory) -> Sequence[int]:
     return ask.sidecars
 
 
-def fit_container(ask: NvidiaAsk, request: Request, trial: CardTrial) -> Grants | Refusal:
+def fit_container(
+    ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
+) -> Grants | Rejection:
     """Return the cards that one container gets, charged to the trial, or why it gets none."""
     eligible = trial.eligible
     may_share_cards = eligible.has_mig and ask.accepts_mig
@@ -72,19 +76,21 @@ def fit_container(ask: NvidiaAsk, request: Request, trial: CardTrial) -> Grants 
     return fit_cards(ask, request, trial)
 
 
-def fit_cards(ask: NvidiaAsk, request: Request, trial: CardTrial) -> Grants | Refusal:
+def fit_cards(ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> Grants | Rejection:
     """Return the cards that one container gets, as if nobody had counted the candidates first."""
-    picked = _picked_at_once(ask, request, trial)
+    picked = _pick_fast(ask, request, trial)
     if picked is not None:
-        return _granted(picked, request, trial)
-    walk = _walked(ask, request, trial)
+        return _grant_all(picked, request, trial)
+    walk = _search(ask, request, trial)
     if len(walk.picked) < request.count:
         total = len(trial.eligible.in_order)
-        return checks.refusal_of(FAMILY_NAME, walk.counts, picked=len(walk.picked), total=total)
-    return _granted(walk.picked, request, trial)
+        return checks.rejection_of(FAMILY_NAME, walk.counts, picked=len(walk.picked), total=total)
+    return _grant_all(walk.picked, request, trial)
 
 
-def _picked_at_once(ask: NvidiaAsk, request: Request, trial: CardTrial) -> Sequence[int] | None:
+def _pick_fast(
+    ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
+) -> Sequence[int] | None:
     """Return what a walk would pick where no pick depends on another; None if it has to be walked."""
     if ask.numa_bind or trial.eligible.has_mig or has_token(ask.device_policy, TOPOLOGY_AWARE):
         return None
@@ -98,24 +104,24 @@ def _picked_at_once(ask: NvidiaAsk, request: Request, trial: CardTrial) -> Seque
     return serving[: request.count]
 
 
-def _walked(ask: NvidiaAsk, request: Request, trial: CardTrial) -> "_Walk":
+def _search(ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> "_CardSearch":
     tries = trial.tries(ask, request)
     if has_token(ask.device_policy, TOPOLOGY_AWARE):
-        walk = _Walk(ask, request, trial, wants_all=True)
+        walk = _CardSearch(ask, request, trial, wants_all=True)
         walk.along(tries)
         if len(walk.picked) >= request.count:
             scores = pair_scores(trial.inventory, walk.picked)
-            taken = topology.chosen(scores, request.count, alike=_alike(walk.picked))
+            taken = topology.select_cards(scores, request.count, alike=_repeats(walk.picked))
             walk.picked = [walk.picked[index] for index in taken]
             return walk
         if ask.is_strict or not trial.eligible.has_mig:
             return walk
-    walk = _Walk(ask, request, trial, wants_all=False)
+    walk = _CardSearch(ask, request, trial, wants_all=False)
     walk.along(tries)
     return walk
 
 
-class _Walk:
+class _CardSearch:
     """One walk over the cards for one request: what was picked, and why others refused."""
 
     __slots__ = (
@@ -131,7 +137,7 @@ class _Walk:
     )
 
     def __init__(
-        self, ask: NvidiaAsk, request: Request, trial: CardTrial, *, wants_all: bool
+        self, ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial, *, wants_all: bool
     ) -> None:
         self._request = request
         self._trial = trial
@@ -180,7 +186,7 @@ class _Walk:
         """Return the first check of use that refuses this card, or 0."""
         trial = self._trial
         device = trial.devices[position]
-        memory_mib = memory_asked(self._request, device)
+        memory_mib = requested_memory(self._request, device)
         code = (
             trial.check_slots(position, is_mutex=self._is_mutex)
             or self._check_quota(position)
@@ -201,13 +207,13 @@ class _Walk:
         grants = [self._asked(each) for each in (*self.picked, position)]
         return 0 if trial.bound.allows(grants) else checks.QUOTA_EXCEEDED
 
-    def _asked(self, position: int) -> Grant:
+    def _asked(self, position: int) -> DeviceGrant:
         """Return what the request takes of this card, before any instance is cut."""
         device = self._trial.devices[position]
-        return Grant(
+        return DeviceGrant(
             device_id=device.id,
             type=FAMILY_NAME,
-            memory_mib=memory_asked(self._request, device),
+            memory_mib=requested_memory(self._request, device),
             cores=self._cores,
         )
 
@@ -228,43 +234,43 @@ def pair_scores(inventory: Inventory, positions: Sequence[int]) -> list[list[int
     return [[towards.get(other, 0) for other in ids] for towards in links]
 
 
-def _alike(picked: Sequence[int]) -> list[bool]:
+def _repeats(picked: Sequence[int]) -> list[bool]:
     """Return which picks are another instance of the card before them."""
     return [index > 0 and picked[index - 1] == position for index, position in enumerate(picked)]
 
 
-def _granted(picked: Sequence[int], request: Request, trial: CardTrial) -> Grants | Refusal:
-    grants: list[Grant] = []
+def _grant_all(picked: Sequence[int], request: GpuRequest, trial: CardTrial) -> Grants | Rejection:
+    grants: list[DeviceGrant] = []
     for position in picked:
         grant = _grant(position, request, trial)
-        if isinstance(grant, Refusal):
+        if isinstance(grant, Rejection):
             return grant
         grants.append(grant)
     return tuple(grants)
 
 
-def _grant(position: int, request: Request, trial: CardTrial) -> Grant | Refusal:
+def _grant(position: int, request: GpuRequest, trial: CardTrial) -> DeviceGrant | Rejection:
     charged = charged_positions(trial.inventory)[position]
-    memory_mib = memory_asked(request, trial.devices[position])
+    memory_mib = requested_memory(request, trial.devices[position])
     device = trial.devices[charged]
     if device.mode == mig.MODE:
         return _instance_grant(charged, memory_mib, trial)
     cores = min(request.cores, PERCENT)
     trial.charge(charged, memory_mib=memory_mib, cores=cores)
-    return Grant(device_id=device.id, type=FAMILY_NAME, memory_mib=memory_mib, cores=cores)
+    return DeviceGrant(device_id=device.id, type=FAMILY_NAME, memory_mib=memory_mib, cores=cores)
 
 
-def _instance_grant(position: int, memory_mib: int, trial: CardTrial) -> Grant | Refusal:
+def _instance_grant(position: int, memory_mib: int, trial: CardTrial) -> DeviceGrant | Rejection:
     device = trial.devices[position]
     instance = trial.instance(position, (), memory_mib=memory_mib)
     if instance is None:
         fault = "MIG profile and placement allocation failed"
         reason = f"AddResourceUsage failed for device {device.id}: {fault}"
-        return Refusal(rule=FAMILY_NAME, reasons=(reason,))
+        return Rejection(rule=FAMILY_NAME, reasons=(reason,))
     profile = instance.profile
     trial.charge(position, memory_mib=profile.memory_mib, cores=profile.cores)
     trial.occupy(position, instance.placement)
-    return Grant(
+    return DeviceGrant(
         device_id=device.id,
         type=FAMILY_NAME,
         memory_mib=profile.memory_mib,

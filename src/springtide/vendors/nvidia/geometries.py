@@ -12,7 +12,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.model.device import Device, Grant, MigPlacement, MigProfile
+from springtide.model.device import Device, DeviceGrant, MigPlacement, MigProfile
 from springtide.vendors.nvidia import mig
 
 MISSING: Final = (
@@ -69,7 +69,7 @@ def profiles_of(known: tuple[ModelGeometries, ...], card_type: str) -> tuple[Mig
     return tuple(profiles)
 
 
-def encode_instance(grant: Grant) -> Grant:
+def encode_instance(grant: DeviceGrant) -> DeviceGrant:
     """Move an instance of a geometry from the grant's placement into its device id."""
     placement = grant.mig_placement
     if placement is None or not placement.is_in_geometry:
@@ -78,7 +78,7 @@ def encode_instance(grant: Grant) -> Grant:
     return replace(grant, device_id=device_id, mig_placement=None)
 
 
-def decode_instance(grant: Grant) -> Grant:
+def decode_instance(grant: DeviceGrant) -> DeviceGrant:
     """Undo `encode_instance`. A malformed suffix gives no placement, which closes a MIG card."""
     match = _INSTANCE_ID.fullmatch(grant.device_id)
     if match is None:

@@ -19,7 +19,7 @@ _FROM_THE_HIGH_END: Final = ("1g.", "3g.")
 _LISTS_MAX: Final = 1024
 
 
-class Instance(msgspec.Struct, frozen=True, kw_only=True):
+class MigInstance(msgspec.Struct, frozen=True, kw_only=True):
     """A profile at a placement of one card."""
 
     profile: MigProfile
@@ -28,14 +28,14 @@ class Instance(msgspec.Struct, frozen=True, kw_only=True):
 
 def select(
     profiles: tuple[MigProfile, ...], occupied: Sequence[MigPlacement], *, memory_mib: int
-) -> Instance | None:
+) -> MigInstance | None:
     """Return the instance that a request for this memory gets, or None if none is left."""
     for profile, placements in _options(profiles):
         if profile.memory_mib < memory_mib:
             continue
         for placement in placements:
             if not any(placement.overlaps(other) for other in occupied):
-                return Instance(profile=profile, placement=placement)
+                return MigInstance(profile=profile, placement=placement)
     return None
 
 

@@ -9,31 +9,31 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 from msgspec import structs
 
-from springtide.engine.placement.collapse import collapse, peak
-from springtide.engine.placement.containers import sidecars_of
-from springtide.engine.placement.trial import PERCENT
-from springtide.model.device import Allocation, Grant
+from springtide.engine.devices.containers import sidecar_positions
+from springtide.engine.devices.peak_usage import collapse, peak
+from springtide.engine.devices.trial import PERCENT
+from springtide.model.device import Allocation, DeviceGrant
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.pod import Container, Pod
 from springtide.model.resources import AmountList
 from springtide.vendors.nvidia import mig
-from springtide.vendors.nvidia.ask import Allowance, NvidiaAsk, Request, request_of
 from springtide.vendors.nvidia.config import NvidiaConfig
+from springtide.vendors.nvidia.request import GpuAllowance, GpuRequest, NvidiaPodRequest, request_of
 
 _NOTHING = -1
 """Less than any pod takes, even one that asks for nothing of the resource."""
 
-Grants = Sequence[Grant]
+Grants = Sequence[DeviceGrant]
 
 
-class Sums(msgspec.Struct, frozen=True, gc=False):
+class GpuTotals(msgspec.Struct, frozen=True, gc=False):
     """Memory and cores of all cards together."""
 
     memory_mib: int
     cores: int
 
 
-class Bound:
+class PodQuotaTracker:
     """A pod while its containers are placed: what they got so far, and whether more is allowed.
 
     Init containers come first; every container is told by what it was granted.
@@ -41,7 +41,7 @@ class Bound:
 
     __slots__ = ("_allowance", "_granted", "_init_count", "_sidecars")
 
-    def __init__(self, ask: NvidiaAsk, allowance: Allowance) -> None:
+    def __init__(self, ask: NvidiaPodRequest, allowance: GpuAllowance) -> None:
         self._allowance = allowance
         self._init_count = sum(each is not None for each in ask.requests[: ask.init_count])
         requesting = [at for at, each in enumerate(ask.requests) if each is not None]
@@ -54,7 +54,7 @@ class Bound:
 
     def allows(self, grants: Grants) -> bool:
         """Return whether the next container may have so much on top."""
-        sums = held([*self._granted, grants], self._init_count, self._sidecars)
+        sums = total_usage([*self._granted, grants], self._init_count, self._sidecars)
         return self._allowance.covers(sums.memory_mib, sums.cores)
 
 
@@ -66,21 +66,23 @@ def factors_of(config: NvidiaConfig) -> Mapping[str, int]:
 
 def charges_of(allocation: Allocation, config: NvidiaConfig) -> AmountList:
     """Return what an allocation counts for."""
-    return _named(held(allocation.containers, allocation.init_count, allocation.sidecars), config)
+    return _by_resource(
+        total_usage(allocation.containers, allocation.init_count, allocation.sidecars), config
+    )
 
 
-def stated_by(pod: Pod, config: NvidiaConfig, *, is_strict: bool = False) -> AmountList:
+def explicit_usage(pod: Pod, config: NvidiaConfig, *, is_strict: bool = False) -> AmountList:
     """Return the peak of the amounts that the pod's containers state explicitly."""
     init = pod.spec.init_containers
     stated = [_stated(each, config) for each in (*init, *pod.spec.containers)]
-    sidecars = sidecars_of(pod, stated, is_strict=is_strict)
+    sidecars = sidecar_positions(pod, stated, is_strict=is_strict)
     memory_mib, cores = (
         peak([each[part] for each in stated], len(init), sidecars) for part in (0, 1)
     )
-    return _named(Sums(memory_mib, cores), config)
+    return _by_resource(GpuTotals(memory_mib, cores), config)
 
 
-def most_of(ask: NvidiaAsk, columns: DeviceColumns, *, config: NvidiaConfig) -> AmountList:
+def max_usage(ask: NvidiaPodRequest, columns: DeviceColumns, *, config: NvidiaConfig) -> AmountList:
     """Return the most that a pod could take of these cards."""
     largest = columns.largest_mib
     may_be_cut = ask.accepts_mig and columns.modes.known(mig.MODE) is not None
@@ -90,24 +92,28 @@ def most_of(ask: NvidiaAsk, columns: DeviceColumns, *, config: NvidiaConfig) -> 
         # An instance may be larger than what was asked for.
         memory_mib += request.count * (max(mib, largest) if may_be_cut else mib)
         cores += request.count * (PERCENT if may_be_cut else min(request.cores, PERCENT))
-    return _named(Sums(memory_mib, cores), config)
+    return _by_resource(GpuTotals(memory_mib, cores), config)
 
 
-def within(ask: NvidiaAsk, left: Mapping[str, int], *, config: NvidiaConfig) -> NvidiaAsk:
+def with_allowance(
+    ask: NvidiaPodRequest, left: Mapping[str, int], *, config: NvidiaConfig
+) -> NvidiaPodRequest:
     """Return the ask as it is where no more than this is left of these resources."""
     least_mib = min(request.memory_mib for request in _requests(ask))
     least_cores = min(min(request.cores, PERCENT) for request in _requests(ask))
-    allowance = Allowance(
+    allowance = GpuAllowance(
         memory_mib=_usable(left.get(config.memory_name), least_mib),
         cores=_usable(left.get(config.cores_name), least_cores),
     )
     return structs.replace(ask, allowance=allowance)
 
 
-def held(containers: Sequence[Grants], init_count: int, sidecars: Sequence[int] = ()) -> Sums:
+def total_usage(
+    containers: Sequence[Grants], init_count: int, sidecars: Sequence[int] = ()
+) -> GpuTotals:
     """Return what these containers hold; the first `init_count` of them are init containers."""
     charges = collapse(containers, init_count, sidecars)
-    return Sums(sum(each.memory_mib for each in charges), sum(each.cores for each in charges))
+    return GpuTotals(sum(each.memory_mib for each in charges), sum(each.cores for each in charges))
 
 
 def _usable(left: int | None, least: int) -> int | None:
@@ -117,15 +123,15 @@ def _usable(left: int | None, least: int) -> int | None:
 
 def _stated(container: Container, config: NvidiaConfig) -> tuple[int, int]:
     request = request_of(container, config)
-    if not isinstance(request, Request):
+    if not isinstance(request, GpuRequest):
         return 0, 0
     return request.count * request.memory_mib, request.count * request.cores
 
 
-def _requests(ask: NvidiaAsk) -> Iterator[Request]:
+def _requests(ask: NvidiaPodRequest) -> Iterator[GpuRequest]:
     return (request for request in ask.requests if request is not None)
 
 
-def _named(sums: Sums, config: NvidiaConfig) -> AmountList:
+def _by_resource(sums: GpuTotals, config: NvidiaConfig) -> AmountList:
     pairs = ((config.memory_name, sums.memory_mib), (config.cores_name, sums.cores))
     return tuple((name, amount) for name, amount in pairs if name)

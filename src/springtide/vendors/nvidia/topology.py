@@ -11,7 +11,7 @@ Scores = Sequence[Sequence[int]]
 """`scores[a][b]`: how well candidate a is linked towards candidate b."""
 
 
-def chosen(scores: Scores, count: int, *, alike: Sequence[bool] = ()) -> list[int]:
+def select_cards(scores: Scores, count: int, *, alike: Sequence[bool] = ()) -> list[int]:
     """Return which candidates to take, ascending; there are at least `count` of them.
 
     `alike` says of each candidate whether it is the same card as the one before it.
@@ -19,16 +19,16 @@ def chosen(scores: Scores, count: int, *, alike: Sequence[bool] = ()) -> list[in
     if len(scores) == count:
         return list(range(count))
     if count == 1:
-        return [_loneliest(scores)]
-    return _Search(scores, count, alike or [False] * len(scores)).best()
+        return [_least_connected(scores)]
+    return _CombinationSearch(scores, count, alike or [False] * len(scores)).best()
 
 
-def _loneliest(scores: Scores) -> int:
+def _least_connected(scores: Scores) -> int:
     sums = [sum(row) - row[position] for position, row in enumerate(scores)]
     return sums.index(min(sums))
 
 
-class _Search:
+class _CombinationSearch:
     """The first combination, in lexicographic order, with the highest sum.
 
     The walk is depth first with sums carried along, and leaves a branch when even the best scores

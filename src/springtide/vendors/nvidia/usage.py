@@ -6,9 +6,9 @@ one for a card that is not in MIG mode, the card counts as unhealthy while the p
 
 from collections.abc import Iterator, Sequence
 
-from springtide.engine.placement.charges import positions, share_of
-from springtide.engine.placement.collapse import Charge, collapse
-from springtide.model.device import Allocation, Inventory, MigPlacement, Share
+from springtide.engine.devices.charges import positions, share_of
+from springtide.engine.devices.peak_usage import DeviceCharge, collapse
+from springtide.model.device import Allocation, DeviceShare, Inventory, MigPlacement
 from springtide.vendors.nvidia import mig
 
 _WITHOUT_MIG = "hami-core"
@@ -16,7 +16,7 @@ _WITHOUT_MIG = "hami-core"
 Reserved = dict[str, list[MigPlacement]]
 
 
-def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[Share, ...]:
+def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
     """Return the shares of this allocation; cards that the node does not have are left out."""
     reserved = _reserved(allocation)
     charges = collapse(allocation.containers, allocation.init_count, allocation.sidecars)
@@ -27,7 +27,9 @@ def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[Share, ...]
     return tuple(shares)
 
 
-def _without_reservations(charges: Sequence[Charge], inventory: Inventory) -> tuple[Share, ...]:
+def _without_reservations(
+    charges: Sequence[DeviceCharge], inventory: Inventory
+) -> tuple[DeviceShare, ...]:
     found = positions(inventory)
     return tuple(
         [
@@ -49,7 +51,9 @@ def _reserved(allocation: Allocation) -> Reserved:
     return reserved
 
 
-def _charged(charge: Charge, inventory: Inventory, reserved: Reserved) -> Iterator[Share]:
+def _charged(
+    charge: DeviceCharge, inventory: Inventory, reserved: Reserved
+) -> Iterator[DeviceShare]:
     placements = reserved.get(charge.device_id, [])
     for position in positions(inventory).get(charge.device_id, ()):
         device = inventory.devices[position]
@@ -57,7 +61,7 @@ def _charged(charge: Charge, inventory: Inventory, reserved: Reserved) -> Iterat
         if placements and device.mode != _WITHOUT_MIG:
             occupied = (placements.pop(0),)
         is_unknown = bool(placements) if device.mode == _WITHOUT_MIG else device.mode == mig.MODE
-        yield Share(
+        yield DeviceShare(
             position=position,
             slots=charge.slots,
             memory_mib=charge.memory_mib,
@@ -67,7 +71,7 @@ def _charged(charge: Charge, inventory: Inventory, reserved: Reserved) -> Iterat
         )
 
 
-def _left_over(reserved: Reserved, inventory: Inventory) -> Iterator[Share]:
+def _left_over(reserved: Reserved, inventory: Inventory) -> Iterator[DeviceShare]:
     """Yield shares for reservations beyond one a card."""
     for device_id, placements in reserved.items():
         if not placements:
@@ -77,12 +81,12 @@ def _left_over(reserved: Reserved, inventory: Inventory) -> Iterator[Share]:
         if position is None:
             yield from _closed_mig_cards(inventory)
         elif inventory.devices[position].mode == mig.MODE:
-            yield Share(position=position, slots=0, occupied=tuple(placements))
+            yield DeviceShare(position=position, slots=0, occupied=tuple(placements))
         else:
-            yield Share(position=position, slots=0, is_opaque=True)
+            yield DeviceShare(position=position, slots=0, is_opaque=True)
 
 
-def _closed_mig_cards(inventory: Inventory) -> Iterator[Share]:
+def _closed_mig_cards(inventory: Inventory) -> Iterator[DeviceShare]:
     for position, device in enumerate(inventory.devices):
         if device.mode == mig.MODE:
-            yield Share(position=position, slots=0, is_opaque=True)
+            yield DeviceShare(position=position, slots=0, is_opaque=True)

@@ -12,46 +12,47 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide.engine.placement import checks
-from springtide.engine.placement.cells import (
-    Cells,
+from springtide.engine.devices import checks
+from springtide.engine.devices.cells import (
     Codes,
-    joined,
-    looked_up,
-    note,
-    per_row,
-    settle,
-    table,
-    without_alarm,
+    DeviceCells,
+    RequestedMemory,
+    count_per_row,
+    finalize_results,
+    ignore_invalid,
+    look_up,
+    lookup_table,
+    merge_results,
+    record_check,
 )
-from springtide.engine.placement.containers import split_independent
-from springtide.engine.placement.family import ACCEPTED, Verdicts
-from springtide.engine.placement.filters import type_matches, type_ok
-from springtide.engine.placement.order import MUTEX, TOPOLOGY_AWARE, has_token
-from springtide.engine.placement.trial import PERCENT
-from springtide.model.columns import Bool, Int32, Rows
+from springtide.engine.devices.containers import split_independent
+from springtide.engine.devices.family import ACCEPTED, DeviceResults
+from springtide.engine.devices.filters import type_matches, type_ok
+from springtide.engine.devices.order import MUTEX, TOPOLOGY_AWARE, has_token
+from springtide.engine.devices.requests import INT32_MAX
+from springtide.engine.devices.trial import PERCENT
+from springtide.model.columns import Bool, Int32, Int64, Rows
 from springtide.model.device_columns import DeviceColumns
 from springtide.vendors.nvidia import mig
-from springtide.vendors.nvidia.ask import NvidiaAsk, Request
 from springtide.vendors.nvidia.cards import mode_ok
 from springtide.vendors.nvidia.config import FAMILY_NAME
-from springtide.vendors.nvidia.screening import judged_alone
-from springtide.vendors.nvidia.vector_quota import bound, note_quota
+from springtide.vendors.nvidia.fast_filter import independent_requests
+from springtide.vendors.nvidia.request import GpuAllowance, GpuRequest, NvidiaPodRequest
 
 _TABLES_MAX: Final = 4096
 
 
-@without_alarm
-def evaluate(ask: NvidiaAsk, columns: DeviceColumns, rows: Rows) -> Verdicts:
+@ignore_invalid
+def evaluate(ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> DeviceResults:
     """Return the verdicts over these rows: the first refusing request's, or that all pass."""
     cells = NvidiaCells(ask, columns, rows)
     _, dependent = split_independent(ask.requests, ask.init_count, ask.sidecars)
-    verdicts: Verdicts | None = None
-    for request in judged_alone(ask):
-        answer = _judged(cells, request)
+    verdicts: DeviceResults | None = None
+    for request in independent_requests(ask):
+        answer = _evaluate_request(cells, request)
         if ask.allowance is not None:
-            bound(answer, cells, request=request, ask=ask, allowance=ask.allowance)
-        verdicts = answer if verdicts is None else joined(verdicts, answer)
+            apply_quota(answer, cells, request=request, ask=ask, allowance=ask.allowance)
+        verdicts = answer if verdicts is None else merge_results(verdicts, answer)
     assert verdicts is not None
     if dependent:
         np.logical_and(verdicts.is_exact, ~verdicts.fits, out=verdicts.is_exact)
@@ -60,20 +61,20 @@ def evaluate(ask: NvidiaAsk, columns: DeviceColumns, rows: Rows) -> Verdicts:
     return verdicts
 
 
-class NvidiaCells(Cells):
+class NvidiaCells(DeviceCells):
     """The cells of the rows in question, and what does not depend on the request."""
 
-    def __init__(self, ask: NvidiaAsk, columns: DeviceColumns, rows: Rows) -> None:
+    def __init__(self, ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> None:
         super().__init__(columns, rows)
         self.ask = ask
         self.numa: Int32 = columns.numa.take(rows, axis=0)
         tables = _tables(ask, tuple(columns.types.values), tuple(columns.modes.values))
         self.is_candidate = self.candidates(tables.is_nvidia)
-        self.candidate_count = per_row(self.is_candidate)
-        self.is_bare = looked_up(tables.is_bare, self.model)
-        self.is_mig = looked_up(tables.is_mig, self.mode) & self.is_candidate
-        self.has_mig: Bool = per_row(self.is_mig) > 0
-        allowed = looked_up(tables.type_ok, self.model) & looked_up(tables.mode_ok, self.mode)
+        self.candidate_count = count_per_row(self.is_candidate)
+        self.is_bare = look_up(tables.is_bare, self.model)
+        self.is_mig = look_up(tables.is_mig, self.mode) & self.is_candidate
+        self.has_mig: Bool = count_per_row(self.is_mig) > 0
+        allowed = look_up(tables.type_ok, self.model) & look_up(tables.mode_ok, self.mode)
         self.lasting = self._lasting_codes(allowed)
         self.spans_numa = self._spans_numa()
 
@@ -81,11 +82,11 @@ class NvidiaCells(Cells):
         """Return per cell the first check that no request changes."""
         ask, columns, rows = self.ask, self.columns, self.rows
         found = self.unhealthy()
-        note(found, columns.opaque.take(rows, axis=0) > 0, checks.OPAQUE)
-        note(found, columns.cordoned.take(rows, axis=0), checks.CORDONED)
-        note(found, ~allowed, checks.OTHER_TYPE)
+        record_check(found, columns.opaque.take(rows, axis=0) > 0, checks.OPAQUE)
+        record_check(found, columns.cordoned.take(rows, axis=0), checks.CORDONED)
+        record_check(found, ~allowed, checks.OTHER_TYPE)
         if ask.use_ids is not None or ask.avoid_ids is not None:
-            note(found, self.other_ids(ask.use_ids, ask.avoid_ids), checks.OTHER_ID)
+            record_check(found, self.other_ids(ask.use_ids, ask.avoid_ids), checks.OTHER_ID)
         self.check_slots(found, is_mutex=has_token(ask.device_policy, MUTEX))
         return found
 
@@ -94,10 +95,10 @@ class NvidiaCells(Cells):
             return np.zeros(len(self.rows), np.bool_)
         first = self.is_candidate.argmax(axis=1)
         numa = np.take_along_axis(self.numa, first[:, None], axis=1)
-        return np.asarray(per_row((self.numa != numa) & self.is_candidate) > 0)
+        return np.asarray(count_per_row((self.numa != numa) & self.is_candidate) > 0)
 
 
-class _Tables(msgspec.Struct, frozen=True):
+class _TypeTables(msgspec.Struct, frozen=True):
     """What an ask makes of registered types and modes, by their codes."""
 
     is_nvidia: Bool
@@ -108,39 +109,105 @@ class _Tables(msgspec.Struct, frozen=True):
 
 
 @lru_cache(maxsize=_TABLES_MAX)
-def _tables(ask: NvidiaAsk, types: tuple[str, ...], modes: tuple[str, ...]) -> _Tables:
+def _tables(ask: NvidiaPodRequest, types: tuple[str, ...], modes: tuple[str, ...]) -> _TypeTables:
     use, avoid = ask.use_types, ask.avoid_types
-    return _Tables(
-        is_nvidia=table([type_matches(FAMILY_NAME, name) for name in types]),
-        is_bare=table([name == FAMILY_NAME for name in types]),
-        is_mig=table([name == mig.MODE for name in modes]),
-        type_ok=table([type_ok(name, use=use, avoid=avoid) for name in types]),
-        mode_ok=table([mode_ok(ask, name) for name in modes]),
+    return _TypeTables(
+        is_nvidia=lookup_table([type_matches(FAMILY_NAME, name) for name in types]),
+        is_bare=lookup_table([name == FAMILY_NAME for name in types]),
+        is_mig=lookup_table([name == mig.MODE for name in modes]),
+        type_ok=lookup_table([type_ok(name, use=use, avoid=avoid) for name in types]),
+        mode_ok=lookup_table([mode_ok(ask, name) for name in modes]),
     )
 
 
-def _judged(cells: NvidiaCells, request: Request) -> Verdicts:
+def _evaluate_request(cells: NvidiaCells, request: GpuRequest) -> DeviceResults:
     ask, wanted = cells.ask, request.count
     found = codes_of(cells, request)
     accepts = (found == ACCEPTED) & cells.is_candidate
-    is_mig_free: Bool = per_row(accepts & cells.is_mig) > 0
-    fits: Bool = (per_row(accepts) >= wanted) | is_mig_free
+    is_mig_free: Bool = count_per_row(accepts & cells.is_mig) > 0
+    fits: Bool = (count_per_row(accepts) >= wanted) | is_mig_free
     is_numa_blind = wanted == 1 and not has_token(ask.device_policy, TOPOLOGY_AWARE)
     is_exact = ~is_mig_free if is_numa_blind else ~(is_mig_free | cells.spans_numa)
     is_short: Bool = cells.candidate_count < wanted
     if ask.accepts_mig:
         is_short &= ~cells.has_mig
-    verdicts = Verdicts(fits=fits, is_exact=is_exact, codes=found)
+    verdicts = DeviceResults(fits=fits, is_exact=is_exact, codes=found)
     whole = ((is_short, checks.NODE_SHORT), (cells.inventory < 0, checks.UNREGISTERED))
-    settle(verdicts, cells.is_candidate, whole)
+    finalize_results(verdicts, cells.is_candidate, whole)
     return verdicts
 
 
-def codes_of(cells: NvidiaCells, request: Request) -> Codes:
+def codes_of(cells: NvidiaCells, request: GpuRequest) -> Codes:
     """Return per cell the first check that refuses it."""
     found = cells.lasting.copy()
     cells.check_memory(found, cells.memory_asked(request.memory_mib, request.memory_pct or 0))
     cells.check_cores(found, min(request.cores, PERCENT), total=cells.cores_total)
     if cells.ask.allowance is not None:
-        note_quota(found, cells, request=request, allowance=cells.ask.allowance)
+        mark_over_quota(found, cells, request=request, allowance=cells.ask.allowance)
     return found
+
+
+def mark_over_quota(
+    found: Codes, cells: DeviceCells, *, request: GpuRequest, allowance: GpuAllowance
+) -> None:
+    """Note the check of the quota."""
+    left_mib, left_cores = allowance.memory_mib, allowance.cores
+    if left_mib is not None:
+        refuses = np.greater(_memory(cells, request), left_mib)
+        record_check(found, np.broadcast_to(refuses, found.shape), checks.QUOTA_EXCEEDED)
+    if left_cores is not None and min(request.cores, PERCENT) > left_cores:
+        record_check(found, np.ones(found.shape, np.bool_), checks.QUOTA_EXCEEDED)
+
+
+def apply_quota(
+    verdicts: DeviceResults,
+    cells: DeviceCells,
+    *,
+    request: GpuRequest,
+    ask: NvidiaPodRequest,
+    allowance: GpuAllowance,
+) -> None:
+    """Refuse rows that the quota cannot serve, and call inexact what only placing can tell."""
+    requests = [each for each in ask.requests if each is not None]
+    if len(requests) > 1:
+        # The cards of one container count for the next one too.
+        verdicts.is_exact[verdicts.fits | (request != requests[0])] = False
+    if request.count > 1:
+        # Of one init container a card is charged once, however often it serves.
+        is_summed = request not in ask.requests[: ask.init_count]
+        _apply_total_quota(
+            verdicts, cells, request=request, allowance=allowance, is_summed=is_summed
+        )
+
+
+def _apply_total_quota(
+    verdicts: DeviceResults,
+    cells: DeviceCells,
+    *,
+    request: GpuRequest,
+    allowance: GpuAllowance,
+    is_summed: bool,
+) -> None:
+    accepts: Bool = verdicts.codes == ACCEPTED
+    memory = np.broadcast_to(np.asarray(_memory(cells, request), np.int64), accepts.shape)
+    cores = request.count * min(request.cores, PERCENT)
+    least = np.where(accepts, memory, INT32_MAX).min(axis=1) * request.count
+    most = np.where(accepts, memory, 0).max(axis=1) * request.count
+    may_serve = accepts.any(axis=1)
+    verdicts.is_exact[may_serve & _exceeds(most, cores, allowance)] = False
+    if is_summed:
+        verdicts.fits[may_serve & _exceeds(least, cores, allowance)] = False
+
+
+def _exceeds(memory: Int64, cores: int, allowance: GpuAllowance) -> Bool:
+    """Return which rows take more than is left, if they take so much."""
+    found: Bool = np.zeros(len(memory), np.bool_)
+    if allowance.memory_mib is not None:
+        found |= memory > allowance.memory_mib
+    if allowance.cores is not None:
+        found |= cores > allowance.cores
+    return found
+
+
+def _memory(cells: DeviceCells, request: GpuRequest) -> RequestedMemory:
+    return cells.memory_asked(request.memory_mib, request.memory_pct or 0)

@@ -4,27 +4,27 @@
 `shapes` tells documents of an API what both look like.
 """
 
-from springtide.wire.admission.answer import FORBIDDEN, allowed, refused
-from springtide.wire.admission.patch import Operation, Patch, add_environment, set_amounts
+from springtide.wire.admission.patch import JsonPatch, Operation, add_environment, patch_resources
+from springtide.wire.admission.response import FORBIDDEN, allow_response, deny_response
 from springtide.wire.admission.review import (
-    Creation,
-    MalformedReview,
-    Review,
-    creation,
+    MalformedReviewError,
+    PodCreation,
+    PodReview,
+    read_creation,
     read_review,
 )
 
 __all__ = [
     "FORBIDDEN",
-    "Creation",
-    "MalformedReview",
+    "JsonPatch",
+    "MalformedReviewError",
     "Operation",
-    "Patch",
-    "Review",
+    "PodCreation",
+    "PodReview",
     "add_environment",
-    "allowed",
-    "creation",
+    "allow_response",
+    "deny_response",
+    "patch_resources",
+    "read_creation",
     "read_review",
-    "refused",
-    "set_amounts",
 ]

@@ -11,17 +11,17 @@ import msgspec
 
 from springtide.model.pod import Container, PodSpec
 from springtide.model.resources import Resources
-from springtide.wire.k8s.parts import plain
+from springtide.wire.k8s.decode_cache import decode_untyped
 
 Operation: TypeAlias = Mapping[str, Any]
 Step: TypeAlias = str | int
 
 
-class Patch:
+class JsonPatch:
     """Collects the operations that change an object, beside what it is like after them."""
 
     def __init__(self, raw: bytes | msgspec.Raw) -> None:
-        self._object: Any = plain(raw)
+        self._object: Any = decode_untyped(raw)
         self.operations: list[Operation] = []
 
     def set(self, path: Sequence[Step], value: object) -> None:
@@ -60,7 +60,7 @@ class Patch:
         self.operations.append({"op": "add", "path": _pointer(path), "value": value})
 
 
-def set_amounts(patch: Patch, *, before: PodSpec, after: PodSpec) -> None:
+def patch_resources(patch: JsonPatch, *, before: PodSpec, after: PodSpec) -> None:
     """Set what containers ask for after admission and did not before."""
     for kind, old, new in (
         ("initContainers", before.init_containers, after.init_containers),
@@ -72,7 +72,7 @@ def set_amounts(patch: Patch, *, before: PodSpec, after: PodSpec) -> None:
 
 
 def add_environment(
-    patch: Patch, spec: PodSpec, environment: Iterable[tuple[str, str, str]]
+    patch: JsonPatch, spec: PodSpec, environment: Iterable[tuple[str, str, str]]
 ) -> None:
     """Append variables to containers, each by (container, name, value)."""
     places = {

@@ -11,10 +11,10 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.model.pod import Pod
-from springtide.wire.errors import DocumentFault, MalformedObject
-from springtide.wire.extender import members as reading
-from springtide.wire.k8s import Parts, schema
-from springtide.wire.k8s.parts import decoded
+from springtide.wire.errors import DocumentError, MalformedObjectError
+from springtide.wire.extender import go_json as reading
+from springtide.wire.k8s import DecodeCache, schema
+from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.pods import to_pod
 
 GROUP: Final = "admission.k8s.io"
@@ -27,11 +27,11 @@ _BODY: Final = "the body"
 _POD: Final = msgspec.json.Decoder(schema.Pod)
 
 
-class MalformedReview(DocumentFault):
+class MalformedReviewError(DocumentError):
     """A review cannot be understood; the message says what is wrong with it."""
 
 
-class Review(msgspec.Struct, frozen=True, kw_only=True):
+class PodReview(msgspec.Struct, frozen=True, kw_only=True):
     """One question: `version` and `uid` come back with the answer, `raw` is the pod as it was sent."""
 
     version: str
@@ -41,7 +41,7 @@ class Review(msgspec.Struct, frozen=True, kw_only=True):
     is_creation: bool = True
 
 
-class Creation(msgspec.Struct, frozen=True, kw_only=True):
+class PodCreation(msgspec.Struct, frozen=True, kw_only=True):
     """A pod that is to be created, and what else admission looks at.
 
     `scheduler_name` is as it is written, empty if it is not. `privileged` names the first privileged
@@ -103,18 +103,18 @@ class _Spec(msgspec.Struct, frozen=True, rename="camel"):
     containers: tuple[_Container, ...] | None = ()
 
 
-class _Seen(msgspec.Struct, frozen=True):
+class _AdmissionFields(msgspec.Struct, frozen=True):
     metadata: _Metadata = _Metadata()
     spec: _Spec = _Spec()
 
 
-_value: Final = partial(reading.value, complain=MalformedReview)
+_value: Final = partial(reading.decode_member, complain=MalformedReviewError)
 
 
-def read_review(data: bytes) -> Review:
+def read_review(data: bytes) -> PodReview:
     """Return what is asked, or raise MalformedReview."""
-    version, request = asked_of(data, _Request)
-    return Review(
+    version, request = decode_review_request(data, _Request)
+    return PodReview(
         version=version,
         uid=request.uid,
         namespace=request.namespace,
@@ -123,32 +123,32 @@ def read_review(data: bytes) -> Review:
     )
 
 
-def asked_of(data: bytes, of: type[R]) -> tuple[str, R]:
+def decode_review_request(data: bytes, of: type[R]) -> tuple[str, R]:
     """Return the version of a review and its request as this type, or raise MalformedReview."""
-    first = reading.first(data, _BODY, complain=MalformedReview)
-    members = reading.members(first, _BODY, complain=MalformedReview)
+    first = reading.first_value(data, _BODY, complain=MalformedReviewError)
+    members = reading.decode_object(first, _BODY, complain=MalformedReviewError)
     version, kind = _value(members, "apiVersion", str) or "", _value(members, "kind", str) or ""
     if version not in VERSIONS or kind != KIND:
         said = f"{version or 'no version'} {kind or 'no kind'}"
-        raise MalformedReview(f"the body is no {KIND} of {' or '.join(VERSIONS)}, but {said}")
-    request = reading.value(members, "request", of, complain=MalformedReview)
+        raise MalformedReviewError(f"the body is no {KIND} of {' or '.join(VERSIONS)}, but {said}")
+    request = reading.decode_member(members, "request", of, complain=MalformedReviewError)
     if request is None or not request.uid:
-        raise MalformedReview("the review has no request with a uid")
+        raise MalformedReviewError("the review has no request with a uid")
     return version, request
 
 
-def creation(review: Review, parts: Parts) -> Creation:
+def read_creation(review: PodReview, parts: DecodeCache) -> PodCreation:
     """Return the pod that is to be created, or raise MalformedObject."""
     if not bytes(review.raw) or reading.is_null(review.raw):
-        raise MalformedObject("request.object", "there is no pod to look at.")
-    read, seen = decoded(review.raw, _POD), decoded(review.raw, _SEEN)
+        raise MalformedObjectError("request.object", "there is no pod to look at.")
+    read, seen = decode_typed(review.raw, _POD), decode_typed(review.raw, _ADMISSION_FIELDS)
     metadata = replace(
         read.metadata,
         name=seen.metadata.name or seen.metadata.generate_name or UNNAMED,
         namespace=read.metadata.namespace or review.namespace,
     )
     containers = (*(seen.spec.init_containers or ()), *(seen.spec.containers or ()))
-    return Creation(
+    return PodCreation(
         pod=to_pod(replace(read, metadata=metadata), parts),
         scheduler_name=seen.spec.scheduler_name,
         privileged=next((each.name for each in containers if each.is_privileged), ""),
@@ -156,4 +156,4 @@ def creation(review: Review, parts: Parts) -> Creation:
     )
 
 
-_SEEN: Final = msgspec.json.Decoder(_Seen)
+_ADMISSION_FIELDS: Final = msgspec.json.Decoder(_AdmissionFields)

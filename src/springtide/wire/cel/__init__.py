@@ -10,6 +10,6 @@ environment that computes (`environment`): the library can carry no value of a t
 Python into an expression, so quantities and versions travel as tagged bytes (`values`).
 """
 
-from springtide.wire.cel.selectors import Selectors
+from springtide.wire.cel.selectors import CelEvaluator
 
-__all__ = ["Selectors"]
+__all__ = ["CelEvaluator"]

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Final
 
-from springtide.wire.cel import environment, limits, messages, patterns, syntax, tree
-from springtide.wire.cel.rewriting import rewritten
-from springtide.wire.cel.syntax import DYNAMIC, Checked
+from springtide.wire.cel import environment, limits, messages, patterns, serialization, tree
+from springtide.wire.cel.rewriter import rewrite_expression
+from springtide.wire.cel.serialization import DYNAMIC, CheckedExpression
 from springtide.wire.cel.tree import Node
 
 _RESULTS: Final = ("bool", DYNAMIC)
@@ -13,51 +13,53 @@ _PATTERN_FUNCTIONS: Final = ("matches", "find", "findAll")
 _LITERAL_FUNCTIONS: Final = ("duration", "timestamp", "int", "uint", "double", "bool")
 
 
-def fault(text: str, expression: Checked) -> str | None:
+def validate_expression(text: str, expression: CheckedExpression) -> str | None:
     """Return the first fault of a checked expression, with its place where it has one."""
     kind = expression.kind(expression.root)
     if kind not in _RESULTS:
         return f"it must evaluate to bool, not {kind}"
-    for offset, message in _faults(expression, expression.root):
-        return messages.at(text, offset, message)
-    return limits.cost_fault(expression)
+    for offset, message in _node_errors(expression, expression.root):
+        return messages.with_position(text, offset, message)
+    return limits.cost_error(expression)
 
 
-def _faults(
-    expression: Checked, node: Node, *, is_mixed: bool = False
+def _node_errors(
+    expression: CheckedExpression, node: Node, *, is_mixed: bool = False
 ) -> Iterator[tuple[int, str]]:
     match node:
         case tree.ListLiteral() if not is_mixed:
-            yield from _mixture(expression, node.elements)
+            yield from _mixed_type_errors(expression, node.elements)
         case tree.MapLiteral():
             keys = tuple(entry.key for entry in node.entries if entry.key is not None)
-            yield from _mixture(expression, keys)
-            yield from _mixture(expression, tuple(entry.value for entry in node.entries))
+            yield from _mixed_type_errors(expression, keys)
+            yield from _mixed_type_errors(expression, tuple(entry.value for entry in node.entries))
         case tree.Call():
-            yield from _literal_faults(expression, node)
+            yield from _literal_errors(expression, node)
         case _:
             pass
     # What `format` is given is mixed by nature.
     below_is_mixed = isinstance(node, tree.Call) and node.function == "format"
     for child in tree.children(node):
-        yield from _faults(expression, child, is_mixed=below_is_mixed)
+        yield from _node_errors(expression, child, is_mixed=below_is_mixed)
 
 
-def _mixture(expression: Checked, nodes: tuple[Node, ...]) -> Iterator[tuple[int, str]]:
+def _mixed_type_errors(
+    expression: CheckedExpression, nodes: tuple[Node, ...]
+) -> Iterator[tuple[int, str]]:
     for node in nodes[1:]:
         if expression.types.get(node.id) != expression.types.get(nodes[0].id):
             wanted, found = expression.kind(nodes[0]), expression.kind(node)
             yield _offset(expression, node), f"expected type '{wanted}' but found '{found}'"
 
 
-def _literal_faults(expression: Checked, call: tree.Call) -> Iterator[tuple[int, str]]:
+def _literal_errors(expression: CheckedExpression, call: tree.Call) -> Iterator[tuple[int, str]]:
     literal = next((node for node in call.arguments if isinstance(node, tree.Constant)), None)
     if literal is None or literal.text is None:
         return
     if call.function in _PATTERN_FUNCTIONS and call.arguments[0] is literal:
-        why = patterns.fault(literal.text) or _computed_fault(_on_empty_text(call))
+        why = patterns.pattern_error(literal.text) or _evaluation_error(_on_empty_text(call))
     elif call.function in _LITERAL_FUNCTIONS:
-        why = _computed_fault(call)
+        why = _evaluation_error(call)
     else:
         return
     if why is not None:
@@ -70,12 +72,16 @@ def _on_empty_text(call: tree.Call) -> tree.Call:
     return tree.Call(id=call.id, function=call.function, arguments=call.arguments[:1], target=empty)
 
 
-def _computed_fault(node: Node) -> str | None:
-    alone = Checked(root=node, types={}, offsets={})
-    program = environment.computer().deserialize(syntax.parsed(rewritten(alone).root))
+def _evaluation_error(node: Node) -> str | None:
+    alone = CheckedExpression(root=node, types={}, offsets={})
+    program = environment.evaluator().deserialize(
+        serialization.encode_parsed(rewrite_expression(alone).root)
+    )
     value = program.eval(data={})
-    return messages.of_evaluation(str(value.value())) if environment.is_error(value) else None
+    return (
+        messages.format_runtime_error(str(value.value())) if environment.is_error(value) else None
+    )
 
 
-def _offset(expression: Checked, node: Node) -> int:
+def _offset(expression: CheckedExpression, node: Node) -> int:
     return expression.offsets.get(node.id, 0)

@@ -15,10 +15,10 @@ DEVICE_FIELDS: Final[Mapping[str, str]] = {
 }
 
 # Of the library's own: what Kubernetes 1.37 has, and `regex`, to which `find` is reduced.
-CHECKED_EXTENSIONS: Final = (
+CHECKER_EXTENSIONS: Final = (
     "bindings", "lists", "optional", "sets", ("strings", 2), "two-var-comprehensions",
 )  # fmt: skip
-COMPUTED_EXTENSIONS: Final = (*CHECKED_EXTENSIONS, "regex")
+RUNTIME_EXTENSIONS: Final = (*CHECKER_EXTENSIONS, "regex")
 
 _QUANTITY: Final = "kubernetes.Quantity"
 _VERSION: Final = "kubernetes.Semver"
@@ -54,9 +54,9 @@ _SIGNATURES: Final[tuple[tuple[str, str], ...]] = (
 )
 
 
-def checked_configuration() -> str:
+def checker_config() -> str:
     """Return the declarations as the library's YAML."""
-    lines = [*_extensions(CHECKED_EXTENSIONS), "variables:"]
+    lines = [*_extensions(CHECKER_EXTENSIONS), "variables:"]
     for name, kind in DEVICE_FIELDS.items():
         lines += [f"  - name: device.{name}", f"    type: {kind}"]
     lines.append("functions:")
@@ -71,9 +71,9 @@ def checked_configuration() -> str:
     return "\n".join(lines)
 
 
-def computed_configuration() -> str:
+def runtime_config() -> str:
     """Return the extensions of the environment that computes, as the library's YAML."""
-    return "\n".join(_extensions(COMPUTED_EXTENSIONS))
+    return "\n".join(_extensions(RUNTIME_EXTENSIONS))
 
 
 def _extensions(extensions: tuple[str | tuple[str, int], ...]) -> list[str]:

@@ -6,7 +6,7 @@ that version 0.1.3 loses for good in each such call.
 
 from typing import Final
 
-from springtide.wire.cel.versions import Numbers
+from springtide.wire.cel.semver import SemanticVersion
 
 _NEGATIVE: Final = b"0"
 _POSITIVE: Final = b"1"
@@ -20,27 +20,27 @@ _RELEASE: Final = b"2"
 _END: Final = b" "
 
 
-def of_number(number: int) -> bytes:
+def encode_number(number: int) -> bytes:
     """Return a number: its sign, how many digits it has, and these; a negative one inside out."""
     digits = str(abs(number)).encode()
     written = str(len(digits)).zfill(_LENGTH_DIGITS).encode() + digits
     return _POSITIVE + written if number >= 0 else _NEGATIVE + written.translate(_COMPLEMENT)
 
 
-def number(written: bytes) -> int:
+def decode_number(written: bytes) -> int:
     """Return the number that was written."""
     digits = bytes(written[_SIGN_LENGTH + _LENGTH_DIGITS :])
     is_negative = written[:_SIGN_LENGTH] == _NEGATIVE
     return -int(digits.translate(_COMPLEMENT)) if is_negative else int(digits)
 
 
-def of_version(version: Numbers) -> bytes:
+def encode_semver(version: SemanticVersion) -> bytes:
     """Return a version: its numbers, and after them what a release has above all candidates."""
     numbers = "".join(str(part).zfill(_PART_DIGITS) for part in version.numbers).encode()
     return numbers + (b"".join(map(_identifier, version.pre)) or _RELEASE)
 
 
-def version_part(written: bytes, index: int) -> int:
+def decode_version_part(written: bytes, index: int) -> int:
     """Return the major, minor or patch number of a version that was written."""
     return int(written[index * _PART_DIGITS : (index + 1) * _PART_DIGITS])
 

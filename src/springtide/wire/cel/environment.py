@@ -10,8 +10,8 @@ from typing import Any, Final
 from cel_expr_python import cel
 
 from springtide.wire.cel import declarations, lists, values
-from springtide.wire.cel.building import FAULT
-from springtide.wire.cel.rewriting import LIMITED
+from springtide.wire.cel.builder import ERROR_FUNCTION
+from springtide.wire.cel.rewriter import LIMITED
 
 _T: Final = cel.Type
 BOOL: Final = cel.Type.BOOL
@@ -28,16 +28,16 @@ _COMPARISONS: Final = ("_<_", "_<=_", "_>_", "_>=_")
 def checker() -> cel.Env:
     """Return the environment that says whether an expression makes sense; it computes nothing."""
     return cel.NewEnv(
-        config=cel.NewEnvConfigFromYaml(declarations.checked_configuration()),
+        config=cel.NewEnvConfigFromYaml(declarations.checker_config()),
         extensions=[cel.CelExtension("kubernetes", _merged_declarations())],
     )
 
 
 @lru_cache(maxsize=1)
-def computer() -> cel.Env:
+def evaluator() -> cel.Env:
     """Return the environment that computes rewritten trees; it checks nothing."""
     return cel.NewEnv(
-        config=cel.NewEnvConfigFromYaml(declarations.computed_configuration()),
+        config=cel.NewEnvConfigFromYaml(declarations.runtime_config()),
         extensions=[cel.CelExtension("kubernetes", _implementations())],
     )
 
@@ -88,8 +88,8 @@ def _table() -> list[_Row]:
     return [
         ("quantity", False, (_T.STRING,), carried, values.quantity),
         ("isQuantity", False, (_T.STRING,), _T.BOOL, values.is_quantity),
-        ("semver", False, (_T.STRING,), carried, values.carried_version),
-        ("semver", False, (_T.STRING, _T.BOOL), carried, values.carried_version),
+        ("semver", False, (_T.STRING,), carried, values.encode_version),
+        ("semver", False, (_T.STRING, _T.BOOL), carried, values.encode_version),
         ("isSemver", False, (_T.STRING,), _T.BOOL, values.is_version),
         ("isSemver", False, (_T.STRING, _T.BOOL), _T.BOOL, values.is_version),
         ("sign", False, (carried,), _T.INT, values.sign),
@@ -123,7 +123,7 @@ def _table() -> list[_Row]:
         ),
         ("cel.@mapInsert", False, (_T.MAP, _T.MAP), _T.MAP, lists.with_entries),
         (LIMITED, False, (_T.LIST, _T.INT), _T.LIST, lists.limited),
-        (FAULT, False, (_T.STRING,), _T.BOOL, _fail),
+        (ERROR_FUNCTION, False, (_T.STRING,), _T.BOOL, _fail),
     ]
 
 

@@ -9,12 +9,12 @@ Comparing a version on the left with anything else is a fault, but to the right 
 from typing import Final
 
 from springtide.wire.cel import tree
-from springtide.wire.cel.building import Builder
-from springtide.wire.cel.syntax import DYNAMIC, Checked
+from springtide.wire.cel.builder import AstBuilder
+from springtide.wire.cel.serialization import DYNAMIC, CheckedExpression
 from springtide.wire.cel.tree import Call, Node
 
 _ORDER: Final = ("_<_", "_<=_", "_>_", "_>=_", "_+_")
-_CARRIED: Final = ("kubernetes.Semver", "kubernetes.Quantity")
+_ENCODED_TYPES: Final = ("kubernetes.Semver", "kubernetes.Quantity")
 _NULL: Final = "null"
 _ACCESSES: Final = ("_[_]", "_[?_]", "_?._", "orValue", "value", "dyn")
 _NO_OVERLOAD: Final = "no such overload: {} of a version"
@@ -29,10 +29,10 @@ def is_lookup(node: Node) -> bool:
     )
 
 
-class Guards:
+class TypeGuards:
     """Wraps calls in a question for the type of what they are given, where that is needed."""
 
-    def __init__(self, expression: Checked, build: Builder) -> None:
+    def __init__(self, expression: CheckedExpression, build: AstBuilder) -> None:
         self._expression = expression
         self._build = build
 
@@ -62,9 +62,9 @@ class Guards:
 
     def _equality(self, left: Node, right: Node) -> Node | None:
         left_kind, right_kind = self._expression.kind(left), self._expression.kind(right)
-        if left_kind in _CARRIED and self.may_be_version(right):
+        if left_kind in _ENCODED_TYPES and self.may_be_version(right):
             return self._build.call("!_", self._is_bytes(right))
-        if right_kind in (*_CARRIED, _NULL) or not self.may_be_version(left):
+        if right_kind in (*_ENCODED_TYPES, _NULL) or not self.may_be_version(left):
             return None
         if right_kind != DYNAMIC:
             return self._is_bytes(left)
@@ -79,7 +79,7 @@ class Guards:
 
     def _membership(self, element: Node, over: Node) -> Node | None:
         is_constant = isinstance(over, tree.ListLiteral) and all(
-            isinstance(other, tree.Constant) and self._expression.kind(other) not in _CARRIED
+            isinstance(other, tree.Constant) and self._expression.kind(other) not in _ENCODED_TYPES
             for other in over.elements
         )
         return self._is_bytes(element) if is_constant and self.may_be_version(element) else None

@@ -11,17 +11,17 @@ from typing import Final
 import msgspec
 
 from springtide.wire.cel import tree
-from springtide.wire.cel.rewriting import RANGE_MAX
-from springtide.wire.cel.syntax import Checked
+from springtide.wire.cel.rewriter import RANGE_MAX
+from springtide.wire.cel.serialization import CheckedExpression
 from springtide.wire.cel.tree import Call, Node
 
 LENGTH_MAX: Final = 10 * 1024
 BUILT_MAX: Final = 10_000_000
-ROUNDS_MAX: Final = 10_000
+ITERATIONS_MAX: Final = 10_000
 
 # A device has at most 32 attributes and capacities, and a value at most 64 characters.
-_FACTS_MAX: Final = 32
-_FACT_LENGTH_MAX: Final = 64
+_ATTRIBUTES_MAX: Final = 32
+_ATTRIBUTE_LENGTH_MAX: Final = 64
 
 _SCALARS: Final = frozenset(
     ("bool", "int", "uint", "double", "null", "timestamp", "duration", "type", "bytes")
@@ -48,12 +48,12 @@ class _Size(msgspec.Struct, frozen=True):
 
 _Bound = Mapping[str, _Size]
 _NOTHING: Final = _Size(0)
-_FACT: Final = _Size(_FACT_LENGTH_MAX)
-_FACTS: Final = _Size(_FACTS_MAX, _FACT_LENGTH_MAX)
-_DOMAINS: Final = _Size(_FACTS_MAX, _FACTS.total)
+_ATTRIBUTE: Final = _Size(_ATTRIBUTE_LENGTH_MAX)
+_ATTRIBUTES: Final = _Size(_ATTRIBUTES_MAX, _ATTRIBUTE_LENGTH_MAX)
+_DOMAINS: Final = _Size(_ATTRIBUTES_MAX, _ATTRIBUTES.total)
 
 
-def length_fault(expression: str) -> str | None:
+def length_error(expression: str) -> str | None:
     """Return why a text is refused before anything reads it, if it is."""
     try:
         length = len(expression.encode())
@@ -62,19 +62,19 @@ def length_fault(expression: str) -> str | None:
     return f"it is longer than {LENGTH_MAX} bytes" if length > LENGTH_MAX else None
 
 
-def cost_fault(expression: Checked) -> str | None:
+def cost_error(expression: CheckedExpression) -> str | None:
     """Return why an expression is too expensive, if it is."""
-    estimate = _Estimate(expression)
+    estimate = _CostEstimator(expression)
     estimate.size(expression.root, {}, rounds=1)
     if estimate.built > BUILT_MAX:
         return f"it is too expensive: it may build more than {BUILT_MAX} characters"
     return None
 
 
-class _Estimate:
+class _CostEstimator:
     """Adds up what all parts of an expression build."""
 
-    def __init__(self, expression: Checked) -> None:
+    def __init__(self, expression: CheckedExpression) -> None:
         self._expression = expression
         self.built = 0
 
@@ -82,7 +82,7 @@ class _Estimate:
         size = self._size(node, bound, rounds)
         if self._expression.kind(node) in _SCALARS:
             size = _Size()
-        self.built += rounds * (1 if _is_given(node) else size.total)
+        self.built += rounds * (1 if _is_reference(node) else size.total)
         return size
 
     def _size(self, node: Node, bound: _Bound, rounds: int) -> _Size:
@@ -98,17 +98,17 @@ class _Estimate:
                 return _Size(len(parts), max((part.total for part in parts), default=1))
             case Call():
                 return _call_size(node.function, self._below(node, bound, rounds))
-            case tree.Loop():
+            case tree.Comprehension():
                 return self._loop_size(node, bound, rounds)
 
     def _below(self, node: Node, bound: _Bound, rounds: int) -> list[_Size]:
         return [self.size(child, bound, rounds=rounds) for child in tree.children(node)]
 
-    def _loop_size(self, loop: tree.Loop, bound: _Bound, rounds: int) -> _Size:
+    def _loop_size(self, loop: tree.Comprehension, bound: _Bound, rounds: int) -> _Size:
         over = self.size(loop.over, bound, rounds=rounds)
         start = self.size(loop.start, bound, rounds=rounds)
         inner = {**bound, **dict.fromkeys(loop.variables, _element(over))}
-        within = min(ROUNDS_MAX, rounds * max(1, over.length))
+        within = min(ITERATIONS_MAX, rounds * max(1, over.length))
         self.size(loop.condition, {**inner, loop.accumulator: start}, rounds=within)
         grown = self.size(loop.step, {**inner, loop.accumulator: _NOTHING}, rounds=within)
         # What `cel.bind` stands for has no rounds: its accumulator is a name for its start.
@@ -116,7 +116,7 @@ class _Estimate:
         return self.size(loop.result, {**bound, loop.accumulator: final}, rounds=rounds)
 
 
-def _is_given(node: Node) -> bool:
+def _is_reference(node: Node) -> bool:
     """Return whether a node only refers to something that is there already."""
     if isinstance(node, Call):
         return node.function in _LOOKUPS
@@ -126,11 +126,11 @@ def _is_given(node: Node) -> bool:
 def _variable_size(name: str) -> _Size:
     if name in ("device.attributes", "device.capacity"):
         return _DOMAINS
-    return _FACT
+    return _ATTRIBUTE
 
 
 def _element(size: _Size) -> _Size:
-    return _FACTS if size == _DOMAINS else _Size(size.element)
+    return _ATTRIBUTES if size == _DOMAINS else _Size(size.element)
 
 
 def _call_size(function: str, sizes: list[_Size]) -> _Size:

@@ -29,12 +29,12 @@ def total(elements: Elements) -> int | float:
 
 def smallest(elements: Elements) -> Any:
     """Return the least element."""
-    return min(_some(elements, "min"))
+    return min(_require_elements(elements, "min"))
 
 
 def largest(elements: Elements) -> Any:
     """Return the greatest element."""
-    return max(_some(elements, "max"))
+    return max(_require_elements(elements, "max"))
 
 
 def index_of(elements: Elements, element: object) -> int:
@@ -67,7 +67,7 @@ def with_entries(entries: Mapping[object, object], more: Mapping[object, object]
     return {**entries, **more}
 
 
-def _some(elements: Elements, function: str) -> Elements:
+def _require_elements(elements: Elements, function: str) -> Elements:
     if not elements:
         raise ValueError(f"{function} called on empty list")
     _check_comparable(elements)

@@ -18,8 +18,8 @@ _CONSEQUENCE: Final = "*error*"
 _FIELD: Final = re.compile(r"undeclared reference to 'device\.(\w+)'")
 _DEVICE: Final = "undeclared reference to 'device'"
 
-_Word = str | Callable[[re.Match[str]], str]
-_COMPILE_WORDS: Final[tuple[tuple[re.Pattern[str], _Word], ...]] = (
+_Replacement = str | Callable[[re.Match[str]], str]
+_COMPILE_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (_FIELD, lambda found: f"undefined field '{found[1]}': device has {', '.join(DEVICE_FIELDS)}"),
     (re.compile(_DEVICE + r"(?! \w)"), "device is no value by itself: name one of its fields"),
     (re.compile(r" \(in container ''\)"), ""),
@@ -31,7 +31,7 @@ _COMPILE_WORDS: Final[tuple[tuple[re.Pattern[str], _Word], ...]] = (
         r"\1 does not belong here",
     ),
 )
-_RUNTIME_WORDS: Final[tuple[tuple[re.Pattern[str], _Word], ...]] = (
+_RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (re.compile(r'Key not found in map : "(.*)"'), r"no such key: \1"),
     (re.compile(r"Key not found in map : (.*)"), r"no such key: \1"),
     (re.compile(r"No matching overloads found : "), "no such overload: "),
@@ -48,33 +48,33 @@ _RUNTIME_WORDS: Final[tuple[tuple[re.Pattern[str], _Word], ...]] = (
 )
 
 
-def of_compiler(error: str) -> str:
+def format_compile_error(error: str) -> str:
     """Return the issues of an expression that does not compile, each with its place."""
     error = _STATUS.sub("", error)
     issues = [_issue(*found) for found in _ISSUE.findall(error) if _CONSEQUENCE not in found[-1]]
     if not issues:
-        return _in_words(error, _COMPILE_WORDS)
+        return _rewrite(error, _COMPILE_REWRITES)
     return "; ".join(dict.fromkeys(issues[:SHOWN_MAX]))
 
 
-def at(expression: str, offset: int, message: str) -> str:
+def with_position(expression: str, offset: int, message: str) -> str:
     """Return a message with the place of an offset in an expression."""
     line = expression.count("\n", 0, offset) + 1
     column = offset - (expression.rfind("\n", 0, offset) + 1) + 1
     return f"line {line}, column {column}: {message}"
 
 
-def of_evaluation(error: str) -> str:
+def format_runtime_error(error: str) -> str:
     """Return why an expression has no value on a device."""
-    return _in_words(_STATUS.sub("", error), _RUNTIME_WORDS)
+    return _rewrite(_STATUS.sub("", error), _RUNTIME_REWRITES)
 
 
 def _issue(line: str, column: str, message: str) -> str:
-    words = _in_words(message, _COMPILE_WORDS)
+    words = _rewrite(message, _COMPILE_REWRITES)
     return words if line == "-1" else f"line {line}, column {column}: {words}"
 
 
-def _in_words(message: str, words: tuple[tuple[re.Pattern[str], _Word], ...]) -> str:
+def _rewrite(message: str, words: tuple[tuple[re.Pattern[str], _Replacement], ...]) -> str:
     for pattern, word in words:
         message = pattern.sub(word, message)
     return message

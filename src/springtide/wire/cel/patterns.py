@@ -8,7 +8,7 @@ import re
 from typing import Final
 
 # RE2 knows these and Python does not, so that Python's opinion on the whole is worth nothing.
-_FOREIGN: Final = re.compile(
+_RE2_ONLY: Final = re.compile(
     r"\\[pPzQEC]|\\x\{|\[\[:|\(\?[a-zA-Z-]*\)|\(\?[a-zA-Z]*U|\(\?<[a-zA-Z]"
 )
 # Looking around and referring back take more than linear time, which RE2 never does.
@@ -18,12 +18,12 @@ _ESCAPED_OR_GROUP: Final = re.compile(
 )
 
 
-def fault(pattern: str) -> str | None:
+def pattern_error(pattern: str) -> str | None:
     """Return what is surely wrong with a pattern, None if nothing was found."""
     plain = re.sub(r"\\\\", "", pattern)
     if _UNSUPPORTED.search(plain):
         return "lookaround, atomic groups and references are not supported"
-    if _FOREIGN.search(plain):
+    if _RE2_ONLY.search(plain):
         return None
     try:
         re.compile(pattern)

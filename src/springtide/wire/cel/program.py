@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 
-class Program(msgspec.Struct, frozen=True):
+class CelProgram(msgspec.Struct, frozen=True):
     """A compiled expression: its answer for given variables, and the variables that it reads.
 
     `evaluate` raises SelectorFault.
@@ -15,7 +15,7 @@ class Program(msgspec.Struct, frozen=True):
     variables: tuple[str, ...]
 
 
-class Refused(msgspec.Struct, frozen=True):
+class CompileFailure(msgspec.Struct, frozen=True):
     """An expression that does not compile, and why."""
 
     reason: str

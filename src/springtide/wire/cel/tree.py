@@ -33,7 +33,7 @@ class Constant(msgspec.Struct, frozen=True):
     @property
     def text(self) -> str | None:
         """Return the text of a string literal, None for any other literal."""
-        for number, _, value in parts(self.body):
+        for number, _, value in decode_fields(self.body):
             if number == _STRING_CONSTANT and isinstance(value, bytes):
                 return value.decode()
         return None
@@ -72,7 +72,7 @@ class ListLiteral(msgspec.Struct, frozen=True, kw_only=True):
     rest: bytes = b""
 
 
-class Entry(msgspec.Struct, frozen=True, kw_only=True):
+class MapEntry(msgspec.Struct, frozen=True, kw_only=True):
     """One `key: value` of a map; a message's field has no key."""
 
     value: "Node"
@@ -84,11 +84,11 @@ class MapLiteral(msgspec.Struct, frozen=True, kw_only=True):
     """`{a: b}`, or a message if `rest` names one."""
 
     id: int
-    entries: tuple[Entry, ...] = ()
+    entries: tuple[MapEntry, ...] = ()
     rest: bytes = b""
 
 
-class Loop(msgspec.Struct, frozen=True, kw_only=True):
+class Comprehension(msgspec.Struct, frozen=True, kw_only=True):
     """What a macro such as `exists` or `cel.bind` stands for: a fold over a range."""
 
     id: int
@@ -102,7 +102,7 @@ class Loop(msgspec.Struct, frozen=True, kw_only=True):
     rest: bytes = b""
 
 
-Node = Constant | Name | Select | Call | ListLiteral | MapLiteral | Loop
+Node = Constant | Name | Select | Call | ListLiteral | MapLiteral | Comprehension
 
 
 def children(node: Node) -> tuple[Node, ...]:
@@ -119,7 +119,7 @@ def children(node: Node) -> tuple[Node, ...]:
         case MapLiteral():
             keys = (entry.key for entry in node.entries if entry.key is not None)
             return (*keys, *(entry.value for entry in node.entries))
-        case Loop():
+        case Comprehension():
             return (node.over, node.start, node.condition, node.step, node.result)
 
 
@@ -130,32 +130,32 @@ def walk(node: Node) -> Iterator[Node]:
         yield from walk(child)
 
 
-def parts(data: bytes) -> Iterator[tuple[int, int, int | bytes]]:
+def decode_fields(data: bytes) -> Iterator[tuple[int, int, int | bytes]]:
     """Return the fields of a message: number, wire type and value."""
     position = 0
     while position < len(data):
-        tag, position = _varint(data, position)
+        tag, position = _decode_varint(data, position)
         number, wire = tag >> 3, tag & 7
         if wire == _VARINT:
-            value, position = _varint(data, position)
+            value, position = _decode_varint(data, position)
             yield number, wire, value
             continue
         size = _FIXED_SIZES.get(wire)
         if size is None:
-            size, position = _varint(data, position)
+            size, position = _decode_varint(data, position)
         yield number, wire, data[position : position + size]
         position += size
 
 
-def part(number: int, value: int | str | bytes) -> bytes:
+def encode_field(number: int, value: int | str | bytes) -> bytes:
     """Return one serialized field: a number, a text, or a message's bytes."""
     if isinstance(value, int):
-        return _written(number << 3 | _VARINT) + _written(value)
+        return _encode_varint(number << 3 | _VARINT) + _encode_varint(value)
     body = value.encode() if isinstance(value, str) else value
-    return _written(number << 3 | _DELIMITED) + _written(len(body)) + body
+    return _encode_varint(number << 3 | _DELIMITED) + _encode_varint(len(body)) + body
 
 
-def _varint(data: bytes, position: int) -> tuple[int, int]:
+def _decode_varint(data: bytes, position: int) -> tuple[int, int]:
     value = shift = 0
     while True:
         byte = data[position]
@@ -166,7 +166,7 @@ def _varint(data: bytes, position: int) -> tuple[int, int]:
         shift += 7
 
 
-def _written(value: int) -> bytes:
+def _encode_varint(value: int) -> bytes:
     written = bytearray()
     while value > _LOW_BITS:
         written.append(value & _LOW_BITS | _MORE)
@@ -175,19 +175,19 @@ def _written(value: int) -> bytes:
     return bytes(written)
 
 
-TRUE: Final = part(2, 1)
+TRUE: Final = encode_field(2, 1)
 
 
 def text(value: str) -> bytes:
     """Return the body of a string literal."""
-    return part(_STRING_CONSTANT, value)
+    return encode_field(_STRING_CONSTANT, value)
 
 
 def integer(value: int) -> bytes:
     """Return the body of a literal of a whole number of 64 bits."""
-    return part(_INTEGER_CONSTANT, value % _WORDS)
+    return encode_field(_INTEGER_CONSTANT, value % _WORDS)
 
 
 def data(value: bytes) -> bytes:
     """Return the body of a literal of bytes."""
-    return part(_BYTES_CONSTANT, value)
+    return encode_field(_BYTES_CONSTANT, value)

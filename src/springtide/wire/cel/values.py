@@ -11,8 +11,8 @@ from typing import Final
 
 from springtide.base import quantity as quantities
 from springtide.base.quantity import NANO, Quantity
-from springtide.model.device_facts import Version
-from springtide.wire.cel import encoding, versions
+from springtide.model.resource_slices import VersionAttribute
+from springtide.wire.cel import encoding, semver
 
 MARK: Final = b"~"
 CACHE_ENTRIES: Final = 4096
@@ -22,17 +22,17 @@ _VERSION: Final = b"\xffv"
 _TAG_LENGTH: Final = 2
 _NAMES: Final = {_QUANTITY: "kubernetes.Quantity", _VERSION: "kubernetes.Semver"}
 
-Carried = bool | int | str | bytes
+CelValue = bool | int | str | bytes
 
 
-def carried(value: bool | int | str | Version) -> Carried:  # noqa: FBT001
+def encode_attribute(value: bool | int | str | VersionAttribute) -> CelValue:  # noqa: FBT001
     """Return an attribute's value as expressions see it, or raise ValueError."""
-    if isinstance(value, Version):
-        return carried_version(value.text)
-    return carried_text(value) if isinstance(value, str) else value
+    if isinstance(value, VersionAttribute):
+        return encode_version(value.text)
+    return encode_string(value) if isinstance(value, str) else value
 
 
-def carried_text(text: str) -> str:
+def encode_string(text: str) -> str:
     """Return a text that the library takes as it is, or raise ValueError: it would cut it at a NUL."""
     if "\0" in text:
         raise ValueError("a text with a NUL character cannot be looked at")
@@ -42,23 +42,23 @@ def carried_text(text: str) -> str:
 
 
 @lru_cache(maxsize=CACHE_ENTRIES)
-def carried_quantity(value: Quantity) -> bytes:
+def encode_quantity(value: Quantity) -> bytes:
     """Return a quantity as expressions see it."""
     is_plain = value.nano % NANO or value.as_int64() is not None
-    return _QUANTITY + encoding.of_number(value.nano) + (b"" if is_plain else MARK)
+    return _QUANTITY + encoding.encode_number(value.nano) + (b"" if is_plain else MARK)
 
 
 @lru_cache(maxsize=CACHE_ENTRIES)
-def carried_version(text: str, is_lenient: bool = False) -> bytes:  # noqa: FBT001, FBT002
+def encode_version(text: str, is_lenient: bool = False) -> bytes:  # noqa: FBT001, FBT002
     """Return a version as expressions see it, or raise ValueError."""
-    return _VERSION + encoding.of_version(versions.parse(text, is_lenient=is_lenient))
+    return _VERSION + encoding.encode_semver(semver.parse(text, is_lenient=is_lenient))
 
 
 def quantity(text: str) -> bytes:
     """Read a quantity."""
     try:
-        return carried_quantity(quantities.parse(text))
-    except quantities.MalformedQuantity as fault:
+        return encode_quantity(quantities.parse(text))
+    except quantities.MalformedQuantityError as fault:
         raise ValueError(fault.reason) from fault
 
 
@@ -66,7 +66,7 @@ def is_quantity(text: str) -> bool:
     """Return whether a text is a quantity."""
     try:
         quantities.parse(text)
-    except quantities.MalformedQuantity:
+    except quantities.MalformedQuantityError:
         return False
     return True
 
@@ -74,7 +74,7 @@ def is_quantity(text: str) -> bool:
 def is_version(text: str, is_lenient: bool = False) -> bool:  # noqa: FBT001, FBT002
     """Return whether a text is a version."""
     try:
-        versions.parse(text, is_lenient=is_lenient)
+        semver.parse(text, is_lenient=is_lenient)
     except ValueError:
         return False
     return True
@@ -106,12 +106,12 @@ def sign(value: bytes) -> int:
 
 def add(left: bytes, right: bytes | int) -> bytes:
     """Return the sum of a quantity and a quantity or number."""
-    return carried_quantity(_quantity(left).add(_quantity(right)))
+    return encode_quantity(_quantity(left).add(_quantity(right)))
 
 
 def subtract(left: bytes, right: bytes | int) -> bytes:
     """Return the difference of a quantity and a quantity or number."""
-    return carried_quantity(_quantity(left).subtract(_quantity(right)))
+    return encode_quantity(_quantity(left).subtract(_quantity(right)))
 
 
 def is_integer(value: bytes) -> bool:
@@ -158,12 +158,12 @@ def _tag(value: bytes) -> bytes:
 def _nano(value: bytes) -> int:
     if _tag(value) != _QUANTITY:
         raise _mismatch("quantity function", value)
-    return encoding.number(value[_TAG_LENGTH:].rstrip(MARK))
+    return encoding.decode_number(value[_TAG_LENGTH:].rstrip(MARK))
 
 
 def _quantity(value: bytes | int) -> Quantity:
     if isinstance(value, int):
-        return quantities.of(value)
+        return quantities.from_int(value)
     nano = _nano(value)
     is_plain = nano % NANO == 0 and not value.endswith(MARK)
     return Quantity(nano=nano, scale=0 if is_plain else None)
@@ -172,7 +172,7 @@ def _quantity(value: bytes | int) -> Quantity:
 def _version_part(value: bytes, index: int) -> int:
     if _tag(value) != _VERSION:
         raise _mismatch("version function", value)
-    return encoding.version_part(value[_TAG_LENGTH:], index)
+    return encoding.decode_version_part(value[_TAG_LENGTH:], index)
 
 
 def _mismatch(function: str, *values: bytes) -> TypeError:

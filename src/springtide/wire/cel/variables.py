@@ -6,13 +6,13 @@ There is one for each domain that the device has attributes or capacities of, be
 from collections.abc import Callable, Mapping
 from typing import Final, TypeVar
 
-from springtide.model.device_facts import DeviceFacts, SelectorFault
+from springtide.model.resource_slices import DeviceProperties, DeviceSelectorError
 from springtide.wire.cel import values
-from springtide.wire.cel.values import Carried
+from springtide.wire.cel.values import CelValue
 
-NO_DOMAIN: Final[Mapping[str, Carried]] = {}
+NO_DOMAIN: Final[Mapping[str, CelValue]] = {}
 
-_Fact = TypeVar("_Fact")
+_ValueT = TypeVar("_ValueT")
 
 
 def domain_variable(field: str, domain: str) -> str:
@@ -20,10 +20,10 @@ def domain_variable(field: str, domain: str) -> str:
     return f"{field}[{domain}]"
 
 
-def of_device(device: DeviceFacts) -> Mapping[str, object]:
+def device_variables(device: DeviceProperties) -> Mapping[str, object]:
     """Return a device's variables, or raise SelectorFault."""
-    attributes = _by_domain(device.attributes, values.carried, "attribute")
-    capacity = _by_domain(device.capacity, values.carried_quantity, "capacity")
+    attributes = _by_domain(device.attributes, values.encode_attribute, "attribute")
+    capacity = _by_domain(device.capacity, values.encode_quantity, "capacity")
     variables: dict[str, object] = {
         "device.driver": device.driver,
         "device.allowMultipleAllocations": device.allows_multiple,
@@ -37,13 +37,13 @@ def of_device(device: DeviceFacts) -> Mapping[str, object]:
 
 
 def _by_domain(
-    facts: Mapping[str, _Fact], carried: Callable[[_Fact], Carried], what: str
-) -> dict[str, dict[str, Carried]]:
-    domains: dict[str, dict[str, Carried]] = {}
+    facts: Mapping[str, _ValueT], carried: Callable[[_ValueT], CelValue], what: str
+) -> dict[str, dict[str, CelValue]]:
+    domains: dict[str, dict[str, CelValue]] = {}
     for name, fact in facts.items():
         domain, _, identifier = name.partition("/")
         try:
             domains.setdefault(domain, {})[identifier] = carried(fact)
         except ValueError as error:
-            raise SelectorFault(f"{what} {name}: {error}") from error
+            raise DeviceSelectorError(f"{what} {name}: {error}") from error
     return domains

@@ -8,33 +8,34 @@ from springtide.wire.delegation.front_proxy import (
     CONFIG_MAP_PATH,
     FrontProxy,
     read_front_proxy,
-    user_of_headers,
+    user_from_headers,
 )
 from springtide.wire.delegation.reviews import (
     ACCESS_REVIEWS_PATH,
+    MASTERS,
     TOKEN_REVIEWS_PATH,
-    Attributes,
-    Verdict,
+    AccessAttributes,
+    AccessDecision,
+    UserInfo,
     access_review,
     read_access_review,
     read_token_review,
     token_review,
 )
-from springtide.wire.delegation.user import MASTERS, User
 
 __all__ = [
     "ACCESS_REVIEWS_PATH",
     "CONFIG_MAP_PATH",
     "MASTERS",
     "TOKEN_REVIEWS_PATH",
-    "Attributes",
+    "AccessAttributes",
+    "AccessDecision",
     "FrontProxy",
-    "User",
-    "Verdict",
+    "UserInfo",
     "access_review",
     "read_access_review",
     "read_front_proxy",
     "read_token_review",
     "token_review",
-    "user_of_headers",
+    "user_from_headers",
 ]

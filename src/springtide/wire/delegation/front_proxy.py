@@ -10,13 +10,13 @@ from urllib.parse import unquote
 
 import msgspec
 
-from springtide.wire.delegation.user import User
-from springtide.wire.errors import MalformedObject
+from springtide.wire.delegation.reviews import UserInfo
+from springtide.wire.errors import MalformedObjectError
 
 CONFIG_MAP_PATH: Final = (
     "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication"
 )
-_AUTHORITY: Final = "requestheader-client-ca-file"
+_CA_KEY: Final = "requestheader-client-ca-file"
 _USER_HEADERS: Final = ("X-Remote-User",)
 _GROUP_HEADERS: Final = ("X-Remote-Group",)
 _UID_HEADERS: Final = ("X-Remote-Uid",)
@@ -56,8 +56,8 @@ def read_front_proxy(config_map: bytes) -> FrontProxy | None:
     try:
         data = _CONFIG_MAP.decode(config_map).data
     except msgspec.DecodeError as fault:
-        raise MalformedObject("data", f"it holds no texts: {fault}") from fault
-    authority = data.get(_AUTHORITY, "")
+        raise MalformedObjectError("data", f"it holds no texts: {fault}") from fault
+    authority = data.get(_CA_KEY, "")
     if not authority.strip():
         return None
     return FrontProxy(
@@ -70,14 +70,14 @@ def read_front_proxy(config_map: bytes) -> FrontProxy | None:
     )
 
 
-def user_of_headers(front: FrontProxy, headers: Headers) -> User | None:
+def user_from_headers(front: FrontProxy, headers: Headers) -> UserInfo | None:
     """Return for whom the front proxy asks, None if it names nobody."""
     pairs = [(name.decode("latin-1").lower(), value.decode("latin-1")) for name, value in headers]
     name = _first(pairs, front.user_headers)
     if not name:
         return None
     groups = tuple(value for key, value in pairs if key in front.group_headers and value)
-    return User(
+    return UserInfo(
         name=name,
         uid=_first(pairs, front.uid_headers),
         groups=groups,
@@ -109,7 +109,7 @@ def _names(data: Mapping[str, str], key: str, unless: Names) -> Names:
     try:
         return _LIST.decode(text.encode())
     except msgspec.DecodeError as fault:
-        raise MalformedObject(f"data.{key}", f"it is no list of texts: {fault}") from fault
+        raise MalformedObjectError(f"data.{key}", f"it is no list of texts: {fault}") from fault
 
 
 def _lower(names: Names) -> Names:

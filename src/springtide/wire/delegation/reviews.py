@@ -7,14 +7,37 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.wire.delegation.user import User
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
+
+MASTERS: Final = "system:masters"
+"""Whoever is in this group may do everything."""
+AUTHENTICATED: Final = "system:authenticated"
+ANONYMOUS: Final = "system:anonymous"
+_AUTHENTICATION_GROUPS: Final = frozenset({AUTHENTICATED, "system:unauthenticated"})
 
 TOKEN_REVIEWS_PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"  # noqa: S105 - no secret
 ACCESS_REVIEWS_PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 
 
-class Attributes(msgspec.Struct, frozen=True, kw_only=True):
+class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
+    """One user; it can be the key of a table."""
+
+    name: str
+    uid: str = ""
+    groups: tuple[str, ...] = ()
+    extra: tuple[tuple[str, tuple[str, ...]], ...] = ()
+
+    def as_known(self) -> "UserInfo":
+        """Return the user with the group of all who are known, which a front proxy may leave to us.
+
+        The aggregator asks for documents of OpenAPI in the name of a user without groups.
+        """
+        if self.name == ANONYMOUS or not _AUTHENTICATION_GROUPS.isdisjoint(self.groups):
+            return self
+        return msgspec.structs.replace(self, groups=(*self.groups, AUTHENTICATED))
+
+
+class AccessAttributes(msgspec.Struct, frozen=True, kw_only=True):
     """What somebody wants to do: a verb on a resource in a namespace, or on a `path` that is none."""
 
     verb: str
@@ -27,7 +50,7 @@ class Attributes(msgspec.Struct, frozen=True, kw_only=True):
     name: str = ""
 
 
-class Verdict(msgspec.Struct, frozen=True, kw_only=True):
+class AccessDecision(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it may be done, and why not in the words of who decides."""
 
     is_allowed: bool
@@ -69,13 +92,13 @@ def token_review(token: str) -> dict[str, Any]:
     }
 
 
-def read_token_review(body: bytes) -> User | None:
+def read_token_review(body: bytes) -> UserInfo | None:
     """Return whose token it is, None if nobody's; or raise MalformedObject."""
-    status = _decoded(body, _TokenReview).status
+    status = _decode(body, _TokenReview).status
     if not status.authenticated or not status.user.username:
         return None
     found = status.user
-    return User(
+    return UserInfo(
         name=found.username,
         uid=found.uid,
         groups=found.groups,
@@ -83,7 +106,7 @@ def read_token_review(body: bytes) -> User | None:
     )
 
 
-def access_review(user: User, attributes: Attributes) -> dict[str, Any]:
+def access_review(user: UserInfo, attributes: AccessAttributes) -> dict[str, Any]:
     """Return the question whether a user may do it."""
     spec: dict[str, Any] = {"user": user.name, "groups": list(user.groups)}
     if user.uid:
@@ -103,14 +126,14 @@ def access_review(user: User, attributes: Attributes) -> dict[str, Any]:
     }
 
 
-def read_access_review(body: bytes) -> Verdict:
+def read_access_review(body: bytes) -> AccessDecision:
     """Return the verdict, or raise MalformedObject."""
-    status = _decoded(body, _AccessReview).status
-    return Verdict(is_allowed=status.allowed and not status.denied, why=status.reason)
+    status = _decode(body, _AccessReview).status
+    return AccessDecision(is_allowed=status.allowed and not status.denied, why=status.reason)
 
 
-def _decoded(body: bytes, of: Any) -> Any:
+def _decode(body: bytes, of: Any) -> Any:
     try:
         return msgspec.json.decode(body, type=of)
     except msgspec.DecodeError as fault:
-        raise MalformedObject("status", f"the review cannot be read: {fault}") from fault
+        raise MalformedObjectError("status", f"the review cannot be read: {fault}") from fault

@@ -66,17 +66,19 @@ class ExtenderPreemptionResult(msgspec.Struct, frozen=True, rename="pascal"):
 _ENCODER: Final = msgspec.json.Encoder()
 
 
-def kept_names(names: Iterable[str]) -> bytes:
+def encode_feasible_names(names: Iterable[str]) -> bytes:
     """Return the answer that these nodes pass, to a call that named its nodes."""
     return _ENCODER.encode(ExtenderFilterResult(node_names=list(names)))
 
 
-def kept_nodes(objects: Iterable[msgspec.Raw]) -> bytes:
+def encode_feasible_nodes(objects: Iterable[msgspec.Raw]) -> bytes:
     """Return the answer that these nodes pass, as they were sent."""
     return _ENCODER.encode(ExtenderFilterResult(nodes=NodesKept(list(objects))))
 
 
-def failed_nodes(failed: Mapping[str, str], *, unresolvable: Mapping[str, str] = {}) -> bytes:
+def encode_failed_nodes(
+    failed: Mapping[str, str], *, unresolvable: Mapping[str, str] = {}
+) -> bytes:
     """Return the answer that no node passes, and why; evicting pods cannot help the unresolvable."""
     return _ENCODER.encode(
         ExtenderFilterResult(
@@ -95,7 +97,7 @@ def binding_result(error: str = "") -> bytes:
     return _ENCODER.encode(ExtenderBindingResult(error))
 
 
-def priorities(scores: Mapping[str, int]) -> bytes:
+def encode_priorities(scores: Mapping[str, int]) -> bytes:
     """Return the answer to a prioritize call."""
     return _ENCODER.encode([HostPriority(host, score) for host, score in scores.items()])
 

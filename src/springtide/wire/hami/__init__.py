@@ -6,6 +6,6 @@ scores between them, `mig` the MIG reservations of a pod. Readers raise `Malform
 that HAMi uses; nothing here knows a vendor's rules.
 """
 
-from springtide.wire.hami.errors import Malformed
+from springtide.wire.hami.errors import MalformedAnnotationError
 
-__all__ = ["Malformed"]
+__all__ = ["MalformedAnnotationError"]

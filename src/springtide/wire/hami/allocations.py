@@ -6,20 +6,20 @@ still written; and schedulers since August 2026 leave out the entries of contain
 
 from collections.abc import Sequence
 
-from springtide.model.device import Grant
+from springtide.model.device import DeviceGrant
 from springtide.model.pod import Pod
 from springtide.wire.hami import keys
 
-Grants = tuple[Grant, ...]
+Grants = tuple[DeviceGrant, ...]
 
 
-def fell_back(pod: Pod) -> bool:
+def has_failed_bind(pod: Pod) -> bool:
     """Return whether the pod waits again after a failed bind."""
     is_failed = pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
     return is_failed and not pod.node_name and pod.phase == "Pending"
 
 
-def realigned(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[Grants, ...]:
+def realign_grants(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[Grants, ...]:
     """Return one entry per container: a short list is dealt to those that ask, in order."""
     if len(granted) >= len(is_asking):
         return granted
@@ -33,7 +33,7 @@ def realigned(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[G
     return tuple(aligned)
 
 
-def without_ended_init(
+def without_finished_init(
     granted: tuple[Grants, ...], pod: Pod, *, is_strict: bool = False
 ) -> tuple[Grants, ...]:
     """Return the grants without those of ordinary init containers, once all of them have ended."""

@@ -11,7 +11,12 @@ from springtide.model.device import Device
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.wire.hami import containers
-from springtide.wire.hami.allocations import Grants, fell_back, realigned, without_ended_init
+from springtide.wire.hami.allocations import (
+    Grants,
+    has_failed_bind,
+    realign_grants,
+    without_finished_init,
+)
 
 
 class AnnotationReader(msgspec.Struct, frozen=True):
@@ -47,7 +52,9 @@ class HamiCodec(msgspec.Struct, frozen=True):
         self, word: str, pod: Pod, is_requesting: Sequence[bool], *, is_strict: bool
     ) -> tuple[Grants, ...] | None:
         """Return what each container still holds, None after a failed bind, or raise Malformed."""
-        if fell_back(pod):
+        if has_failed_bind(pod):
             return None
         granted = containers.entries(pod.annotations[self.keys(word)[0]])
-        return without_ended_init(realigned(granted, is_requesting), pod, is_strict=is_strict)
+        return without_finished_init(
+            realign_grants(granted, is_requesting), pod, is_strict=is_strict
+        )

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 
 from springtide.model.device import Device
-from springtide.wire.hami.errors import Malformed
+from springtide.wire.hami.errors import MalformedAnnotationError
 from springtide.wire.hami.numbers import quoted, read_bool, read_int, read_int32
 
 _SHORT, _LONG = 7, 9
@@ -23,21 +23,21 @@ def matches(text: str) -> bool:
 def decode(text: str) -> tuple[Device, ...]:
     """Return the registered devices in order, or raise Malformed."""
     if ":" not in text:
-        raise Malformed("node annotation missing device separator")
+        raise MalformedAnnotationError("node annotation missing device separator")
     return tuple(_device(piece) for piece in text.split(":") if piece)
 
 
 def encode(devices: Sequence[Device]) -> str:
     """Return the registration of these devices."""
-    return "".join(_encoded(device) for device in devices)
+    return "".join(_encode_device(device) for device in devices)
 
 
 def _device(piece: str) -> Device:
     if "," not in piece:
-        raise Malformed(f"malformed node annotation segment: {quoted(piece)}")
+        raise MalformedAnnotationError(f"malformed node annotation segment: {quoted(piece)}")
     fields = piece.split(",")
     if len(fields) not in {_SHORT, _LONG}:
-        raise Malformed(f"unexpected field count {len(fields)} in node annotation")
+        raise MalformedAnnotationError(f"unexpected field count {len(fields)} in node annotation")
     slots = read_int32(fields[1], "count")
     memory_mib = read_int32(fields[2], "memory")
     cores = read_int32(fields[3], "core")
@@ -62,11 +62,11 @@ def _position(fields: list[str]) -> tuple[int, str]:
         return 0, _DEFAULT_MODE
     index = read_int(fields[0], "index")
     if index < 0:
-        raise Malformed(f"index field must not be negative: {index}")
+        raise MalformedAnnotationError(f"index field must not be negative: {index}")
     return index, fields[1]
 
 
-def _encoded(device: Device) -> str:
+def _encode_device(device: Device) -> str:
     health = "true" if device.is_healthy else "false"
     fields = (
         device.id, device.slots, device.memory_mib, device.cores, device.type, device.numa,

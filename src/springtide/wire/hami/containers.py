@@ -8,24 +8,24 @@ surplus empty container at the end.
 
 from collections.abc import Sequence
 
-from springtide.model.device import Grant
-from springtide.wire.hami.errors import Malformed
+from springtide.model.device import DeviceGrant
+from springtide.wire.hami.errors import MalformedAnnotationError
 from springtide.wire.hami.numbers import read_int32
 
 _FIELDS = 4
 
 
-def encode(containers: Sequence[Sequence[Grant]]) -> str:
+def encode(containers: Sequence[Sequence[DeviceGrant]]) -> str:
     """Return the annotation value for these containers' grants."""
-    return "".join("".join(map(_encoded, grants)) + ";" for grants in containers)
+    return "".join("".join(map(_encode_grant, grants)) + ";" for grants in containers)
 
 
-def decode(text: str) -> tuple[tuple[Grant, ...], ...]:
+def decode(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
     """Return the grants by position, the surplus last one included, or raise Malformed."""
     return tuple([_segment(segment) if segment else () for segment in text.split(";")])
 
 
-def entries(text: str) -> tuple[tuple[Grant, ...], ...]:
+def entries(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
     """Return the grants by position without the surplus one, or raise Malformed.
 
     A list whose end is missing has none: what its last entry says is held all the same.
@@ -34,22 +34,22 @@ def entries(text: str) -> tuple[tuple[Grant, ...], ...]:
     return decoded if decoded[-1] else decoded[:-1]
 
 
-def _encoded(grant: Grant) -> str:
+def _encode_grant(grant: DeviceGrant) -> str:
     return f"{grant.device_id},{grant.type},{grant.memory_mib},{grant.cores}:"
 
 
-def _segment(text: str) -> tuple[Grant, ...]:
+def _segment(text: str) -> tuple[DeviceGrant, ...]:
     grants = [_grant(part.split(",")) for part in text.split(":") if "," in part]
     # Older schedulers wrote a device without an id for a container that asks for none.
     return tuple([grant for grant in grants if grant.device_id])
 
 
-def _grant(fields: list[str]) -> Grant:
+def _grant(fields: list[str]) -> DeviceGrant:
     if len(fields) < _FIELDS:
-        raise Malformed(
+        raise MalformedAnnotationError(
             "pod annotation format error, missing fields, do not use nodeName in task spec"
         )
-    return Grant(
+    return DeviceGrant(
         device_id=fields[0],
         type=fields[1],
         memory_mib=read_int32(fields[2], "memory"),

@@ -7,5 +7,5 @@ SpringtideError
 from springtide.base.errors import SpringtideError
 
 
-class Malformed(SpringtideError):
+class MalformedAnnotationError(SpringtideError):
     """An annotation's value cannot be read; nothing of it was used."""

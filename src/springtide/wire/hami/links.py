@@ -1,6 +1,6 @@
 """Pair scores: how well each device is linked to each other one, as opaque whole numbers."""
 
-from springtide.wire.hami.document import elements, parse
+from springtide.wire.hami.json_fields import elements, parse
 
 Links = tuple[tuple[str, int], ...]
 

@@ -10,12 +10,12 @@ from collections.abc import Sequence
 import msgspec
 
 from springtide.model.device import MigPlacement
-from springtide.wire.hami.document import Fields, elements, parse
-from springtide.wire.hami.errors import Malformed
+from springtide.wire.hami.errors import MalformedAnnotationError
+from springtide.wire.hami.json_fields import JsonFields, elements, parse
 from springtide.wire.hami.register import placement
 
 
-class Reservation(msgspec.Struct, frozen=True, kw_only=True):
+class MigReservation(msgspec.Struct, frozen=True, kw_only=True):
     """One MIG instance: reserved, or realised once the plugin has written its three runtime ids."""
 
     container_index: int
@@ -33,7 +33,7 @@ class Reservation(msgspec.Struct, frozen=True, kw_only=True):
         return bool(self.mig_id)
 
 
-def decode(text: str) -> tuple[Reservation, ...]:
+def decode(text: str) -> tuple[MigReservation, ...]:
     """Return the reservations in order, or raise Malformed; an empty text holds none."""
     document = parse(text) if text else None
     if document is None:
@@ -41,17 +41,19 @@ def decode(text: str) -> tuple[Reservation, ...]:
     reservations = tuple(
         _reservation(fields, position) for position, fields in enumerate(elements(document, ""))
     )
-    _refuse_duplicates(reservations)
+    _reject_duplicates(reservations)
     return reservations
 
 
-def encode(reservations: Sequence[Reservation]) -> str:
+def encode(reservations: Sequence[MigReservation]) -> str:
     """Return the annotation value for these reservations."""
-    return msgspec.json.encode([_encoded(reservation) for reservation in reservations]).decode()
+    return msgspec.json.encode(
+        [_encode_reservation(reservation) for reservation in reservations]
+    ).decode()
 
 
-def _reservation(fields: Fields, position: int) -> Reservation:
-    reservation = Reservation(
+def _reservation(fields: JsonFields, position: int) -> MigReservation:
+    reservation = MigReservation(
         container_index=fields.integer("containerIndex"),
         device_index=fields.integer("deviceIndex"),
         device_id=fields.text("gpuUUID"),
@@ -62,23 +64,23 @@ def _reservation(fields: Fields, position: int) -> Reservation:
         compute_instance_id=_optional(fields, "computeInstanceID"),
     )
     if not _is_complete(reservation):
-        raise Malformed(f"MIG allocation {position} is incomplete")
+        raise MalformedAnnotationError(f"MIG allocation {position} is incomplete")
     if _runtime_ids(reservation) not in {0, 3}:
-        raise Malformed(f"MIG allocation {position} has partial runtime identity")
+        raise MalformedAnnotationError(f"MIG allocation {position} has partial runtime identity")
     return reservation
 
 
-def _optional(fields: Fields, name: str) -> int | None:
+def _optional(fields: JsonFields, name: str) -> int | None:
     return fields.unsigned(name) if fields.has(name) else None
 
 
-def _is_complete(reservation: Reservation) -> bool:
+def _is_complete(reservation: MigReservation) -> bool:
     indices = min(reservation.container_index, reservation.device_index)
     names = reservation.device_id and reservation.profile
     return indices >= 0 and bool(names) and reservation.placement.size != 0
 
 
-def _runtime_ids(reservation: Reservation) -> int:
+def _runtime_ids(reservation: MigReservation) -> int:
     return (
         bool(reservation.mig_id)
         + (reservation.gpu_instance_id is not None)
@@ -86,16 +88,18 @@ def _runtime_ids(reservation: Reservation) -> int:
     )
 
 
-def _refuse_duplicates(reservations: Sequence[Reservation]) -> None:
+def _reject_duplicates(reservations: Sequence[MigReservation]) -> None:
     seen = set()
     for reservation in reservations:
         place = (reservation.container_index, reservation.device_index)
         if place in seen:
-            raise Malformed(f"duplicate MIG allocation for container {place[0]} device {place[1]}")
+            raise MalformedAnnotationError(
+                f"duplicate MIG allocation for container {place[0]} device {place[1]}"
+            )
         seen.add(place)
 
 
-def _encoded(reservation: Reservation) -> dict[str, object]:
+def _encode_reservation(reservation: MigReservation) -> dict[str, object]:
     values: dict[str, object] = {
         "containerIndex": reservation.container_index,
         "deviceIndex": reservation.device_index,

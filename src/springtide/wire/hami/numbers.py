@@ -8,7 +8,7 @@ import re
 from typing import Final
 
 from springtide.base.annotations import TRUE_VALUES
-from springtide.wire.hami.errors import Malformed
+from springtide.wire.hami.errors import MalformedAnnotationError
 
 INT32_MAX: Final = 2**31 - 1
 INT64_MAX: Final = 2**63 - 1
@@ -38,7 +38,9 @@ def read_bool(text: str, field: str) -> bool:
     """Return a boolean, or raise Malformed naming the field."""
     value = parse_bool(text)
     if value is None:
-        raise Malformed(_fault(text, field, parser="ParseBool", fault="invalid syntax"))
+        raise MalformedAnnotationError(
+            _error_message(text, field, parser="ParseBool", fault="invalid syntax")
+        )
     return value
 
 
@@ -48,21 +50,25 @@ def quoted(text: str) -> str:
 
 
 def _read(text: str, field: str, *, maximum: int, parser: str) -> int:
-    if len(text) < _DIGITS_SURE and text.isascii() and text.isdigit():
+    if len(text) < _DIGITS_SAFE and text.isascii() and text.isdigit():
         return int(text)
     if not _DIGITS.fullmatch(text):
-        raise Malformed(_fault(text, field, parser=parser, fault="invalid syntax"))
+        raise MalformedAnnotationError(
+            _error_message(text, field, parser=parser, fault="invalid syntax")
+        )
     value = int(text) if len(text) <= _DIGITS_MAX else maximum + 1
     if not -maximum - 1 <= value <= maximum:
-        raise Malformed(_fault(text, field, parser=parser, fault="value out of range"))
+        raise MalformedAnnotationError(
+            _error_message(text, field, parser=parser, fault="value out of range")
+        )
     return value
 
 
 # So many plain digits are in range whatever they say.
-_DIGITS_SURE: Final = 10
+_DIGITS_SAFE: Final = 10
 # Longer texts are out of range whatever they say, unless they are padded with zeros on purpose.
 _DIGITS_MAX: Final = 4000
 
 
-def _fault(text: str, field: str, *, parser: str, fault: str) -> str:
+def _error_message(text: str, field: str, *, parser: str, fault: str) -> str:
     return f"invalid {field} field: strconv.{parser}: parsing {quoted(text)}: {fault}"

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 import msgspec
 
 from springtide.model.device import Device, MigPlacement, MigProfile
-from springtide.wire.hami.document import Fields, elements, parse
+from springtide.wire.hami.json_fields import JsonFields, elements, parse
 from springtide.wire.hami.numbers import INT32_MAX
 
 _ID: Final = '"id":"'
@@ -19,7 +19,7 @@ _ID: Final = '"id":"'
 
 def decode(text: str) -> tuple[Device, ...]:
     """Return the registered devices in order, or raise Malformed; `null` registers none."""
-    plain = _plain(text)
+    plain = _decode_fast(text)
     if plain is not None:
         return plain
     document = parse(text)
@@ -30,10 +30,10 @@ def decode(text: str) -> tuple[Device, ...]:
 
 def encode(devices: Sequence[Device]) -> str:
     """Return the registration of these devices, zero values left out as the plugins do."""
-    return msgspec.json.encode([_encoded(device) for device in devices]).decode()
+    return msgspec.json.encode([_encode_device(device) for device in devices]).decode()
 
 
-def parted(text: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def split_ids(text: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return a registration without the ids in it, and the ids in order.
 
     Registrations that are equal without them are read alike but for the ids, as long as those are
@@ -52,7 +52,7 @@ def parted(text: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     return tuple(rest), tuple(ids)
 
 
-def _plain(text: str) -> tuple[Device, ...] | None:
+def _decode_fast(text: str) -> tuple[Device, ...] | None:
     """Return the devices if the text is as the plugins write it today; None leaves it to `parse`.
 
     A key in another case, a `null` or a value of another type is none of that.
@@ -81,7 +81,7 @@ def _plain(text: str) -> tuple[Device, ...] | None:
 Int32 = Annotated[int, msgspec.Meta(ge=-INT32_MAX - 1, le=INT32_MAX)]
 
 
-class _Written(msgspec.Struct, frozen=True, forbid_unknown_fields=True, gc=False):
+class _RegisteredDevice(msgspec.Struct, frozen=True, forbid_unknown_fields=True, gc=False):
     """One device without MIG profiles, in the keys and types of HAMi's own plugin."""
 
     id: str = ""
@@ -95,10 +95,10 @@ class _Written(msgspec.Struct, frozen=True, forbid_unknown_fields=True, gc=False
     health: bool = False
 
 
-_PLAIN: Final = msgspec.json.Decoder(list[_Written])
+_PLAIN: Final = msgspec.json.Decoder(list[_RegisteredDevice])
 
 
-def _device(fields: Fields) -> Device:
+def _device(fields: JsonFields) -> Device:
     # It is not used, but a wrong type makes HAMi refuse the whole registration.
     fields.require_list("migtemplate")
     return Device(
@@ -116,7 +116,7 @@ def _device(fields: Fields) -> Device:
     )
 
 
-def _profile(fields: Fields) -> MigProfile:
+def _profile(fields: JsonFields) -> MigProfile:
     return MigProfile(
         name=fields.text("name"),
         memory_mib=fields.int32("memoryMB"),
@@ -126,12 +126,12 @@ def _profile(fields: Fields) -> MigProfile:
     )
 
 
-def placement(fields: Fields) -> MigPlacement:
+def placement(fields: JsonFields) -> MigPlacement:
     """Return a placement from its object."""
     return MigPlacement(start=fields.int32("start"), size=fields.int32("size"))
 
 
-def _encoded(device: Device) -> dict[str, object]:
+def _encode_device(device: Device) -> dict[str, object]:
     values: dict[str, object] = {
         "id": device.id,
         "index": device.index,
@@ -141,14 +141,14 @@ def _encoded(device: Device) -> dict[str, object]:
         "type": device.type,
         "numa": device.numa,
         "mode": device.mode,
-        "migProfiles": [_encoded_profile(profile) for profile in device.mig_profiles],
+        "migProfiles": [_encode_profile(profile) for profile in device.mig_profiles],
         "health": device.is_healthy,
         "custominfo": {} if device.network is None else {"NetworkID": device.network},
     }
     return {key: value for key, value in values.items() if value}
 
 
-def _encoded_profile(profile: MigProfile) -> dict[str, object]:
+def _encode_profile(profile: MigProfile) -> dict[str, object]:
     return {
         "name": profile.name,
         "memoryMB": profile.memory_mib,

@@ -6,8 +6,8 @@ and `objects` gathers whole lists and keeps the broken from harming the rest. `d
 a single object.
 """
 
-from springtide.wire.k8s.objects import Objects
-from springtide.wire.k8s.parts import Parts
-from springtide.wire.k8s.single import decode_node, decode_pod
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.decoders import decode_node, decode_pod
+from springtide.wire.k8s.objects import ObjectCollector
 
-__all__ = ["Objects", "Parts", "decode_node", "decode_pod"]
+__all__ = ["DecodeCache", "ObjectCollector", "decode_node", "decode_pod"]

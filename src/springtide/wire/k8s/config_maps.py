@@ -6,8 +6,8 @@ from typing import Any, Final
 import msgspec
 
 from springtide.model.config_map import ConfigMap
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s.parts import decoded
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.decode_cache import decode_typed
 
 
 class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
@@ -27,10 +27,10 @@ _CONFIG_MAP: Final = msgspec.json.Decoder(_ConfigMap)
 
 def decode_config_map(data: bytes | msgspec.Raw) -> ConfigMap:
     """Read a ConfigMap object, or raise MalformedObject."""
-    read = decoded(data, _CONFIG_MAP)
+    read = decode_typed(data, _CONFIG_MAP)
     metadata = read.metadata
     if not metadata.name:
-        raise MalformedObject("metadata.name", "the ConfigMap has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the ConfigMap has no name; give it one.")
     return ConfigMap(
         namespace=metadata.namespace,
         name=metadata.name,

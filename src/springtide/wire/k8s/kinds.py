@@ -5,13 +5,13 @@ from typing import Final, TypeAlias
 import msgspec
 
 from springtide.model.gang import GangApi
-from springtide.wire.k8s import device_schema, schema, storage_schema
+from springtide.wire.k8s import dra_schema, schema, storage_schema
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, WORKLOAD_KINDS
-from springtide.wire.k8s.device_schema import DeviceObject
 from springtide.wire.k8s.disruption import PodDisruptionBudget
-from springtide.wire.k8s.namespace_quotas import ResourceQuota
+from springtide.wire.k8s.dra_schema import DeviceObject
 from springtide.wire.k8s.pod_groups import PodGroup, Workload
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.resource_quotas import ResourceQuota
 from springtide.wire.k8s.storage_schema import StorageObject
 from springtide.wire.k8s.workloads import kind_of, namespace_of
 
@@ -53,13 +53,13 @@ DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Object]]] = {
         storage_schema.CSIStorageCapacity
     ),
     ("storage.k8s.io", "VolumeAttachment"): msgspec.json.Decoder(storage_schema.VolumeAttachment),
-    ("resource.k8s.io", "ResourceClaim"): msgspec.json.Decoder(device_schema.ResourceClaim),
+    ("resource.k8s.io", "ResourceClaim"): msgspec.json.Decoder(dra_schema.ResourceClaim),
     ("resource.k8s.io", "ResourceClaimTemplate"): msgspec.json.Decoder(
-        device_schema.ResourceClaimTemplate
+        dra_schema.ResourceClaimTemplate
     ),
-    ("resource.k8s.io", "DeviceClass"): msgspec.json.Decoder(device_schema.DeviceClass),
-    ("resource.k8s.io", "ResourceSlice"): msgspec.json.Decoder(device_schema.ResourceSlice),
-    ("resource.k8s.io", "DeviceTaintRule"): msgspec.json.Decoder(device_schema.DeviceTaintRule),
+    ("resource.k8s.io", "DeviceClass"): msgspec.json.Decoder(dra_schema.DeviceClass),
+    ("resource.k8s.io", "ResourceSlice"): msgspec.json.Decoder(dra_schema.ResourceSlice),
+    ("resource.k8s.io", "DeviceTaintRule"): msgspec.json.Decoder(dra_schema.DeviceTaintRule),
     (GangApi.WORKLOAD, "Workload"): msgspec.json.Decoder(Workload),
     (GangApi.WORKLOAD, "PodGroup"): msgspec.json.Decoder(PodGroup),
     (GangApi.COSCHEDULING, "PodGroup"): msgspec.json.Decoder(PodGroup),
@@ -86,7 +86,7 @@ _CLUSTER_WIDE: Final = frozenset(
 )
 
 
-class ObjectList(schema.Read, frozen=True):
+class ObjectList(schema.ApiStruct, frozen=True):
     """A list of objects that are all of the kinds we read."""
 
     items: tuple[Object, ...]
@@ -96,12 +96,12 @@ class ObjectList(schema.Read, frozen=True):
 LIST_DECODER: Final = msgspec.json.Decoder(ObjectList)
 
 
-def reads(group: str, kind: str) -> bool:
+def is_supported_kind(group: str, kind: str) -> bool:
     """Return whether objects of this group and kind are read here."""
     return (group, kind) in DECODERS or (group, kind) in CUSTOM_KINDS
 
 
-def kinds_read() -> frozenset[tuple[str, str]]:
+def supported_kinds() -> frozenset[tuple[str, str]]:
     """Return the groups and kinds of all objects that are read here."""
     return CUSTOM_KINDS.union(DECODERS)
 
@@ -111,7 +111,7 @@ def group_of(api_version: str) -> str:
     return api_version.rpartition("/")[0]
 
 
-def label(kind: str, value: object, at: str) -> str:
+def raw_object_name(kind: str, value: object, at: str) -> str:
     """Return what to call an object that could not be decoded."""
     metadata = value.get("metadata") if isinstance(value, dict) else None
     names = metadata if isinstance(metadata, dict) else {}

@@ -5,8 +5,8 @@ from typing import Any, Final
 import msgspec
 
 from springtide.model.lease import Lease
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s.parts import decoded
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.decode_cache import decode_typed
 
 API_VERSION: Final = "coordination.k8s.io/v1"
 
@@ -36,10 +36,10 @@ _LEASE: Final = msgspec.json.Decoder(_Lease)
 
 def decode_lease(data: bytes | msgspec.Raw) -> Lease:
     """Read a Lease object, or raise MalformedObject."""
-    read = decoded(data, _LEASE)
+    read = decode_typed(data, _LEASE)
     metadata, spec = read.metadata, read.spec
     if not metadata.name:
-        raise MalformedObject("metadata.name", "the lease has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the lease has no name; give it one.")
     return Lease(
         namespace=metadata.namespace,
         name=metadata.name,

@@ -1,18 +1,21 @@
 """Node objects as model nodes."""
 
 from collections.abc import Sequence
+from typing import Any
 
+from springtide.base.taints import Taint
 from springtide.model.node import Node
-from springtide.wire.errors import MalformedObject
+from springtide.model.resources import Resources
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.parts import Parts
+from springtide.wire.k8s.decode_cache import DecodeCache
 
 
-def to_node(read: schema.Node, parts: Parts) -> Node:
+def to_node(read: schema.Node, parts: DecodeCache) -> Node:
     """Return the model record of a node, or raise MalformedObject."""
     metadata, spec, status = read.metadata, read.spec, read.status
     if not metadata.name:
-        raise MalformedObject("metadata.name", "the node has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the node has no name; give it one.")
     return Node(
         name=metadata.name,
         uid=metadata.uid,
@@ -34,3 +37,42 @@ def to_node(read: schema.Node, parts: Parts) -> Node:
 def _ready_since(conditions: Sequence[schema.NodeCondition]) -> str:
     ready = (each for each in conditions if each.type == "Ready" and each.status == "True")
     return next((each.last_transition_time or "" for each in ready), "")
+
+
+def node_object(node: Node) -> dict[str, Any]:
+    """Return the object that creates a node; what is empty is left out."""
+    metadata = {
+        "name": node.name,
+        "labels": dict(node.labels),
+        "annotations": dict(node.annotations),
+    }
+    spec = {
+        "providerID": node.provider_id,
+        "unschedulable": node.is_unschedulable,
+        "taints": [_taint(each) for each in node.taints],
+    }
+    status = {
+        "capacity": _amounts(node.capacity),
+        "allocatable": _amounts(node.allocatable),
+        "conditions": [{"type": key, "status": each} for key, each in node.conditions.items()],
+    }
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": _omit_empty(metadata),
+        "spec": _omit_empty(spec),
+        "status": _omit_empty(status),
+    }
+
+
+def _taint(taint: Taint) -> dict[str, str]:
+    value = {"value": taint.value} if taint.value else {}
+    return {"key": taint.key, **value, "effect": taint.effect}
+
+
+def _amounts(resources: Resources) -> dict[str, str]:
+    return {name: str(quantity) for name, quantity in resources}
+
+
+def _omit_empty(part: dict[str, Any]) -> dict[str, Any]:
+    return {key: each for key, each in part.items() if each}

@@ -16,43 +16,38 @@ from springtide.model import gang
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.model.problem import Problem
+from springtide.model.pod_selectors import PodSelectors
+from springtide.model.problem import InputProblem
 from springtide.model.quotas import NamespaceQuota
-from springtide.model.resource_claims import DeviceObjects
-from springtide.model.selecting import Selecting
-from springtide.model.storage import Storage
+from springtide.model.resource_claims import DraObjects
+from springtide.model.storage import StorageObjects
 from springtide.model.workload import DaemonSet
-from springtide.wire.errors import InvalidDocument, MalformedObject
+from springtide.wire.errors import InvalidDocumentError, MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.classes import Classes, Named, named
-from springtide.wire.k8s.device_schema import DeviceObject
-from springtide.wire.k8s.devices import DeviceReading
+from springtide.wire.k8s.class_admission import ClassAdmission, ClassNames, class_names_of
+from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, decode_untyped
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
+from springtide.wire.k8s.dra import DraCollector
+from springtide.wire.k8s.dra_schema import DeviceObject
 from springtide.wire.k8s.kinds import (
     CUSTOM_DECODER,
     DECODERS,
     AnyObject,
     ObjectList,
     group_of,
-    label,
+    is_supported_kind,
     name_of,
-    reads,
+    raw_object_name,
 )
-from springtide.wire.k8s.namespace_quotas import ResourceQuota, to_quota
 from springtide.wire.k8s.nodes import to_node
-from springtide.wire.k8s.parts import Parts, decoded, plain
-from springtide.wire.k8s.pod_groups import GangReading, PodGroup, Workload
+from springtide.wire.k8s.pod_groups import PodGroup, PodGroupCollector, Workload
+from springtide.wire.k8s.pod_selectors import SelectorCollector
 from springtide.wire.k8s.pods import is_manifest, to_pod
-from springtide.wire.k8s.selecting import SelectorReading
-from springtide.wire.k8s.storage import StorageReading
+from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
+from springtide.wire.k8s.storage import StorageCollector
 from springtide.wire.k8s.storage_schema import StorageObject
-from springtide.wire.k8s.workload_reading import CONFLICT, WorkloadReading, unsupported_kind
-from springtide.wire.k8s.workloads import (
-    Replicated,
-    kind_of,
-    namespace_of,
-    to_daemon_set,
-)
+from springtide.wire.k8s.workload_collector import CONFLICT, WorkloadCollector, unsupported_kind
+from springtide.wire.k8s.workloads import Replicated, kind_of, namespace_of, to_daemon_set
 
 PODS_MAX: Final = 300_000
 """The limit on the pods of one input, including those that workloads would create."""
@@ -66,7 +61,7 @@ class _RawList(msgspec.Struct, frozen=True):
     items: tuple[msgspec.Raw, ...]
 
 
-class Objects:
+class ObjectCollector:
     """What has been read so far, keyed by what an object is called.
 
     `raws` holds nodes, unbound pods and workloads as they are written, if they are kept. What only
@@ -76,7 +71,7 @@ class Objects:
     def __init__(self, *, keeps_raws: bool = False, with_preferences: bool = False) -> None:
         self._keeps_raws = keeps_raws
         self.raws: dict[str, msgspec.Raw] = {}
-        self.parts = Parts(with_preferences=with_preferences)
+        self.parts = DecodeCache(with_preferences=with_preferences)
         self.nodes: dict[str, Node] = {}
         self.pods: dict[str, Pod] = {}
         self.manifests: dict[str, Pod] = {}
@@ -85,20 +80,20 @@ class Objects:
         self.budgets: dict[str, DisruptionBudget] = {}
         self.quotas: dict[str, NamespaceQuota] = {}
         self.sources: dict[str, str] = {}
-        self.problems: list[Problem] = []
+        self.problems: list[InputProblem] = []
         self.notes: list[str] = []
         self.read: Counter[str] = Counter()
         self.ignored: Counter[str] = Counter()
-        self._storage = StorageReading()
-        self._devices = DeviceReading()
-        self._selectors = SelectorReading()
-        self._gangs = GangReading()
-        self._workloads = WorkloadReading()
+        self._storage = StorageCollector()
+        self._devices = DraCollector()
+        self._selectors = SelectorCollector()
+        self._gangs = PodGroupCollector()
+        self._workloads = WorkloadCollector()
         self._workload_groups: list[gang.PodGroup] = []
         self._unnamed: list[tuple[AnyObject, str, msgspec.Raw | None]] = []
-        self._classes = Classes()
-        self._named: dict[str, Named] = {}
-        self._named_by_daemon_sets: dict[str, Named] = {}
+        self._classes = ClassAdmission()
+        self._named: dict[str, ClassNames] = {}
+        self._named_by_daemon_sets: dict[str, ClassNames] = {}
 
     def add_list(self, listed: ObjectList, source: str, data: bytes = b"") -> None:
         """Take the items of a list that was decoded in one pass from `data`."""
@@ -110,7 +105,7 @@ class Objects:
             elif data:
                 # Another API has a kind of this name, such as Volcano's Job: decode it again.
                 raws = raws or msgspec.json.decode(data, type=_RawList).items
-                add = self.add_raw if reads(group, kind) else self.add_unknown
+                add = self.add_raw if is_supported_kind(group, kind) else self.add_unknown
                 add(raws[index], group=group, kind=kind, source=source, at=at)
             else:
                 self.ignore(kind)
@@ -122,12 +117,16 @@ class Objects:
         read: AnyObject
         try:
             if (decoder := DECODERS.get((group, kind))) is not None:
-                read = decoded(raw, decoder)
+                read = decode_typed(raw, decoder)
             else:
-                read = replace(decoded(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind)
-        except MalformedObject as fault:
+                read = replace(
+                    decode_typed(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind
+                )
+        except MalformedObjectError as fault:
             self._count(kind, source)
-            self.problem(source, label(kind, plain(raw), at), fault, is_blocking=True)
+            self.problem(
+                source, raw_object_name(kind, decode_untyped(raw), at), fault, is_blocking=True
+            )
         else:
             if isinstance(read, PodGroup) and not read.api_version:
                 # Items of a list may leave it to the list to say which of three APIs they are of.
@@ -139,31 +138,33 @@ class Objects:
     ) -> None:
         """Count an object of a kind that is not read; report it if it is misspelt or runs pods."""
         # Imported late to keep start-up fast.
-        from springtide.wire.k8s.controllers import unknown  # noqa: PLC0415
+        from springtide.wire.k8s import unknown_workloads  # noqa: PLC0415
 
         self.ignore(kind)
-        error = unknown.misspelling(group, kind)
-        is_suspect = error is None and unknown.may_run_pods(kind, bytes(raw))
-        if is_suspect and unknown.runs_pods(kind, plain(raw).get("spec")):
+        error = unknown_workloads.misspelling(group, kind)
+        is_suspect = error is None and unknown_workloads.may_run_pods(kind, bytes(raw))
+        if is_suspect and unknown_workloads.runs_pods(kind, decode_untyped(raw).get("spec")):
             try:
-                read = replace(decoded(raw, CUSTOM_DECODER), kind=kind)
+                read = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
                 self._workloads.unsupported.append((source, read))
-            except MalformedObject:
+            except MalformedObjectError:
                 error = unsupported_kind(kind)
         if error is not None:
-            self.problem(source, label(kind, plain(raw), at), error, is_blocking=True)
+            self.problem(
+                source, raw_object_name(kind, decode_untyped(raw), at), error, is_blocking=True
+            )
 
     def ignore(self, kind: str) -> None:
         """Count an object that is of no use here."""
         self.ignored[kind] += 1
 
     def problem(
-        self, source: str, name: str, fault: MalformedObject, *, is_blocking: bool = False
+        self, source: str, name: str, fault: MalformedObjectError, *, is_blocking: bool = False
     ) -> None:
         """Record that one object is left out."""
         message = f"{fault.reason} {_LEFT_OUT}"
         self.problems.append(
-            Problem(
+            InputProblem(
                 source=source,
                 object=name,
                 field=fault.field,
@@ -173,17 +174,17 @@ class Objects:
         )
 
     @property
-    def storage(self) -> Storage:
+    def storage(self) -> StorageObjects:
         """Return all that was said about storage."""
         return self._storage.storage()
 
     @property
-    def device_objects(self) -> DeviceObjects:
+    def device_objects(self) -> DraObjects:
         """Return all that was said about devices and claims of them."""
         return self._devices.objects()
 
     @property
-    def selecting(self) -> Selecting:
+    def selecting(self) -> PodSelectors:
         """Return by what services and controllers select pods."""
         return self._selectors.selecting()
 
@@ -228,7 +229,7 @@ class Objects:
 
     def _expand_workloads(self) -> None:
         # Imported late to keep start-up fast for inputs without workloads.
-        from springtide.wire.k8s.controllers.expansion import Expander  # noqa: PLC0415
+        from springtide.wire.k8s.controllers.expansion import WorkloadExpander  # noqa: PLC0415
         from springtide.wire.k8s.controllers.missing import find_missing  # noqa: PLC0415
 
         pods = self.pods | self.manifests
@@ -242,10 +243,10 @@ class Objects:
             return
         if len(pods) + sum(each.count for each in found) > PODS_MAX:
             raise _too_many("Pod", max(found, key=lambda each: each.count).entry.source)
-        expander = Expander(self.parts, pods, self._gangs.groups)
+        expander = WorkloadExpander(self.parts, pods, self._gangs.groups)
         for missing in found:
             for role, created in expander.expand(missing):
-                names = named(role.template.spec)
+                names = class_names_of(role.template.spec)
                 for pod in created:
                     key = pod.key
                     self.manifests[key], self._named[key] = pod, names
@@ -276,12 +277,12 @@ class Objects:
         name = name_of(read, at)
         try:
             is_new = self._keep(read, source, raw)
-        except MalformedObject as fault:
+        except MalformedObjectError as fault:
             self.problem(source, name, fault, is_blocking=True)
             return
         if not is_new:
             reason = "it is given twice, and the first one counts. Remove one of them."
-            self.problem(source, name, MalformedObject("", reason))
+            self.problem(source, name, MalformedObjectError("", reason))
             return
         self.sources[name] = source
         if raw is not None and (
@@ -353,19 +354,21 @@ class Objects:
             return False
         if key in self.manifests:
             if from_manifest and pod.spec != self.manifests[key].spec:
-                raise MalformedObject("", CONFLICT)
+                raise MalformedObjectError("", CONFLICT)
             if from_manifest:
                 return False
             # The manifest has been applied; the stored pod holds the capacity.
             del self.manifests[key], self._named[key]
         (self.manifests if from_manifest else self.pods)[key] = pod
         if from_manifest:
-            self._named[key] = named(read.spec)
+            self._named[key] = class_names_of(read.spec)
         return True
 
     def _keep_daemon_set(self, read: schema.DaemonSet) -> bool:
         daemon_set = to_daemon_set(read, self.parts)
-        self._named_by_daemon_sets.setdefault(daemon_set.key, named(read.spec.template.spec))
+        self._named_by_daemon_sets.setdefault(
+            daemon_set.key, class_names_of(read.spec.template.spec)
+        )
         return self.daemon_sets.setdefault(daemon_set.key, daemon_set) is daemon_set
 
     def _keep_workload(
@@ -382,10 +385,10 @@ class Objects:
         return is_new
 
 
-def _too_many(kind: str, source: str) -> InvalidDocument:
+def _too_many(kind: str, source: str) -> InvalidDocumentError:
     remedy = {
         "Pod": "pods, including those that workloads would create. Lower the replicas or leave out finished pods.",
         "Node": "nodes. Select fewer, for example with `kubectl get nodes -l LABEL`.",
     }
     reason = f"the input exceeds the limit of {_LIMITS[kind]:,} {remedy[kind]}"
-    return InvalidDocument(source, line=0, field="", reason=reason)
+    return InvalidDocumentError(source, line=0, field="", reason=reason)

@@ -12,29 +12,29 @@ import msgspec
 
 from springtide.model import gang
 from springtide.model.gang import GangApi
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.gang_links import inline_name
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
-from springtide.wire.k8s.schema import Metadata, Read
+from springtide.wire.k8s.schema import ApiStruct, Metadata
 
 APIS: Final = ("scheduling.k8s.io", "scheduling.x-k8s.io", "scheduling.volcano.sh")
 ONE_POLICY: Final = "give exactly one of basic and gang."
 
 
-class GangPolicy(Read, frozen=True):
+class GangPolicy(ApiStruct, frozen=True):
     """That pods start together, and how many of them at least."""
 
     min_count: int | None = None
 
 
-class SchedulingPolicy(Read, frozen=True):
+class SchedulingPolicy(ApiStruct, frozen=True):
     """How the pods of a group are scheduled: one by one, or together."""
 
     basic: dict[str, Any] | None = None
     gang: GangPolicy | None = None
 
 
-class PodGroupSpec(Read, frozen=True):
+class PodGroupSpec(ApiStruct, frozen=True):
     """What the three APIs say of a group; each has its own of these fields."""
 
     min_member: int | None = None
@@ -46,7 +46,7 @@ class PodGroupSpec(Read, frozen=True):
     parent_composite_pod_group_name: str = ""
 
 
-class PodGroup(Read, frozen=True, tag="PodGroup", tag_field="kind"):
+class PodGroup(ApiStruct, frozen=True, tag="PodGroup", tag_field="kind"):
     """A pod group."""
 
     api_version: str = ""
@@ -54,20 +54,20 @@ class PodGroup(Read, frozen=True, tag="PodGroup", tag_field="kind"):
     spec: PodGroupSpec = PodGroupSpec()
 
 
-class InlineGroup(Read, frozen=True):
+class InlineGroup(ApiStruct, frozen=True):
     """A group inside a workload."""
 
     name: str = ""
     policy: SchedulingPolicy | None = None
 
 
-class WorkloadSpec(Read, frozen=True):
+class WorkloadSpec(ApiStruct, frozen=True):
     """The groups of a workload; templates of groups are not among them."""
 
     pod_groups: tuple[InlineGroup, ...] = ()
 
 
-class Workload(Read, frozen=True, tag="Workload", tag_field="kind"):
+class Workload(ApiStruct, frozen=True, tag="Workload", tag_field="kind"):
     """A workload."""
 
     api_version: str = ""
@@ -78,7 +78,7 @@ class Workload(Read, frozen=True, tag="Workload", tag_field="kind"):
 GangObject = PodGroup | Workload
 
 
-class GangReading:
+class PodGroupCollector:
     """The groups read so far."""
 
     def __init__(self) -> None:
@@ -93,7 +93,7 @@ class GangReading:
     def keep(self, read: GangObject) -> bool:
         """Keep an object, and return whether it is the first of its name; raises MalformedObject."""
         if not read.metadata.name:
-            raise MalformedObject("metadata.name", "the object has no name; give it one.")
+            raise MalformedObjectError("metadata.name", "the object has no name; give it one.")
         if isinstance(read, Workload):
             return self._keep_workload(read)
         group = to_pod_group(read)
@@ -115,7 +115,7 @@ def to_pod_group(read: PodGroup) -> gang.PodGroup:
     """Return the model record of a pod group, or raise MalformedObject."""
     spec, minimum, tasks = read.spec, None, dict[str, int]()
     if not read.api_version:
-        raise MalformedObject("apiVersion", f"it is missing; give one of {', '.join(APIS)}.")
+        raise MalformedObjectError("apiVersion", f"it is missing; give one of {', '.join(APIS)}.")
     api = GangApi(read.api_version.rpartition("/")[0])
     match api:
         case GangApi.WORKLOAD:
@@ -134,7 +134,7 @@ def to_pod_group(read: PodGroup) -> gang.PodGroup:
         name=read.metadata.name,
         minimum=minimum,
         task_minimums=tuple((name, count) for name, count in sorted(tasks.items()) if count),
-        unread=tuple(_unread(spec, api)),
+        unread=tuple(_unevaluated_fields(spec, api)),
     )
 
 
@@ -142,7 +142,7 @@ def _inline_groups(read: Workload) -> Iterator[gang.PodGroup]:
     for index, each in enumerate(read.spec.pod_groups):
         path = f"spec.podGroups[{index}]"
         if not each.name:
-            raise MalformedObject(f"{path}.name", "the group has no name; give it one.")
+            raise MalformedObjectError(f"{path}.name", "the group has no name; give it one.")
         yield gang.PodGroup(
             api=GangApi.WORKLOAD,
             namespace=_namespace(read.metadata),
@@ -154,12 +154,12 @@ def _inline_groups(read: Workload) -> Iterator[gang.PodGroup]:
 
 def _policy_minimum(policy: SchedulingPolicy | None, path: str) -> int | None:
     if policy is None or (policy.basic is None) == (policy.gang is None):
-        raise MalformedObject(path, ONE_POLICY)
+        raise MalformedObjectError(path, ONE_POLICY)
     if policy.gang is None:
         return None
     count = policy.gang.min_count
     if count is None:
-        raise MalformedObject(f"{path}.gang.minCount", "it is missing; give 1 or more.")
+        raise MalformedObjectError(f"{path}.gang.minCount", "it is missing; give 1 or more.")
     return _at_least(1, count, f"{path}.gang.minCount")
 
 
@@ -169,11 +169,13 @@ def _minimum(count: int | None, path: str) -> int | None:
 
 def _at_least(least: int, count: int, path: str) -> int:
     if count < least:
-        raise MalformedObject(path, f"{count} pods cannot be the minimum; give {least} or more.")
+        raise MalformedObjectError(
+            path, f"{count} pods cannot be the minimum; give {least} or more."
+        )
     return count
 
 
-def _unread(spec: PodGroupSpec, api: GangApi) -> Iterator[str]:
+def _unevaluated_fields(spec: PodGroupSpec, api: GangApi) -> Iterator[str]:
     if api is GangApi.VOLCANO:
         if spec.network_topology.get("mode", "hard") == "hard" and spec.network_topology:
             yield "spec.networkTopology"

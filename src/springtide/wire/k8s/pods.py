@@ -4,17 +4,23 @@ A stored pod is read as it stands. A manifest, a pod without uid and status, has
 server: it is read as admission would leave it.
 """
 
+from collections.abc import Hashable
 from typing import Final
 
-from springtide.model.pod import Owner, Pod
-from springtide.wire.errors import MalformedObject
+from msgspec import Raw
+
+from springtide.model.pod import Container, ContainerResize, Owner, Pod, PodResize, PodSpec
+from springtide.model.resources import Resources
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.between import merged
+from springtide.wire.k8s.decode_cache import DecodeCache, is_present
 from springtide.wire.k8s.gang_links import gang_links
-from springtide.wire.k8s.parts import Parts
+from springtide.wire.k8s.pod_affinity import merge_label_keys
+from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.preferences import to_preferences
-from springtide.wire.k8s.resize import to_resize
-from springtide.wire.k8s.specs import to_spec
+
+RESIZE_PENDING: Final = "PodResizePending"
+INFEASIBLE: Final = "Infeasible"
 
 DEFAULT_NAMESPACE: Final = "default"
 SCHEDULED: Final = "PodScheduled"
@@ -30,15 +36,15 @@ def is_manifest(read: schema.Pod) -> bool:
     return not read.metadata.uid and (read.status is None or read.status == _NO_STATUS)
 
 
-def to_pod(read: schema.Pod, parts: Parts, *, is_manifest: bool = False) -> Pod:
+def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -> Pod:
     """Return the model record of a pod, or raise MalformedObject."""
     metadata, status = read.metadata, read.status or _NO_STATUS
     if not metadata.name:
-        raise MalformedObject("metadata.name", "the pod has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the pod has no name; give it one.")
     namespace = metadata.namespace or DEFAULT_NAMESPACE
     spec = to_spec(read.spec, parts, is_manifest=is_manifest)
     if is_manifest:
-        spec = merged(spec, metadata.labels)
+        spec = merge_label_keys(spec, metadata.labels)
     unscheduled = _unscheduled(status.conditions)
     owner = to_owner(metadata)
     return Pod(
@@ -99,3 +105,78 @@ def _is_init_done(statuses: tuple[schema.ContainerStatus, ...]) -> bool:
         each.state.terminated is not None and each.state.terminated.exit_code == 0
         for each in statuses
     )
+
+
+def to_resize(status: schema.PodStatus, spec: PodSpec, parts: DecodeCache) -> PodResize | None:
+    """Return what the status reports beyond the spec, None if that is nothing."""
+    is_infeasible = _is_infeasible(status.conditions)
+    key = (
+        spec,
+        _key(status.container_statuses),
+        _key(status.init_container_statuses),
+        bytes(status.allocated_resources),
+        bytes(status.resources),
+        is_infeasible,
+    )
+    return parts.resize(key, lambda: _resize(status, spec, parts, is_infeasible=is_infeasible))
+
+
+def _key(statuses: tuple[schema.ContainerStatus, ...]) -> Hashable:
+    return tuple(
+        [(each.name, bytes(each.allocated_resources), bytes(each.resources)) for each in statuses]
+    )
+
+
+def _resize(
+    status: schema.PodStatus, spec: PodSpec, parts: DecodeCache, *, is_infeasible: bool
+) -> PodResize | None:
+    reports = _reports(status.container_statuses, parts, "status.containerStatuses")
+    reports += _reports(status.init_container_statuses, parts, "status.initContainerStatuses")
+    allocated = _allocated(status.allocated_resources, parts, "status.allocatedResources")
+    actuated, _ = parts.requirements(status.resources, "status.resources")
+    is_silent = allocated is None and actuated is None and not is_infeasible
+    if is_silent and all(_repeats(report, spec) for report in reports):
+        return None
+    return PodResize(
+        containers=tuple(reports),
+        allocated=allocated,
+        actuated=actuated,
+        is_infeasible=is_infeasible,
+    )
+
+
+def _allocated(raw: Raw, parts: DecodeCache, path: str) -> Resources | None:
+    return parts.quantities(raw, path) if is_present(raw) else None
+
+
+def _reports(
+    statuses: tuple[schema.ContainerStatus, ...], parts: DecodeCache, path: str
+) -> list[ContainerResize]:
+    reports = []
+    for index, status in enumerate(statuses):
+        actuated, _ = parts.requirements(status.resources, f"{path}[{index}].resources")
+        allocated = _allocated(
+            status.allocated_resources, parts, f"{path}[{index}].allocatedResources"
+        )
+        if actuated is not None or allocated is not None:
+            report = ContainerResize(name=status.name, allocated=allocated, actuated=actuated)
+            reports.append(report)
+    return reports
+
+
+def _repeats(report: ContainerResize, spec: PodSpec) -> bool:
+    # A status of a container that the spec does not have counts nowhere.
+    requests = next((each.requests for each in _containers(spec) if each.name == report.name), None)
+    return requests is None or all(
+        reported is None or reported == requests for reported in (report.allocated, report.actuated)
+    )
+
+
+def _containers(spec: PodSpec) -> tuple[Container, ...]:
+    return spec.containers + spec.init_containers
+
+
+def _is_infeasible(conditions: tuple[schema.Condition, ...]) -> bool:
+    # The first condition of the type decides, as in the API's own helper.
+    pending = next((each for each in conditions if each.type == RESIZE_PENDING), None)
+    return pending is not None and pending.reason == INFEASIBLE

@@ -10,24 +10,24 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.selectors import NodeSelectorTerm
-from springtide.model.preferences import INDIFFERENT, Preferences, PreferredNodes, PreferredPods
+from springtide.model.preferences import NO_PREFERENCES, Preferences, PreferredNodes, PreferredPods
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.between import merged_term, to_term
-from springtide.wire.k8s.parts import Parts, decoded, is_given
+from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, is_present
+from springtide.wire.k8s.pod_affinity import merge_term_keys, to_term
 
 _AFFINITY = msgspec.json.Decoder(schema.Affinity)
 
 
 def to_preferences(
-    read: schema.PodSpec, parts: Parts, *, labels: Mapping[str, str] | None = None
+    read: schema.PodSpec, parts: DecodeCache, *, labels: Mapping[str, str] | None = None
 ) -> Preferences:
     """Return what the spec would like, or raise MalformedObject; `labels` are a manifest's."""
     if not parts.with_preferences:
-        return INDIFFERENT
+        return NO_PREFERENCES
     images = _images(read)
     key = (bytes(read.affinity), images)
     found = parts.preferences(key, lambda: _preferences(read, images))
-    return found if labels is None or not _has_keys(found) else _merged(found, labels)
+    return found if labels is None or not _has_keys(found) else _merge_keys(found, labels)
 
 
 def _images(read: schema.PodSpec) -> tuple[str, ...]:
@@ -41,14 +41,14 @@ def _images(read: schema.PodSpec) -> tuple[str, ...]:
 
 def _preferences(read: schema.PodSpec, images: tuple[str, ...]) -> Preferences:
     affinity = schema.Affinity()
-    if is_given(read.affinity):
-        affinity = decoded(read.affinity, _AFFINITY, path="spec.affinity")
+    if is_present(read.affinity):
+        affinity = decode_typed(read.affinity, _AFFINITY, path="spec.affinity")
     near, away = affinity.pod_affinity, affinity.pod_anti_affinity
     nodes = affinity.node_affinity.preferred_during_scheduling_ignored_during_execution
     return Preferences(
         nodes=tuple(_preferred(each) for each in nodes),
-        near=_weighed(near.preferred_during_scheduling_ignored_during_execution),
-        away=_weighed(away.preferred_during_scheduling_ignored_during_execution),
+        near=_weighted_terms(near.preferred_during_scheduling_ignored_during_execution),
+        away=_weighted_terms(away.preferred_during_scheduling_ignored_during_execution),
         images=images,
     )
 
@@ -61,7 +61,7 @@ def _preferred(read: schema.PreferredNodeTerm) -> PreferredNodes:
     )
 
 
-def _weighed(read: Iterable[schema.WeightedPodAffinityTerm]) -> tuple[PreferredPods, ...]:
+def _weighted_terms(read: Iterable[schema.WeightedPodAffinityTerm]) -> tuple[PreferredPods, ...]:
     return tuple(PreferredPods(each.weight, to_term(each.pod_affinity_term)) for each in read)
 
 
@@ -70,10 +70,10 @@ def _has_keys(found: Preferences) -> bool:
     return any(term.match_label_keys or term.mismatch_label_keys for term in terms)
 
 
-def _merged(found: Preferences, labels: Mapping[str, str]) -> Preferences:
+def _merge_keys(found: Preferences, labels: Mapping[str, str]) -> Preferences:
     def of(preferred: tuple[PreferredPods, ...]) -> tuple[PreferredPods, ...]:
         return tuple(
-            PreferredPods(each.weight, merged_term(each.term, labels)) for each in preferred
+            PreferredPods(each.weight, merge_term_keys(each.term, labels)) for each in preferred
         )
 
     return replace(found, near=of(found.near), away=of(found.away))

@@ -4,8 +4,8 @@ from typing import Final
 
 import msgspec
 
-from springtide.model.scale import Scale
-from springtide.wire.k8s.parts import decoded
+from springtide.model.scale import WorkloadScale
+from springtide.wire.k8s.decode_cache import decode_typed
 
 
 class _Replicas(msgspec.Struct, frozen=True):
@@ -33,12 +33,12 @@ _SCALE: Final = msgspec.json.Decoder(_Scale)
 _STATEFUL_SET: Final = msgspec.json.Decoder(_StatefulSet)
 
 
-def decode_scale(data: bytes | msgspec.Raw) -> Scale:
+def decode_scale(data: bytes | msgspec.Raw) -> WorkloadScale:
     """Read a Scale object, or raise MalformedObject."""
-    read = decoded(data, _SCALE)
-    return Scale(wanted=read.spec.replicas, current=read.status.replicas)
+    read = decode_typed(data, _SCALE)
+    return WorkloadScale(wanted=read.spec.replicas, current=read.status.replicas)
 
 
 def decode_ordinals_start(data: bytes | msgspec.Raw) -> int:
     """Return the first ordinal of a StatefulSet, or raise MalformedObject."""
-    return decoded(data, _STATEFUL_SET).spec.ordinals.start
+    return decode_typed(data, _STATEFUL_SET).spec.ordinals.start

@@ -12,18 +12,18 @@ from springtide.base.quantity import Quantity
 from springtide.base.selectors import LabelSelector, NodeSelectorTerm, label_selector
 from springtide.model.storage import (
     Attachment,
-    Claim,
     ClaimReference,
     CsiDriver,
     CsiNode,
     PersistentVolume,
-    Storage,
     StorageCapacity,
     StorageClass,
+    StorageObjects,
+    VolumeClaim,
 )
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema, storage_schema
-from springtide.wire.k8s.parts import resources
+from springtide.wire.k8s.decode_cache import parse_resources
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
 
 STORAGE: Final = "storage"
@@ -34,11 +34,11 @@ CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 RecordT = TypeVar("RecordT")
 
 
-class StorageReading:
+class StorageCollector:
     """The storage objects read so far."""
 
     def __init__(self) -> None:
-        self._claims: dict[str, Claim] = {}
+        self._claims: dict[str, VolumeClaim] = {}
         self._volumes: dict[str, PersistentVolume] = {}
         self._classes: dict[str, StorageClass] = {}
         self._csi_nodes: dict[str, CsiNode] = {}
@@ -50,34 +50,36 @@ class StorageReading:
         """Keep an object, and return whether it is the first of its name; or MalformedObject."""
         metadata = read.metadata
         if not metadata.name:
-            raise MalformedObject("metadata.name", "the object has no name; give it one.")
+            raise MalformedObjectError("metadata.name", "the object has no name; give it one.")
         namespaced = f"{metadata.namespace or DEFAULT_NAMESPACE}/{metadata.name}"
         match read:
             case storage_schema.PersistentVolumeClaim():
-                is_first = _kept(self._claims, namespaced, lambda: to_claim(read))
+                is_first = _add_if_absent(self._claims, namespaced, lambda: to_claim(read))
             case storage_schema.PersistentVolume():
-                is_first = _kept(self._volumes, metadata.name, lambda: to_volume(read))
+                is_first = _add_if_absent(self._volumes, metadata.name, lambda: to_volume(read))
             case storage_schema.StorageClass():
-                is_first = _kept(self._classes, metadata.name, lambda: to_class(read))
+                is_first = _add_if_absent(self._classes, metadata.name, lambda: to_class(read))
             case storage_schema.CSINode():
-                is_first = _kept(self._csi_nodes, metadata.name, lambda: to_csi_node(read))
+                is_first = _add_if_absent(self._csi_nodes, metadata.name, lambda: to_csi_node(read))
             case storage_schema.CSIDriver():
-                is_first = _kept(self._drivers, metadata.name, lambda: to_driver(read))
+                is_first = _add_if_absent(self._drivers, metadata.name, lambda: to_driver(read))
             case storage_schema.CSIStorageCapacity():
-                is_first = _kept(self._capacities, namespaced, lambda: to_capacity(read))
+                is_first = _add_if_absent(self._capacities, namespaced, lambda: to_capacity(read))
             case storage_schema.VolumeAttachment():
-                is_first = _kept(self._attachments, metadata.name, lambda: to_attachment(read))
+                is_first = _add_if_absent(
+                    self._attachments, metadata.name, lambda: to_attachment(read)
+                )
             case _:
                 assert_never(read)
         return is_first
 
-    def storage(self) -> Storage:
+    def storage(self) -> StorageObjects:
         """Return all that was read."""
         attached: dict[str, tuple[str, ...]] = {}
         for each in self._attachments.values():
             if each.volume:
                 attached[each.node] = (*attached.get(each.node, ()), each.volume)
-        return Storage(
+        return StorageObjects(
             claims=self._claims,
             volumes=self._volumes,
             classes=self._classes,
@@ -88,17 +90,17 @@ class StorageReading:
         )
 
 
-def _kept(kept: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
+def _add_if_absent(kept: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
     if key in kept:
         return False
     kept[key] = make()
     return True
 
 
-def to_claim(read: storage_schema.PersistentVolumeClaim) -> Claim:
+def to_claim(read: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
     """Return the record of a claim, or raise MalformedObject."""
     metadata, spec, notes = read.metadata, read.spec, read.metadata.annotations
-    return Claim(
+    return VolumeClaim(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
         uid=metadata.uid,
@@ -196,7 +198,7 @@ def _class_name(annotations: Mapping[str, str], name: str | None) -> str:
 def _storage(read: schema.Quantities | None, path: str) -> Quantity | None:
     if read is None or STORAGE not in read:
         return None
-    return dict(resources({STORAGE: read[STORAGE]}, path))[STORAGE]
+    return dict(parse_resources({STORAGE: read[STORAGE]}, path))[STORAGE]
 
 
 def _amount(read: str | float | None, path: str) -> Quantity | None:
@@ -204,9 +206,9 @@ def _amount(read: str | float | None, path: str) -> Quantity | None:
         return None
     try:
         return quantity.from_json(read)
-    except quantity.MalformedQuantity as fault:
+    except quantity.MalformedQuantityError as fault:
         reason = f'"{fault.text}" is not a quantity; write one like 500m or 16Gi.'
-        raise MalformedObject(path, reason) from fault
+        raise MalformedObjectError(path, reason) from fault
 
 
 def _selector(read: storage_schema.LabelSelector | None) -> LabelSelector | None:

@@ -3,23 +3,23 @@
 from typing import TypeAlias
 
 from springtide.base.selectors import LabelSelectorRequirement
-from springtide.wire.k8s.schema import Metadata, Quantities, Read, RequiredNodeAffinity
+from springtide.wire.k8s.schema import ApiStruct, Metadata, Quantities, RequiredNodeAffinity
 
 
-class LabelSelector(Read, frozen=True):
+class LabelSelector(ApiStruct, frozen=True):
     """A label selector."""
 
     match_labels: dict[str, str] | None = None
     match_expressions: tuple[LabelSelectorRequirement, ...] = ()
 
 
-class ClaimRequests(Read, frozen=True):
+class ClaimRequests(ApiStruct, frozen=True):
     """How much a claim asks for."""
 
     requests: Quantities | None = None
 
 
-class ClaimSpec(Read, frozen=True):
+class VolumeClaimSpec(ApiStruct, frozen=True):
     """What a claim wants."""
 
     access_modes: tuple[str, ...] = ()
@@ -31,22 +31,22 @@ class ClaimSpec(Read, frozen=True):
     volume_name: str = ""
 
 
-class Phase(Read, frozen=True):
+class PhaseStatus(ApiStruct, frozen=True):
     """How far an object is."""
 
     phase: str = ""
 
 
-class PersistentVolumeClaim(Read, frozen=True, tag="PersistentVolumeClaim", tag_field="kind"):
+class PersistentVolumeClaim(ApiStruct, frozen=True, tag="PersistentVolumeClaim", tag_field="kind"):
     """A claim."""
 
     api_version: str = ""
     metadata: Metadata = Metadata()
-    spec: ClaimSpec = ClaimSpec()
-    status: Phase = Phase()
+    spec: VolumeClaimSpec = VolumeClaimSpec()
+    status: PhaseStatus = PhaseStatus()
 
 
-class ClaimReference(Read, frozen=True):
+class ClaimReference(ApiStruct, frozen=True):
     """The claim that a volume is reserved for."""
 
     namespace: str = ""
@@ -54,20 +54,20 @@ class ClaimReference(Read, frozen=True):
     uid: str = ""
 
 
-class VolumeNodeAffinity(Read, frozen=True):
+class VolumeNodeAffinity(ApiStruct, frozen=True):
     """From which nodes a volume can be reached."""
 
     required: RequiredNodeAffinity | None = None
 
 
-class CsiSource(Read, frozen=True):
+class CsiSource(ApiStruct, frozen=True):
     """A volume of a CSI driver."""
 
     driver: str = ""
     volume_handle: str = ""
 
 
-class VolumeSpec(Read, frozen=True):
+class VolumeSpec(ApiStruct, frozen=True):
     """What a volume is."""
 
     capacity: Quantities | None = None
@@ -80,29 +80,29 @@ class VolumeSpec(Read, frozen=True):
     csi: CsiSource | None = None
 
 
-class PersistentVolume(Read, frozen=True, tag="PersistentVolume", tag_field="kind"):
+class PersistentVolume(ApiStruct, frozen=True, tag="PersistentVolume", tag_field="kind"):
     """A volume."""
 
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: VolumeSpec = VolumeSpec()
-    status: Phase = Phase()
+    status: PhaseStatus = PhaseStatus()
 
 
-class TopologyExpression(Read, frozen=True):
+class TopologyExpression(ApiStruct, frozen=True):
     """Values of one label."""
 
     key: str = ""
     values: tuple[str, ...] = ()
 
 
-class TopologyTerm(Read, frozen=True):
+class TopologyTerm(ApiStruct, frozen=True):
     """Expressions that a node must all meet."""
 
     match_label_expressions: tuple[TopologyExpression, ...] = ()
 
 
-class StorageClass(Read, frozen=True, tag="StorageClass", tag_field="kind"):
+class StorageClass(ApiStruct, frozen=True, tag="StorageClass", tag_field="kind"):
     """A class of storage."""
 
     api_version: str = ""
@@ -112,26 +112,26 @@ class StorageClass(Read, frozen=True, tag="StorageClass", tag_field="kind"):
     allowed_topologies: tuple[TopologyTerm, ...] = ()
 
 
-class VolumeLimit(Read, frozen=True):
+class VolumeLimit(ApiStruct, frozen=True):
     """How many volumes of a driver a node can attach."""
 
     count: int | None = None
 
 
-class NodeDriver(Read, frozen=True):
+class NodeDriver(ApiStruct, frozen=True):
     """A driver that is installed on a node."""
 
     name: str = ""
     allocatable: VolumeLimit | None = None
 
 
-class CSINodeSpec(Read, frozen=True):
+class CSINodeSpec(ApiStruct, frozen=True):
     """The drivers of a node."""
 
     drivers: tuple[NodeDriver, ...] | None = None
 
 
-class CSINode(Read, frozen=True, tag="CSINode", tag_field="kind"):
+class CSINode(ApiStruct, frozen=True, tag="CSINode", tag_field="kind"):
     """The drivers of the node of the same name."""
 
     api_version: str = ""
@@ -139,14 +139,14 @@ class CSINode(Read, frozen=True, tag="CSINode", tag_field="kind"):
     spec: CSINodeSpec = CSINodeSpec()
 
 
-class CSIDriverSpec(Read, frozen=True):
+class CSIDriverSpec(ApiStruct, frozen=True):
     """How a driver behaves."""
 
     storage_capacity: bool | None = None
     prevent_pod_scheduling_if_missing: bool | None = None
 
 
-class CSIDriver(Read, frozen=True, tag="CSIDriver", tag_field="kind"):
+class CSIDriver(ApiStruct, frozen=True, tag="CSIDriver", tag_field="kind"):
     """A driver."""
 
     api_version: str = ""
@@ -154,7 +154,7 @@ class CSIDriver(Read, frozen=True, tag="CSIDriver", tag_field="kind"):
     spec: CSIDriverSpec = CSIDriverSpec()
 
 
-class CSIStorageCapacity(Read, frozen=True, tag="CSIStorageCapacity", tag_field="kind"):
+class CSIStorageCapacity(ApiStruct, frozen=True, tag="CSIStorageCapacity", tag_field="kind"):
     """What a driver can still provide."""
 
     api_version: str = ""
@@ -165,20 +165,20 @@ class CSIStorageCapacity(Read, frozen=True, tag="CSIStorageCapacity", tag_field=
     node_topology: LabelSelector | None = None
 
 
-class AttachmentSource(Read, frozen=True):
+class AttachmentSource(ApiStruct, frozen=True):
     """What is attached."""
 
     persistent_volume_name: str | None = None
 
 
-class AttachmentSpec(Read, frozen=True):
+class AttachmentSpec(ApiStruct, frozen=True):
     """What is attached where."""
 
     node_name: str = ""
     source: AttachmentSource = AttachmentSource()
 
 
-class VolumeAttachment(Read, frozen=True, tag="VolumeAttachment", tag_field="kind"):
+class VolumeAttachment(ApiStruct, frozen=True, tag="VolumeAttachment", tag_field="kind"):
     """A volume that is attached to a node."""
 
     api_version: str = ""

@@ -7,12 +7,12 @@ import msgspec
 from springtide.base.taints import NO_EXECUTE, NO_SCHEDULE, Toleration
 from springtide.model.pod import PodSpec
 from springtide.model.workload import DaemonSet
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.between import merged
-from springtide.wire.k8s.parts import Parts
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.pod_affinity import merge_label_keys
+from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
-from springtide.wire.k8s.specs import to_spec
 
 REPLICAS_MAX: Final = 100_000
 TEMPLATE_PATH: Final = "spec.template.spec"
@@ -27,7 +27,7 @@ Replicated = (
     | schema.ReplicationController
 )
 
-_NODE_TROUBLES: Final = (
+_NODE_CONDITION_TAINTS: Final = (
     ("node.kubernetes.io/not-ready", NO_EXECUTE),
     ("node.kubernetes.io/unreachable", NO_EXECUTE),
     ("node.kubernetes.io/disk-pressure", NO_SCHEDULE),
@@ -77,10 +77,10 @@ class WorkloadEntry(msgspec.Struct, frozen=True, gc=False):
         return not self.read.metadata.uid
 
 
-def to_daemon_set(read: schema.DaemonSet, parts: Parts) -> DaemonSet:
+def to_daemon_set(read: schema.DaemonSet, parts: DecodeCache) -> DaemonSet:
     """Return the model record of a daemon set, or raise MalformedObject."""
     if not read.metadata.name:
-        raise MalformedObject("metadata.name", "the DaemonSet has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the DaemonSet has no name; give it one.")
     template = read.spec.template
     namespace = namespace_of(read.metadata)
     spec = to_spec(template.spec, parts, path=TEMPLATE_PATH, is_manifest=True)
@@ -88,8 +88,9 @@ def to_daemon_set(read: schema.DaemonSet, parts: Parts) -> DaemonSet:
         namespace=namespace,
         name=read.metadata.name,
         uid=read.metadata.uid or f"DaemonSet/{namespace}/{read.metadata.name}",
-        spec=_tolerating(
-            merged(spec, template.metadata.labels), has_host_network=template.spec.host_network
+        spec=_add_daemon_tolerations(
+            merge_label_keys(spec, template.metadata.labels),
+            has_host_network=template.spec.host_network,
         ),
         labels=template.metadata.labels,
         annotations=template.metadata.annotations,
@@ -98,8 +99,10 @@ def to_daemon_set(read: schema.DaemonSet, parts: Parts) -> DaemonSet:
     )
 
 
-def _tolerating(spec: PodSpec, *, has_host_network: bool) -> PodSpec:
-    troubles = (*_NODE_TROUBLES, _NO_NETWORK) if has_host_network else _NODE_TROUBLES
+def _add_daemon_tolerations(spec: PodSpec, *, has_host_network: bool) -> PodSpec:
+    troubles = (
+        (*_NODE_CONDITION_TAINTS, _NO_NETWORK) if has_host_network else _NODE_CONDITION_TAINTS
+    )
     added = (Toleration(key=key, operator="Exists", effect=effect) for key, effect in troubles)
     missing = tuple(each for each in added if each not in spec.tolerations)
     return msgspec.structs.replace(spec, tolerations=spec.tolerations + missing)

@@ -5,21 +5,27 @@ reads JSON as Go's decoder does, `decoding` adds versions, kinds and plugin argu
 fills in what was left out, `validation` and `arguments` say which values cannot be.
 """
 
-from springtide.wire.kubescheduler.arguments import CONSTRUCTION_FAULTS
-from springtide.wire.kubescheduler.decoding import GROUP, KIND, from_json, from_text, stated
-from springtide.wire.kubescheduler.given import read, refusal
-from springtide.wire.kubescheduler.parsed import Complaint
-from springtide.wire.kubescheduler.validation import validation_faults
+from springtide.wire.kubescheduler.argument_validation import CONSTRUCTION_VALIDATORS
+from springtide.wire.kubescheduler.decoder import (
+    GROUP,
+    KIND,
+    decode_without_defaults,
+    from_json,
+    from_text,
+)
+from springtide.wire.kubescheduler.json_tree import SchedulerConfigError
+from springtide.wire.kubescheduler.loader import read, startup_error
+from springtide.wire.kubescheduler.validation import validate_configuration
 
 __all__ = [
-    "CONSTRUCTION_FAULTS",
+    "CONSTRUCTION_VALIDATORS",
     "GROUP",
     "KIND",
-    "Complaint",
+    "SchedulerConfigError",
+    "decode_without_defaults",
     "from_json",
     "from_text",
     "read",
-    "refusal",
-    "stated",
-    "validation_faults",
+    "startup_error",
+    "validate_configuration",
 ]

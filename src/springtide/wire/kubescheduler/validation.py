@@ -5,9 +5,9 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.base.labels import key_faults
-from springtide.base.names import is_extended_resource
-from springtide.model.scheduler import (
+from springtide.base.labels import label_key_errors
+from springtide.base.resource_names import is_extended_resource
+from springtide.model.scheduler_config import (
     ClientConnection,
     Extender,
     LeaderElection,
@@ -16,30 +16,30 @@ from springtide.model.scheduler import (
     SchedulerConfiguration,
     SchedulerProfile,
 )
-from springtide.wire.kubescheduler.arguments import argument_faults
-from springtide.wire.kubescheduler.decoding import GROUP, VERSION
-from springtide.wire.kubescheduler.faults import (
-    Faults,
-    FieldFault,
-    as_told,
+from springtide.wire.kubescheduler.argument_validation import validate_arguments
+from springtide.wire.kubescheduler.decoder import GROUP, VERSION
+from springtide.wire.kubescheduler.violations import (
+    ConfigViolation,
+    Violations,
     duplicate,
     invalid,
-    label_name_faults,
+    make_violation,
     required,
+    validate_label_name,
 )
-from springtide.wire.validation import Path
+from springtide.wire.validation import FieldPath
 
 PERCENT_MAX: Final = 100
 LEASES: Final = "leases"
 REMOVED_PLUGINS: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"})
 
 
-def validation_faults(configuration: SchedulerConfiguration) -> tuple[FieldFault, ...]:
+def validate_configuration(configuration: SchedulerConfiguration) -> tuple[ConfigViolation, ...]:
     """Return everything that kube-scheduler refuses about the configuration."""
-    return tuple(_faults(configuration))
+    return tuple(_violations(configuration))
 
 
-def _faults(read: SchedulerConfiguration) -> Faults:
+def _violations(read: SchedulerConfiguration) -> Violations:
     yield from _client_connection(read.client_connection)
     yield from _leader_election(read.leader_election)
     parallelism = read.parallelism or 0
@@ -52,12 +52,12 @@ def _faults(read: SchedulerConfiguration) -> Faults:
     yield from _extenders(read.extenders)
 
 
-def _client_connection(read: ClientConnection) -> Faults:
+def _client_connection(read: ClientConnection) -> Violations:
     if read.burst < 0:
         yield invalid(("clientConnection", "burst"), read.burst, "must be non-negative")
 
 
-def _leader_election(read: LeaderElection) -> Faults:
+def _leader_election(read: LeaderElection) -> Violations:
     if not read.leader_elect:
         return
     spans = (
@@ -77,13 +77,13 @@ def _leader_election(read: LeaderElection) -> Faults:
         yield invalid(("leaderElection", "resourceLock"), read.resource_lock, why)
 
 
-def _percentage(path: Path, value: int | None) -> Faults:
+def _percentage(path: FieldPath, value: int | None) -> Violations:
     if value is not None and not 0 <= value <= PERCENT_MAX:
         at = (*path, "percentageOfNodesToScore")
         yield invalid(at, value, f"not in valid range [0-{PERCENT_MAX}]")
 
 
-def _backoff(initial_s: int, longest_s: int) -> Faults:
+def _backoff(initial_s: int, longest_s: int) -> Violations:
     if initial_s <= 0:
         yield invalid(("podInitialBackoffSeconds",), initial_s, "must be greater than 0")
     if longest_s < initial_s:
@@ -94,7 +94,7 @@ def _backoff(initial_s: int, longest_s: int) -> Faults:
 # Profiles
 
 
-def _profiles(profiles: Sequence[SchedulerProfile]) -> Faults:
+def _profiles(profiles: Sequence[SchedulerProfile]) -> Violations:
     seen: set[str] = set()
     for index, profile in enumerate(profiles):
         path = ("profiles", index)
@@ -106,12 +106,12 @@ def _profiles(profiles: Sequence[SchedulerProfile]) -> Faults:
         yield from _plugin_config(path, profile)
         if name in seen:
             # kube-scheduler shows the other profile's path here, which prints as an empty object.
-            yield as_told((*path, "schedulerName"), "Duplicate value: {}")
+            yield make_violation((*path, "schedulerName"), "Duplicate value: {}")
         seen.add(name)
     yield from _queue_sort(profiles)
 
 
-def _removed(path: Path, plugins: Plugins) -> Faults:
+def _removed(path: FieldPath, plugins: Plugins) -> Violations:
     for point, each in plugins.points():
         # Plugins for several points are not looked at here.
         for index, plugin in enumerate(each.enabled if point != "multiPoint" else ()):
@@ -119,12 +119,12 @@ def _removed(path: Path, plugins: Plugins) -> Faults:
                 yield _was_removed((*path, "plugins", point, "enabled", index), plugin.name)
 
 
-def _was_removed(path: Path, name: str) -> FieldFault:
+def _was_removed(path: FieldPath, name: str) -> ConfigViolation:
     why = f'was invalid in version "{VERSION}" (KubeSchedulerConfiguration is version "{GROUP}/{VERSION}")'
     return invalid(path, name, why)
 
 
-def _plugin_config(path: Path, profile: SchedulerProfile) -> Faults:
+def _plugin_config(path: FieldPath, profile: SchedulerProfile) -> Violations:
     seen: set[str] = set()
     for index, config in enumerate(profile.plugin_config):
         at = (*path, "pluginConfig", index)
@@ -133,35 +133,35 @@ def _plugin_config(path: Path, profile: SchedulerProfile) -> Faults:
         seen.add(config.name)
         if config.name in REMOVED_PLUGINS:
             yield _was_removed(at, config.name)
-        yield from argument_faults((*at, "args"), config.args)
+        yield from validate_arguments((*at, "args"), config.args)
 
 
-def _queue_sort(profiles: Sequence[SchedulerProfile]) -> Faults:
+def _queue_sort(profiles: Sequence[SchedulerProfile]) -> Violations:
     """Yield where profiles would put pods in a different order, for they share one queue."""
     first = _queue_sort_of(profiles[0])
     name = first.enabled[0].name if first.enabled else ""
     if len(first.enabled) > 1:
-        at: Path = ("profiles", 0, "plugins", "queueSort", "Enabled")
+        at: FieldPath = ("profiles", 0, "plugins", "queueSort", "Enabled")
         yield invalid(at, len(first.enabled), "only one queue sort plugin can be enabled")
     args = profiles[0].arguments(name) if name else None
     for index, profile in enumerate(profiles[1:], 1):
         other = _queue_sort_of(profile)
         if other != first:
-            yield _differs(("profiles", index, "plugins", "queueSort"), _shown(other))
+            yield _differs(("profiles", index, "plugins", "queueSort"), _format_plugin_set(other))
         for config in profile.plugin_config:
             if name and config.name == name and config.args != args:
                 yield _differs(("profiles", index, "pluginConfig", "args"), _json(config.args))
 
 
-def _differs(path: Path, shown: str) -> FieldFault:
-    return as_told(path, f"Invalid value: {shown}: must be the same for all profiles")
+def _differs(path: FieldPath, shown: str) -> ConfigViolation:
+    return make_violation(path, f"Invalid value: {shown}: must be the same for all profiles")
 
 
 def _queue_sort_of(profile: SchedulerProfile) -> PluginSet:
     return (profile.plugins or Plugins()).queue_sort
 
 
-def _shown(read: PluginSet) -> str:
+def _format_plugin_set(read: PluginSet) -> str:
     return _json({"Enabled": _listed(read.enabled), "Disabled": _listed(read.disabled)})
 
 
@@ -176,7 +176,7 @@ def _json(value: Any) -> str:
 # Extenders
 
 
-def _extenders(extenders: Sequence[Extender]) -> Faults:
+def _extenders(extenders: Sequence[Extender]) -> Violations:
     managed: set[str] = set()
     for index, extender in enumerate(extenders):
         path = ("extenders", index)
@@ -190,11 +190,11 @@ def _extenders(extenders: Sequence[Extender]) -> Faults:
         yield invalid(("extenders",), found, "only one extender can implement bind")
 
 
-def _managed(path: Path, extender: Extender, seen: set[str]) -> Iterator[FieldFault]:
+def _managed(path: FieldPath, extender: Extender, seen: set[str]) -> Iterator[ConfigViolation]:
     for index, resource in enumerate(extender.managed_resources):
         at, name = (*path, "managedResources", index, "name"), resource.name
-        if key_faults(name):
-            yield from label_name_faults(at, name)
+        if label_key_errors(name):
+            yield from validate_label_name(at, name)
         elif not is_extended_resource(name):
             yield invalid(at, name, "is an invalid extended resource name")
         if name in seen:

@@ -4,8 +4,8 @@ import re
 from typing import Final
 
 from springtide.wire import strict, yaml
-from springtide.wire.errors import MalformedDocument
-from springtide.wire.k8s.parts import without_nulls
+from springtide.wire.errors import MalformedDocumentError
+from springtide.wire.k8s.decode_cache import without_nulls
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import Schema, Size
 
@@ -73,8 +73,8 @@ def read_status(value: object, origin: Origin) -> tuple[GroupStatus, ...]:
         sections = zip(parts[1::2], parts[2::2], strict=True)
         return tuple(_from_text(name, section, origin) for name, section in sections)
     try:
-        documents = yaml.documents(text.encode(), origin.label)
-    except MalformedDocument as error:
+        documents = yaml.load_documents(text.encode(), origin.label)
+    except MalformedDocumentError as error:
         raise origin.fault(_FIELD, f"line {error.line} is not valid YAML; {_REMEDY}") from error
     content = without_nulls(documents[0].value) if documents else {}
     return strict.read(content, _Status, origin=origin).node_groups

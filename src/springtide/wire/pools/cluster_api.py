@@ -7,10 +7,10 @@ from typing import Final
 import msgspec
 
 from springtide.base.selectors import Operator, Requirement
-from springtide.base.selectors.requirement import int64
+from springtide.base.selectors.requirement import parse_int64
 from springtide.model.node_labels import ARCH, INSTANCE_TYPE, OS, ZONE
 from springtide.wire import catalog, strict
-from springtide.wire.crd.nodegroups import TemplateEntry
+from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import (
     ForeignTaint,
@@ -20,7 +20,7 @@ from springtide.wire.pools.spec import (
     TemplateMetadata,
     taint_fields,
 )
-from springtide.wire.validation import Key
+from springtide.wire.validation import MapKey
 
 _CAPACITY: Final = "capacity.cluster-autoscaler.kubernetes.io/"
 _PROPAGATED_LABEL: Final = re.compile(
@@ -104,10 +104,10 @@ def _size(read: MachineObject, bound: str, origin: Origin) -> int | None:
     text = read.metadata.annotations.get(key)
     if text is None:
         return None
-    size = int64(text)
+    size = parse_int64(text)
     if size is None or size < 0:
         reason = f'"{text}" is not a node count; use an integer of 0 or more.'
-        raise origin.fault(("metadata", "annotations", Key(key)), reason)
+        raise origin.fault(("metadata", "annotations", MapKey(key)), reason)
     return size
 
 

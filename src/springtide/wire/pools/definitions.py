@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 
-from springtide.model.problem import Problem
+from springtide.model.problem import InputProblem
 from springtide.wire import strict
-from springtide.wire.crd.nodegroups import to_resources
-from springtide.wire.errors import InvalidDocument
-from springtide.wire.k8s.parts import without_nulls
+from springtide.wire.config.nodegroups import to_resources
+from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.k8s.decode_cache import without_nulls
 from springtide.wire.origin import Origin
 from springtide.wire.pools import PoolObject
 from springtide.wire.pools.autoscaler_status import GroupStatus, read_status
@@ -22,17 +22,17 @@ class PoolDefinitions:
     def __init__(self, objects: Iterable[PoolObject]) -> None:
         self.specs: dict[object, PoolSpec] = {}
         self.statuses: dict[str, GroupStatus] = {}
-        self.problems: list[Problem] = []
+        self.problems: list[InputProblem] = []
         self.notes: list[str] = []
         self._templates: dict[str, MachineObject] = {}
         templates_first = sorted(objects, key=lambda each: not each[0].endswith("Template"))
         for kind, value, origin in templates_first:
             try:
                 self._read(kind, without_nulls(value), origin)
-            except InvalidDocument as error:
+            except InvalidDocumentError as error:
                 metadata = value.get("metadata")
                 name = metadata.get("name") if isinstance(metadata, dict) else None
-                problem = Problem(
+                problem = InputProblem(
                     source=origin.label,
                     object=f"{kind}/{name}" if name else kind,
                     field=error.field,

@@ -7,7 +7,7 @@ import msgspec
 from springtide.base.selectors import Operator, Requirement
 from springtide.model import node_labels
 from springtide.wire import catalog, strict
-from springtide.wire.crd.nodegroups import TemplateEntry
+from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import ForeignTaint, Name, PoolSpec, Schema, Size, taint_fields
 

@@ -5,10 +5,10 @@ from typing import Final, Literal
 import msgspec
 
 from springtide.base.selectors import Operator, Requirement
-from springtide.base.selectors.requirement import int64
+from springtide.base.selectors.requirement import parse_int64
 from springtide.model.node_labels import EKS_COMPUTE_TYPE, KARPENTER_POOL
 from springtide.wire import strict
-from springtide.wire.crd.nodegroups import TemplateEntry
+from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import (
     ForeignTaint,
@@ -101,7 +101,7 @@ def read_node_pool(value: object, origin: Origin) -> PoolSpec:
 def _requirement(read: _Requirement, index: int, origin: Origin) -> Requirement:
     if read.operator in _SET_OPERATORS:
         return Requirement(key=read.key, operator=_SET_OPERATORS[read.operator], values=read.values)
-    bound = int64(read.values[0]) if len(read.values) == 1 else None
+    bound = parse_int64(read.values[0]) if len(read.values) == 1 else None
     if bound is None:
         path = ("spec", "template", "spec", "requirements", index, "values")
         raise origin.fault(path, f'{read.operator} needs exactly one integer, such as ["4"].')

@@ -6,7 +6,7 @@ from typing import Annotated
 import msgspec
 
 from springtide.base.selectors import Requirement
-from springtide.wire.crd.nodegroups import TaintEntry, TemplateEntry
+from springtide.wire.config.nodegroups import TaintEntry, TemplateEntry
 
 Size = Annotated[int, msgspec.Meta(ge=0)]
 Name = Annotated[str, msgspec.Meta(min_length=1)]

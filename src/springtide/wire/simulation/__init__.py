@@ -5,37 +5,37 @@
 """
 
 from springtide.wire.simulation.arguments import (
-    Call,
-    InvalidCall,
-    MalformedCall,
-    read_call,
+    InvalidRequestError,
+    MalformedRequestError,
+    SimulatedFilterRequest,
+    read_filter_request,
     read_node,
     read_pod,
 )
-from springtide.wire.simulation.calls import InvalidBody, read_body
+from springtide.wire.simulation.requests import InvalidBodyError, read_body
 from springtide.wire.simulation.result import (
     CONTRACT,
-    Annotated,
+    AnnotationTemplate,
     ErrorClass,
     simulation_error,
     simulation_result,
 )
-from springtide.wire.simulation.standing import StandingPod, read_standing
+from springtide.wire.simulation.simulated_pods import SimulatedPodEntry, read_simulated_pods
 
 __all__ = [
     "CONTRACT",
-    "Annotated",
-    "Call",
+    "AnnotationTemplate",
     "ErrorClass",
-    "InvalidBody",
-    "InvalidCall",
-    "MalformedCall",
-    "StandingPod",
+    "InvalidBodyError",
+    "InvalidRequestError",
+    "MalformedRequestError",
+    "SimulatedFilterRequest",
+    "SimulatedPodEntry",
     "read_body",
-    "read_call",
+    "read_filter_request",
     "read_node",
     "read_pod",
-    "read_standing",
+    "read_simulated_pods",
     "simulation_error",
     "simulation_result",
 ]

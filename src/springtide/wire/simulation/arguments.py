@@ -11,10 +11,10 @@ import msgspec
 
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.wire.errors import DocumentFault, MalformedObject
-from springtide.wire.extender import members as reading
-from springtide.wire.extender.walking import Buffer
-from springtide.wire.k8s import Parts, decode_pod
+from springtide.wire.errors import DocumentError, MalformedObjectError
+from springtide.wire.extender import go_json as reading
+from springtide.wire.extender.json_scanner import Buffer
+from springtide.wire.k8s import DecodeCache, decode_pod
 
 ABSENT: Final = msgspec.Raw()
 HEAD_BYTES: Final = 4 << 10
@@ -22,15 +22,15 @@ HEAD_BYTES: Final = 4 << 10
 _NEXT: Final = b'},"spec":'
 
 
-class MalformedCall(DocumentFault):
+class MalformedRequestError(DocumentError):
     """The call cannot be read; the message says what is wrong with it."""
 
 
-class InvalidCall(DocumentFault):
+class InvalidRequestError(DocumentError):
     """The call is read, but asks for what cannot be answered."""
 
 
-class Call(msgspec.Struct, frozen=True, kw_only=True):
+class SimulatedFilterRequest(msgspec.Struct, frozen=True, kw_only=True):
     """One pod and the nodes that it is asked about, with the objects as they were sent."""
 
     pod: Pod
@@ -65,14 +65,18 @@ _QUICK: Final = msgspec.json.Decoder(_Arguments)
 _NODE: Final = msgspec.json.Decoder(_Node)
 
 
-def read_call(data: Buffer, parts: Parts, *, nodes_max: int) -> Call:
+def read_filter_request(
+    data: Buffer, parts: DecodeCache, *, nodes_max: int
+) -> SimulatedFilterRequest:
     """Return what a call asks, or raise MalformedCall or InvalidCall."""
-    pod, objects = _parted(data)
+    pod, objects = _split(data)
     if len(objects) > nodes_max:
-        raise InvalidCall(f"Nodes has {len(objects)} nodes, at most {nodes_max} are taken at once")
+        raise InvalidRequestError(
+            f"Nodes has {len(objects)} nodes, at most {nodes_max} are taken at once"
+        )
     nodes = tuple(_node(each, place) for place, each in enumerate(objects))
-    _tell_apart(nodes)
-    return Call(pod=_pod(pod, parts), nodes=nodes, objects=objects)
+    _require_unique_names(nodes)
+    return SimulatedFilterRequest(pod=_pod(pod, parts), nodes=nodes, objects=objects)
 
 
 def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
@@ -88,7 +92,7 @@ def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
     if end > 0:
         try:
             found = _NODE.decode(head[: end + 1] + b"}").metadata
-        except reading.UNREADABLE:
+        except reading.DECODE_ERRORS:
             pass
         else:
             if found.name:
@@ -100,10 +104,10 @@ def read_node(raw: msgspec.Raw | bytes, where: str) -> Node:
     """Return of a node what says which devices it has, or raise MalformedCall."""
     try:
         metadata = _metadata(raw)
-    except reading.UNREADABLE as fault:
-        raise MalformedCall(f"{where} cannot be read: {fault}") from fault
+    except reading.DECODE_ERRORS as fault:
+        raise MalformedRequestError(f"{where} cannot be read: {fault}") from fault
     if not metadata.name:
-        raise InvalidCall(f"{where} has no name: give it one in metadata.name")
+        raise InvalidRequestError(f"{where} has no name: give it one in metadata.name")
     return Node(
         name=metadata.name,
         labels=metadata.labels or {},
@@ -111,36 +115,38 @@ def read_node(raw: msgspec.Raw | bytes, where: str) -> Node:
     )
 
 
-def read_pod(raw: msgspec.Raw | bytes, where: str, parts: Parts) -> Pod:
+def read_pod(raw: msgspec.Raw | bytes, where: str, parts: DecodeCache) -> Pod:
     """Return a pod as it stands, or raise MalformedCall."""
     try:
         return decode_pod(raw, parts)
-    except (MalformedObject, *reading.UNREADABLE) as fault:
-        raise MalformedCall(f"{where} cannot be read: {fault}") from fault
+    except (MalformedObjectError, *reading.DECODE_ERRORS) as fault:
+        raise MalformedRequestError(f"{where} cannot be read: {fault}") from fault
 
 
-def _parted(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
+def _split(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
     """Return the pod and the nodes."""
     try:
         found = _QUICK.decode(data)
-    except reading.UNREADABLE:
-        return _parted_as_go_does(data)
+    except reading.DECODE_ERRORS:
+        return _split_case_insensitive(data)
     return found.pod, found.nodes.items or ()
 
 
-def _parted_as_go_does(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
-    first = reading.first(data, "the body", complain=MalformedCall)
-    members = reading.members(first, "the body", complain=MalformedCall)
+def _split_case_insensitive(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
+    first = reading.first_value(data, "the body", complain=MalformedRequestError)
+    members = reading.decode_object(first, "the body", complain=MalformedRequestError)
     if "pod" not in members:
-        raise InvalidCall("Pod is missing: send the pod that is to be placed")
+        raise InvalidRequestError("Pod is missing: send the pod that is to be placed")
     if "nodenames" in members:
-        raise InvalidCall(
+        raise InvalidRequestError(
             "NodeNames names nodes that exist; a simulation is sent whole nodes in Nodes, and those only"
         )
     if "nodes" not in members:
-        raise InvalidCall("Nodes is missing: send the nodes that the pod may go to")
-    listed = reading.members(members["nodes"], "Nodes", complain=MalformedCall)
-    items = reading.value(listed, "items", tuple[msgspec.Raw, ...], complain=MalformedCall)
+        raise InvalidRequestError("Nodes is missing: send the nodes that the pod may go to")
+    listed = reading.decode_object(members["nodes"], "Nodes", complain=MalformedRequestError)
+    items = reading.decode_member(
+        listed, "items", tuple[msgspec.Raw, ...], complain=MalformedRequestError
+    )
     return members["pod"], items or ()
 
 
@@ -148,20 +154,20 @@ def _node(raw: msgspec.Raw, place: int) -> Node:
     return read_node(raw, f"Nodes.items[{place}]")
 
 
-def _pod(raw: msgspec.Raw, parts: Parts) -> Pod:
+def _pod(raw: msgspec.Raw, parts: DecodeCache) -> Pod:
     if reading.is_null(raw):
-        raise InvalidCall("Pod is missing: send the pod that is to be placed")
+        raise InvalidRequestError("Pod is missing: send the pod that is to be placed")
     return read_pod(raw, "Pod", parts)
 
 
-def _tell_apart(nodes: tuple[Node, ...]) -> None:
+def _require_unique_names(nodes: tuple[Node, ...]) -> None:
     names = {node.name for node in nodes}
     if len(names) == len(nodes):
         return
     seen: set[str] = set()
     for node in nodes:
         if node.name in seen:
-            raise InvalidCall(
+            raise InvalidRequestError(
                 f"Nodes has two nodes with the name {node.name}; names must be unique"
             )
         seen.add(node.name)

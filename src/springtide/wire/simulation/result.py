@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 CONTRACT: Final = "v1"
-NOTHING: Final = msgspec.Raw(b"{}")
+EMPTY_OBJECT: Final = msgspec.Raw(b"{}")
 
 
 class ErrorClass(StrEnum):
@@ -25,7 +25,7 @@ class ErrorClass(StrEnum):
     DENIED = "Denied"
 
 
-class Annotated(msgspec.Struct, frozen=True, kw_only=True):
+class AnnotationTemplate(msgspec.Struct, frozen=True, kw_only=True):
     """Annotations that a pod would get on several nodes, whose names go where `marker` stands.
 
     `nodes` are the names, each with what stands for it in the annotations.
@@ -53,13 +53,13 @@ class _Rest(
     failed_nodes: Mapping[str, str] | None = None
     failed_and_unresolvable_nodes: Mapping[str, str] | None = None
     error: str = ""
-    allocations: msgspec.Raw = NOTHING
+    allocations: msgspec.Raw = EMPTY_OBJECT
     contract: str = CONTRACT
 
 
 _ENCODER: Final = msgspec.json.Encoder()
 
-Pieces = list[bytes | memoryview]
+ResponseChunks = list[bytes | memoryview]
 """An answer; joined, it is a JSON text."""
 
 
@@ -68,8 +68,8 @@ def simulation_result(
     *,
     failed: Mapping[str, str],
     unresolvable: Mapping[str, str],
-    allocations: Iterable[Annotated] = (),
-) -> Pieces:
+    allocations: Iterable[AnnotationTemplate] = (),
+) -> ResponseChunks:
     """Return the answer with the nodes that fit, why the others do not, and what the pod would get.
 
     It is in pieces, because nodes may be tens of megabytes and are where the call has them.
@@ -79,7 +79,7 @@ def simulation_result(
         failed_and_unresolvable_nodes=unresolvable,
         allocations=_by_node(allocations),
     )
-    pieces: Pieces = [b'{"Nodes":{"metadata":{},"items":[']
+    pieces: ResponseChunks = [b'{"Nodes":{"metadata":{},"items":[']
     for each in fitting:
         pieces += (memoryview(each), b",")
     if len(pieces) > 1:
@@ -88,12 +88,12 @@ def simulation_result(
     return pieces
 
 
-def simulation_error(kind: ErrorClass, why: str) -> Pieces:
+def simulation_error(kind: ErrorClass, why: str) -> ResponseChunks:
     """Return the answer that a call as a whole could not be answered."""
     return [b'{"Nodes":null,', _ENCODER.encode(_Rest(error=f"{kind}: {why}"))[1:]]
 
 
-def _by_node(allocations: Iterable[Annotated]) -> msgspec.Raw:
+def _by_node(allocations: Iterable[AnnotationTemplate]) -> msgspec.Raw:
     """Return annotations by node; equal ones are written once, and copied with the names put in."""
     pieces = []
     for each in allocations:

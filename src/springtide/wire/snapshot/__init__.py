@@ -5,9 +5,9 @@ allowlists in `fields` and `words`, with pseudonyms from `names`, after a first 
 `labels`, `devices` (annotations) and `expressions` (CEL) handle text that has a format of its own.
 """
 
-from springtide.wire.snapshot.anonymous import anonymised
-from springtide.wire.snapshot.names import Names
-from springtide.wire.snapshot.objects import Found, Object, found
-from springtide.wire.snapshot.trimming import trimmed
+from springtide.wire.snapshot.anonymizer import anonymize_objects
+from springtide.wire.snapshot.objects import Object, select_objects
+from springtide.wire.snapshot.pseudonyms import Pseudonyms
+from springtide.wire.snapshot.redaction import redact_object
 
-__all__ = ["Found", "Names", "Object", "anonymised", "found", "trimmed"]
+__all__ = ["Object", "Pseudonyms", "anonymize_objects", "redact_object", "select_objects"]

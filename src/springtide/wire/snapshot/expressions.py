@@ -4,7 +4,7 @@ import re
 from collections.abc import Container
 from typing import Final
 
-from springtide.wire.snapshot.names import Names
+from springtide.wire.snapshot.pseudonyms import Pseudonyms
 from springtide.wire.snapshot.words import is_amount, is_model, word_set
 
 _IDENTIFIERS: Final = word_set("""
@@ -27,7 +27,7 @@ _TOKEN: Final = re.compile(
 class ExpressionAnonymizer:
     """Keeps `x.model`, `x["model"]` and the attribute `model` of a device in agreement."""
 
-    def __init__(self, names: Names, attributes: Container[str]) -> None:
+    def __init__(self, names: Pseudonyms, attributes: Container[str]) -> None:
         self._names = names
         self._attributes = attributes
 

@@ -8,13 +8,13 @@ from typing import Final
 
 from msgspec import inspect, structs
 
-from springtide.model.scheduler import SchedulerConfiguration
-from springtide.wire.crd.nodegroups import NodeGroupsDocument
-from springtide.wire.crd.profile_schema import ProfileDocument
+from springtide.model.scheduler_config import SchedulerConfiguration
+from springtide.wire.config.nodegroups import NodeGroupsDocument
+from springtide.wire.config.profile_schema import ProfileDocument
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.kinds import DECODERS, kinds_read
+from springtide.wire.k8s.kinds import DECODERS, supported_kinds
 from springtide.wire.kubescheduler.defaults import DEFAULT_PLUGINS
-from springtide.wire.kubescheduler.names import ARGUMENTS
+from springtide.wire.kubescheduler.go_types import ARGUMENTS
 from springtide.wire.snapshot import workloads
 from springtide.wire.snapshot.words import API_WORDS, word_set
 
@@ -61,7 +61,7 @@ ALLOWED: Final = (
 ) - _UNUSED
 ENUMERATED: Final = API_WORDS.union(
     (each for each in workloads.TERMS if each[:1].isupper()),
-    (kind for _, kind in kinds_read()),
+    (kind for _, kind in supported_kinds()),
     (each.name for each in DEFAULT_PLUGINS),
     (f"{each}Args" for each in ARGUMENTS),
     *(each.values for each in _TYPES if isinstance(each, inspect.LiteralType)),

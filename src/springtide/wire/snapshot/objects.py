@@ -11,13 +11,13 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from springtide.wire import kubescheduler, pools, priorities
-from springtide.wire.configurations import embedded, is_device_config
-from springtide.wire.k8s.kinds import group_of, reads
-from springtide.wire.k8s.resources import RESOURCES
+from springtide.wire.configurations import embedded_configs, is_device_config
+from springtide.wire.custom_resources import GROUP, KINDS
+from springtide.wire.k8s.api_resources import RESOURCES
+from springtide.wire.k8s.kinds import group_of, is_supported_kind
 from springtide.wire.origin import Origin
-from springtide.wire.ours import GROUP, KINDS
 from springtide.wire.snapshot.workloads import placeholder
-from springtide.wire.source import Source
+from springtide.wire.source import InputSource
 from springtide.wire.stream import DocumentReader, load, may_hold_workload
 
 Object: TypeAlias = dict[str, Any]
@@ -26,7 +26,7 @@ NO_KIND: Final = "objects without a kind"
 _KEPT: Final = {(each.group, each.kind) for each in RESOURCES} - {("", "ConfigMap")}
 
 
-class Found(msgspec.Struct, frozen=True, kw_only=True):
+class SelectedObjects(msgspec.Struct, frozen=True, kw_only=True):
     """What is kept, in the order of the input, and how many of which kinds are not."""
 
     objects: tuple[Object, ...]
@@ -34,7 +34,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
 
 
-def found(sources: Sequence[Source]) -> Found:
+def select_objects(sources: Sequence[InputSource]) -> SelectedObjects:
     """Return the objects of all sources, or raise MalformedDocument."""
     left_out: Counter[str] = Counter()
     kept = []
@@ -43,7 +43,7 @@ def found(sources: Sequence[Source]) -> Found:
         value = load(data, origin)
         for document in value if isinstance(value, list) else [value]:
             for each in _items(document):
-                chosen = _chosen(each)
+                chosen = _select(each)
                 if chosen is None:
                     left_out[_kind(each) or NO_KIND] += 1
                 else:
@@ -51,7 +51,9 @@ def found(sources: Sequence[Source]) -> Found:
 
     reader = DocumentReader(consume)
     reader.read_completely(sources)
-    return Found(objects=tuple(kept), left_out=dict(sorted(left_out.items())), notes=reader.notes)
+    return SelectedObjects(
+        objects=tuple(kept), left_out=dict(sorted(left_out.items())), notes=reader.notes
+    )
 
 
 def _items(value: object) -> Iterator[object]:
@@ -67,7 +69,7 @@ def _items(value: object) -> Iterator[object]:
             yield from _items({**assumed, **item})
 
 
-def _chosen(value: object) -> Object | None:
+def _select(value: object) -> Object | None:
     """Return the object if it decides something, as far as it does."""
     if not isinstance(value, dict):
         return None
@@ -80,7 +82,9 @@ def _chosen(value: object) -> Object | None:
         return value
     is_ours = group == GROUP or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
-    is_known = (group, kind) in _KEPT or reads(group, kind) or pools.is_pool_kind(group, kind)
+    is_known = (
+        (group, kind) in _KEPT or is_supported_kind(group, kind) or pools.is_pool_kind(group, kind)
+    )
     return (
         value
         if is_ours or is_scheduler or is_known or is_device_config(value)
@@ -91,7 +95,7 @@ def _chosen(value: object) -> Object | None:
 def _configuration(config_map: Object) -> Object | None:
     if pools.is_autoscaler_status(config_map):
         return config_map
-    data = dict(embedded(config_map))
+    data = dict(embedded_configs(config_map))
     if (text := priorities.text_of(config_map)) is not None:
         data[priorities.KEY] = text
     kept = {key: value for key, value in config_map.items() if key not in {"data", "binaryData"}}

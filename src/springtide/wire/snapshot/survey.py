@@ -7,8 +7,8 @@ from typing import Final
 from springtide.model.workload import HASH_LABEL
 from springtide.wire.k8s.controllers.ownership import RAY_SUFFIX
 from springtide.wire.snapshot.fields import ATTRIBUTES
-from springtide.wire.snapshot.names import Names
 from springtide.wire.snapshot.objects import Object
+from springtide.wire.snapshot.pseudonyms import Pseudonyms
 
 _PREFIXES: Final = {
     "Node": "node", "Pod": "pod", "Namespace": "ns", "PersistentVolumeClaim": "claim",
@@ -46,7 +46,7 @@ class Survey:
         self.groups = texts(self._objects, "groups", "name")
         self._visit(self._objects, "")
 
-    def assign(self, names: Names) -> None:
+    def assign(self, names: Pseudonyms) -> None:
         """Assign the pseudonyms that depend on the kind of an object or on other names."""
         pods = [each for each in self._objects if each.get("kind") == "Pod"]
         names.rank(self._names, pods=set(texts(pods, "metadata", "name")))
@@ -80,7 +80,7 @@ class Survey:
             self._names.add(value)
 
 
-def _derive_generated_names(value: Object, names: Names) -> None:
+def _derive_generated_names(value: Object, names: Pseudonyms) -> None:
     """Keep the form of names that controllers build from other names."""
     for owner in texts(value, "metadata", "ownerReferences", "name"):
         is_ray = "RayCluster" in texts(value, "metadata", "ownerReferences", "kind")

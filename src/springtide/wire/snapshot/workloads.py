@@ -5,7 +5,8 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide.wire.k8s.controllers import kserve, ray, trainer, unknown
+from springtide.wire.k8s import unknown_workloads
+from springtide.wire.k8s.controllers import kserve, ray, trainer
 from springtide.wire.k8s.controllers.fields import steps
 from springtide.wire.k8s.controllers.table import TABLE
 
@@ -46,7 +47,9 @@ def placeholder(value: dict[str, Any], group: str, kind: str) -> dict[str, Any] 
 
     The spec is not kept, because nothing is known about where it holds secrets.
     """
-    if unknown.misspelling(group, kind) is None and not unknown.runs_pods(kind, value.get("spec")):
+    if unknown_workloads.misspelling(group, kind) is None and not unknown_workloads.runs_pods(
+        kind, value.get("spec")
+    ):
         return None
     metadata = value["metadata"] if isinstance(value.get("metadata"), dict) else {}
     return {

@@ -13,8 +13,7 @@ from springtide.wire.trace.golden import (
     read_placements,
     read_ranks,
 )
-from springtide.wire.trace.nodes import read_nodes
-from springtide.wire.trace.pods import read_pods
+from springtide.wire.trace.openb import read_nodes, read_pods
 
 __all__ = [
     "TraceArrival",

@@ -11,8 +11,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.wire.trace.naming import Names
-from springtide.wire.trace.table import Row, rows, shown
+from springtide.wire.trace.csv_table import CsvRow, UniqueNames, quote_cell, read_rows
 
 _CELL: Final = re.compile(r"(?P<node>[^:]+)(?::(?P<gpus>[0-9]{1,3}(?:-[0-9]{1,3})*))?", re.ASCII)
 _NOWHERE: Final = "-"
@@ -35,7 +34,7 @@ class TracePlacement(msgspec.Struct, frozen=True):
 
 def read_arrivals(data: bytes, *, source: str) -> tuple[TraceArrival, ...]:
     """Return who comes, in order, or raise a DocumentFault."""
-    table = rows(data, source=source, required=("seq", "pod", "clone"))
+    table = read_rows(data, source=source, required=("seq", "pod", "clone"))
     return tuple(
         TraceArrival(row.named("pod"), bool(row.amount("clone", at_most=1)))
         for row in _numbered(table, "seq")
@@ -44,14 +43,14 @@ def read_arrivals(data: bytes, *, source: str) -> tuple[TraceArrival, ...]:
 
 def read_ranks(data: bytes, *, source: str) -> tuple[str, ...]:
     """Return the names of the nodes, the first among equals first, or raise a DocumentFault."""
-    names = Names("sn")
-    table = rows(data, source=source, required=("rank", "sn"))
+    names = UniqueNames("sn")
+    table = read_rows(data, source=source, required=("rank", "sn"))
     return tuple(names.taken(row) for row in _numbered(table, "rank"))
 
 
 def read_placements(data: bytes, *, source: str) -> Mapping[str, tuple[TracePlacement | None, ...]]:
     """Return for each policy of the file where every arrival went, None for nowhere."""
-    table = rows(data, source=source, required=("seq",), optional=PLACEMENT_COLUMNS)
+    table = read_rows(data, source=source, required=("seq",), optional=PLACEMENT_COLUMNS)
     found: dict[str, list[TracePlacement | None]] = {}
     for row in _numbered(table, "seq"):
         for policy in PLACEMENT_COLUMNS:
@@ -60,7 +59,7 @@ def read_placements(data: bytes, *, source: str) -> Mapping[str, tuple[TracePlac
     return {policy: tuple(cells) for policy, cells in found.items()}
 
 
-def _numbered(table: Iterator[Row], column: str) -> Iterator[Row]:
+def _numbered(table: Iterator[CsvRow], column: str) -> Iterator[CsvRow]:
     for index, row in enumerate(table):
         if row.amount(column) != index:
             reason = f"{row.text(column)} stands where {index} is due; restore the order of rows."
@@ -68,13 +67,13 @@ def _numbered(table: Iterator[Row], column: str) -> Iterator[Row]:
         yield row
 
 
-def _placement(row: Row, policy: str) -> TracePlacement | None:
+def _placement(row: CsvRow, policy: str) -> TracePlacement | None:
     cell = row.text(policy)
     if cell == _NOWHERE:
         return None
     matched = _CELL.fullmatch(cell)
     if matched is None:
-        reason = f"{shown(cell)} is no placement; write node, node:0-3 or - for nowhere."
+        reason = f"{quote_cell(cell)} is no placement; write node, node:0-3 or - for nowhere."
         raise row.fault(policy, reason)
     gpus = matched["gpus"]
     return TracePlacement(

@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 
 from springtide.apps.bench.bands import band, bands
-from springtide.apps.bench.performing import perform
-from tests.benches import job
+from springtide.apps.bench.worker import run_job
+from tests.support.builders.bench_jobs import job
 
 NAN = float("nan")
 
@@ -25,7 +25,7 @@ def test_curves_count_where_they_have_a_value() -> None:
 
 
 def test_policies_keep_the_order_of_the_runs() -> None:
-    found = bands([perform(job(policy)) for policy in ("random", "fgd", "random")])
+    found = bands([run_job(job(policy)) for policy in ("random", "fgd", "random")])
 
     assert [(each.trace, each.policy) for each in found] == [("own", "random"), ("own", "fgd")]
     assert not found[0].alloc_pct.sd.any()

@@ -3,16 +3,18 @@
 import pytest
 
 from springtide.apps.bench import checks
-from springtide.apps.bench.checks import Terms
-from springtide.apps.bench.published import GPUS, MEANS, POLICIES, within
-from springtide.apps.bench.spreads import spreads
-from tests.benches import done, reported
+from springtide.apps.bench.checks import RunConditions
+from springtide.apps.bench.published import GPUS, MEANS, POLICIES, published_mean
+from springtide.apps.bench.run import aggregate_runs
+from tests.support.builders.bench_jobs import done, reported
 
-TERMS = Terms(seeds=range(42, 52), tune=1.3, gpus=GPUS)
+TERMS = RunConditions(seeds=range(42, 52), tune=1.3, gpus=GPUS)
 
 
 def test_a_mean_within_its_tolerance_passes() -> None:
-    found = list(checks.means(spreads([reported("fgd", at_100=95.0, at_130=95.5)]), terms=TERMS))
+    found = list(
+        checks.check_means(aggregate_runs([reported("fgd", at_100=95.0, at_130=95.5)]), terms=TERMS)
+    )
 
     assert [(each.name, each.state) for each in found] == [
         ("mean allocation of fgd on default", "passed")
@@ -30,7 +32,9 @@ def test_one_mean_out_of_tolerance_or_missing_fails(
     at_100: float | None, at_130: float | None
 ) -> None:
     found = list(
-        checks.means(spreads([reported("fgd", at_100=at_100, at_130=at_130)]), terms=TERMS)
+        checks.check_means(
+            aggregate_runs([reported("fgd", at_100=at_100, at_130=at_130)]), terms=TERMS
+        )
     )
 
     assert [each.state for each in found] == ["failed"]
@@ -39,7 +43,7 @@ def test_one_mean_out_of_tolerance_or_missing_fails(
 def test_policies_differ_in_how_far_they_spread() -> None:
     off = [reported("gpu-packing", at_100=92.3, at_130=92.5), reported("bestfit", at_100=93.4)]
 
-    found = list(checks.means(spreads(off), terms=TERMS))
+    found = list(checks.check_means(aggregate_runs(off), terms=TERMS))
 
     assert [each.state for each in found] == ["passed", "failed"]
 
@@ -47,19 +51,19 @@ def test_policies_differ_in_how_far_they_spread() -> None:
 def test_nothing_is_said_of_what_nobody_published() -> None:
     runs = [reported("first-fit", at_100=1.0), reported("fgd", trace="mine", at_100=1.0)]
 
-    assert list(checks.means(spreads(runs), terms=TERMS)) == []
+    assert list(checks.check_means(aggregate_runs(runs), terms=TERMS)) == []
 
 
 @pytest.mark.parametrize(
     ("terms", "why"),
     [
-        (Terms(seeds=range(42, 44), tune=1.3, gpus=GPUS), "published for 10 seeds"),
-        (Terms(seeds=range(42, 52), tune=1.0, gpus=GPUS), "published for --tune 1.3"),
-        (Terms(seeds=range(42, 52), tune=1.3, gpus=12), "these nodes have 12"),
+        (RunConditions(seeds=range(42, 44), tune=1.3, gpus=GPUS), "published for 10 seeds"),
+        (RunConditions(seeds=range(42, 52), tune=1.0, gpus=GPUS), "published for --tune 1.3"),
+        (RunConditions(seeds=range(42, 52), tune=1.3, gpus=12), "these nodes have 12"),
     ],
 )
-def test_means_on_other_terms_are_skipped_and_say_why(terms: Terms, why: str) -> None:
-    found = list(checks.means(spreads([reported("fgd", at_100=1.0)]), terms=terms))
+def test_means_on_other_terms_are_skipped_and_say_why(terms: RunConditions, why: str) -> None:
+    found = list(checks.check_means(aggregate_runs([reported("fgd", at_100=1.0)]), terms=terms))
 
     assert [each.state for each in found] == ["skipped"]
     assert why in found[0].text
@@ -72,7 +76,7 @@ def test_a_violation_fails_the_invariants_of_its_trace() -> None:
         done(reported("fgd", trace="other")),
     ]
 
-    found = list(checks.invariants(runs))
+    found = list(checks.check_invariants(runs))
 
     assert [(each.name, each.state) for each in found] == [
         ("invariants on default", "failed"),
@@ -85,13 +89,13 @@ def test_a_violation_fails_the_invariants_of_its_trace() -> None:
 def test_ours_has_to_allocate_as_much_as_first_fit(mine: float, state: str) -> None:
     runs = [reported("prod", at_130=mine), reported("first-fit", at_130=94.5)]
 
-    found = list(checks.ours(spreads(runs)))
+    found = list(checks.check_baseline(aggregate_runs(runs)))
 
     assert [each.state for each in found] == [state]
 
 
 def test_ours_is_not_compared_where_it_did_not_run() -> None:
-    found = list(checks.ours(spreads([reported("first-fit", at_130=94.5)])))
+    found = list(checks.check_baseline(aggregate_runs([reported("first-fit", at_130=94.5)])))
 
     assert [(each.state, each.text) for each in found] == [
         ("skipped", "both have to run: --policy prod,first-fit")
@@ -112,10 +116,10 @@ def test_more_arrivals_never_allocate_less() -> None:
 
 
 def test_a_published_mean_is_found_by_its_names() -> None:
-    found = within("multigpu50", "fgd", 130)
+    found = published_mean("multigpu50", "fgd", 130)
 
     assert found is not None
     assert (found.mean_pct, found.tolerance_pct) == (97.18, 0.25)
-    assert within("multigpu50", "fgd", 90) is None
-    assert within("multigpu51", "fgd", 130) is None
-    assert within("multigpu50", "hami-spread", 130) is None
+    assert published_mean("multigpu50", "fgd", 90) is None
+    assert published_mean("multigpu51", "fgd", 130) is None
+    assert published_mean("multigpu50", "hami-spread", 130) is None

@@ -6,12 +6,18 @@ import msgspec
 import numpy as np
 import pytest
 
-from springtide.apps.bench.invariants import UNLIMITED, violation
-from springtide.apps.bench.performing import made, read
+from springtide.apps.bench.invariants import UNLIMITED, first_violation
 from springtide.apps.bench.policies import POLICIES
-from springtide.engine.trace import Chance, Run, Stream, Workload, seeded
+from springtide.apps.bench.worker import build_workload, read_trace
+from springtide.engine.trace import (
+    RandomStream,
+    SplitMix64,
+    TraceRun,
+    TraceWorkload,
+    seeded_workload,
+)
 from springtide.model.trace import TraceNode, TracePod
-from tests.benches import job
+from tests.support.builders.bench_jobs import job
 
 NODES = (
     TraceNode(name="a", cpu_milli=8000, memory_mib=1000, gpus=2, model="T4"),
@@ -19,26 +25,26 @@ NODES = (
 )
 
 
-def replay(*pods: TracePod) -> tuple[Workload, Run]:
-    workload = seeded(NODES, pods, seed=1, tune=0)
+def replay(*pods: TracePod) -> tuple[TraceWorkload, TraceRun]:
+    workload = seeded_workload(NODES, pods, seed=1, tune=0)
     return workload, run_of(workload)
 
 
-def run_of(workload: Workload) -> Run:
-    started = POLICIES["first-fit"](workload, Chance(1, Stream.POLICY))
+def run_of(workload: TraceWorkload) -> TraceRun:
+    started = POLICIES["first-fit"](workload, SplitMix64(1, RandomStream.POLICY))
     for _ in range(len(workload.arrivals)):
         started.place()
     return started.run()
 
 
-def example() -> tuple[Workload, Run]:
+def example() -> tuple[TraceWorkload, TraceRun]:
     each = job()
-    workload = made(each.order, *read(each.nodes, each.pods))
+    workload = build_workload(each.order, *read_trace(each.nodes, each.pods))
     return workload, run_of(workload)
 
 
 def test_a_run_that_is_right_has_no_violation() -> None:
-    assert violation(*example()) is None
+    assert first_violation(*example()) is None
 
 
 @pytest.mark.parametrize(
@@ -54,7 +60,7 @@ def test_a_run_that_is_right_has_no_violation() -> None:
 def test_sums_that_are_wrong_are_noticed(changes: dict[str, Any], told: str) -> None:
     workload, run = example()
 
-    found = violation(workload, msgspec.structs.replace(run, **changes))
+    found = first_violation(workload, msgspec.structs.replace(run, **changes))
 
     assert found is not None
     assert told in found
@@ -66,7 +72,7 @@ def test_a_curve_that_is_wrong_is_noticed_where_it_is(name: str) -> None:
     column = getattr(run, name).copy()
     column[3] += 1
 
-    found = violation(workload, msgspec.structs.replace(run, **{name: column}))
+    found = first_violation(workload, msgspec.structs.replace(run, **{name: column}))
 
     assert found is not None
     assert found.startswith("arrival 3: ")
@@ -78,7 +84,7 @@ def test_a_fragment_that_cannot_be_is_noticed_where_it_is(frag_milli: float) -> 
     column = run.frag_milli.copy()
     column[2] = frag_milli
 
-    found = violation(workload, msgspec.structs.replace(run, frag_milli=column))
+    found = first_violation(workload, msgspec.structs.replace(run, frag_milli=column))
 
     assert found is not None
     assert found.startswith("arrival 2: of ")
@@ -103,7 +109,7 @@ def moved(
     rows = {node.name: row for row, node in enumerate(workload.nodes)}
     nodes = np.full(len(pods), rows.get(to, -1), np.int32)
     told = msgspec.structs.replace(run, nodes=nodes, devices=(devices,) * len(pods))
-    return violation(workload, told, pods_a_gpu=pods_a_gpu)
+    return first_violation(workload, told, pods_a_gpu=pods_a_gpu)
 
 
 def test_a_gpu_that_holds_too_much_is_noticed() -> None:
@@ -170,6 +176,6 @@ def test_a_pod_that_was_refused_and_fits_is_noticed() -> None:
 def test_an_arrival_that_is_lost_is_noticed() -> None:
     workload, run = replay(pod("x"), pod("y"))
 
-    found = violation(workload, msgspec.structs.replace(run, nodes=run.nodes[:1]))
+    found = first_violation(workload, msgspec.structs.replace(run, nodes=run.nodes[:1]))
 
     assert found == "2 pods came, 1 were placed or failed"

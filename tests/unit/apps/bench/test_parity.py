@@ -7,7 +7,7 @@ from springtide.apps.bench import parity
 from springtide.apps.bench.published import PRINTED, PRINTED_AT
 from springtide.apps.bench.report import RunReport
 from springtide.wire.trace import TracePlacement
-from tests.benches import done, reported
+from tests.support.builders.bench_jobs import done, reported
 
 PLACED = [TracePlacement("a", (0, 1)), None, TracePlacement("b")]
 
@@ -15,7 +15,7 @@ PLACED = [TracePlacement("a", (0, 1)), None, TracePlacement("b")]
 def states(cells: tuple[str, ...], recorded: list[TracePlacement | None]) -> list[tuple[str, str]]:
     """What is found for these cells."""
     answer = msgspec.structs.replace(done(reported("gpu-packing")), cells=cells)
-    found = parity.placements([answer], {"default": {"gpu_packing": recorded}})
+    found = parity.check_placements([answer], {"default": {"gpu_packing": recorded}})
     return [(each.state, each.text) for each in found]
 
 
@@ -40,7 +40,7 @@ def test_a_recording_of_another_length_fails() -> None:
 def test_nothing_is_said_where_nothing_is_recorded() -> None:
     answer = done(reported("random"))
 
-    assert list(parity.placements([answer], {"default": {"fgd": PLACED}})) == []
+    assert list(parity.check_placements([answer], {"default": {"fgd": PLACED}})) == []
 
 
 def printed(**changes: float) -> RunReport:
@@ -60,7 +60,7 @@ def printed(**changes: float) -> RunReport:
 
 
 def test_numbers_as_printed_pass() -> None:
-    assert [each.state for each in parity.numbers([printed()])] == ["passed"]
+    assert [each.state for each in parity.check_numbers([printed()])] == ["passed"]
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_numbers_as_printed_pass() -> None:
     ],
 )
 def test_numbers_that_are_not_as_printed_fail(changes: dict[str, float], told: str) -> None:
-    (found,) = parity.numbers([printed(**changes)])
+    (found,) = parity.check_numbers([printed(**changes)])
 
     assert found.state == "failed"
     assert told in found.text

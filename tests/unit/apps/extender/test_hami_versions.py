@@ -1,10 +1,18 @@
 """The extender with the device plugins of older HAMi releases, and with native sidecars."""
 
-from springtide.apps.planner.families import Policies, families
-from springtide.engine.live import Live, LiveSettings
+from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
+from springtide.state.registry import PlacementPolicies, build_families
 from springtide.vendors.nvidia.codec import REGISTER, TO_ALLOCATE
-from tests.memorycluster import MemoryCluster
-from tests.running import NODES, PODS, SCHEDULER, World, pod_object, run, running
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.harness.extender import (
+    NODES,
+    PODS,
+    SCHEDULER,
+    FakeCluster,
+    pod_object,
+    run,
+    running_extender,
+)
 from tests.unit.vendors.nvidia.test_geometries import CONFIG
 
 T4 = "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"
@@ -12,14 +20,17 @@ T4 = "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"
 
 def bind_and_filter(registration, first, second):
     """Bind one pod and restart; return its allocation, the metrics and the next pod's rejections."""
-    world = World()
+    world = FakeCluster()
     world.add_node("n1")
     world.store.merge(NODES, "", "n1", {"metadata": {"annotations": {REGISTER: registration}}})
     first, second = (world.store.create(PODS, "team", each) for each in (first, second))
 
     def started():
-        live = Live(families(CONFIG, Policies()), LiveSettings(scheduler_name=SCHEDULER))
-        return running(MemoryCluster(world.store), live=live)
+        live = DeviceScheduler(
+            build_families(CONFIG, PlacementPolicies()),
+            DeviceSchedulerSettings(scheduler_name=SCHEDULER),
+        )
+        return running_extender(MemoryCluster(world.store), live=live)
 
     async def scenario():
         async with started() as extender:

@@ -8,19 +8,19 @@ from typing import Any
 from msgspec.structs import replace
 from prometheus_client import CollectorRegistry, generate_latest
 
-from springtide.apps.planner.families import Policies, families
-from springtide.apps.profiles.controller import Controller
-from springtide.apps.profiles.figures import Figures
+from springtide.apps.profiles.controller import ProfileController
+from springtide.apps.profiles.metrics import ProfileCollector
 from springtide.base.taints import Taint
-from springtide.edge.cluster import ClusterFault, Conflict, Failing, Target
-from springtide.model.occurrence import Occurrence
-from tests.loopback import Told
-from tests.memorycluster import EVENTS, MemoryCluster
-from tests.objectstore import ObjectStore
-from tests.profiles import POOL, document
-from tests.running import NODES, node_object
-from tests.verifying import NOW_S, a_node, cards
-from tests.virtual import run
+from springtide.edge.cluster import ApiServerError, ClusterError, ConflictError, ObjectRef
+from springtide.model.event import KubeEvent
+from springtide.state.registry import PlacementPolicies, build_families
+from tests.support.builders.profiles import POOL, document
+from tests.support.fakes.memory_cluster import EVENTS, MemoryCluster
+from tests.support.fakes.object_store import ObjectStore
+from tests.support.fakes.virtual_time import run
+from tests.support.harness.extender import NODES, node_object
+from tests.support.harness.loopback import CapturedLog
+from tests.support.harness.profile_verifier import NOW_S, a_node, cards
 
 PROFILES = ("springtide.io", "deviceprofiles")
 
@@ -38,17 +38,17 @@ class Unwilling(MemoryCluster):
 
     def __init__(self) -> None:
         super().__init__(ObjectStore())
-        self.faults: list[ClusterFault] = []
+        self.faults: list[ClusterError] = []
 
-    async def taint(self, node: Target, taint: Taint) -> None:
+    async def taint(self, node: ObjectRef, taint: Taint) -> None:
         self._fail()
         await super().taint(node, taint)
 
-    async def patch_status(self, target: Target, status: Mapping[str, Any]) -> str:
+    async def patch_status(self, target: ObjectRef, status: Mapping[str, Any]) -> str:
         self._fail()
         return await super().patch_status(target, status)
 
-    async def record(self, occurrence: Occurrence) -> None:
+    async def record(self, occurrence: KubeEvent) -> None:
         self._fail()
         await super().record(occurrence)
 
@@ -62,14 +62,14 @@ class Scene:
 
     def __init__(self) -> None:
         self.cluster = Unwilling()
-        self.log = Told()
+        self.log = CapturedLog()
         made = self.cluster.store.create(NODES, "", node_object("n1", cards(1)))
         metadata = {"labels": POOL}
         self.cluster.store.merge(NODES, "", "n1", {"metadata": metadata})
         self.cluster.store.create(PROFILES, "", document())
-        self.controller = Controller(
+        self.controller = ProfileController(
             self.cluster,
-            families(None, Policies()),
+            build_families(None, PlacementPolicies()),
             calendar=Calendar(),
             component="tests",
             request_s=1.0,
@@ -121,7 +121,7 @@ def test_who_may_not_act_says_nothing() -> None:
 
 def test_faults_are_told_and_tried_again() -> None:
     scene = Scene()
-    scene.cluster.faults = [Failing("The server is busy.")] * 3
+    scene.cluster.faults = [ApiServerError("The server is busy.")] * 3
 
     run(scene.after(20))
 
@@ -133,7 +133,7 @@ def test_faults_are_told_and_tried_again() -> None:
 
 def test_a_conflict_is_no_fault() -> None:
     scene = Scene()
-    scene.cluster.faults = [Conflict("It has changed.")] * 3
+    scene.cluster.faults = [ConflictError("It has changed.")] * 3
 
     run(scene.after(20))
 
@@ -172,7 +172,7 @@ def test_a_profile_that_cannot_be_read_says_so_and_the_others_go_on() -> None:
 def test_how_nodes_stand_is_measured() -> None:
     scene = Scene()
     registry = CollectorRegistry()
-    registry.register(Figures(scene.controller))
+    registry.register(ProfileCollector(scene.controller))
 
     run(scene.after(3))
 

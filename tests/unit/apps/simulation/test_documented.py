@@ -4,12 +4,18 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry
 
-from springtide.apps.sessions.replies import KINDS as FAULTS
-from springtide.apps.simulation.figures import CLASSES, PREFIX, UNFIT, Figures, Standing
-from springtide.apps.simulation.refusing import KINDS
-from springtide.engine.simulation.bounds import Bounds
-from springtide.engine.simulation.sessions import Sessions
-from springtide.wire.crd.simulation import SimulationEntry, SimulationLimits
+from springtide.apps.simulation.metrics import (
+    CLASSES,
+    PREFIX,
+    UNFIT,
+    SimulationMetrics,
+    SimulationStatusCollector,
+)
+from springtide.apps.simulation.middleware import PROBLEM_TYPES
+from springtide.apps.simulation.sessions.responses import KINDS as FAULTS
+from springtide.engine.simulation.bounds import SimulationBounds
+from springtide.engine.simulation.session_store import SessionStore
+from springtide.wire.config.simulation import SimulationEntry, SimulationLimits
 
 DOCS = Path(__file__).resolve().parents[4] / "docs"
 PAGE = " ".join((DOCS / "simulation.md").read_text(encoding="utf-8").split())
@@ -18,14 +24,18 @@ PAGE = " ".join((DOCS / "simulation.md").read_text(encoding="utf-8").split())
 def test_every_problem_is_explained() -> None:
     reasons = (DOCS / "reasons.md").read_text(encoding="utf-8")
 
-    for kind in (*KINDS.values(), *FAULTS.values()):
+    for kind in (*PROBLEM_TYPES.values(), *FAULTS.values()):
         assert f"`{kind.name}`" in reasons, kind.name
 
 
 def test_every_metric_and_class_of_reasons_is_explained() -> None:
     registry = CollectorRegistry()
-    Figures(registry)
-    registry.register(Standing(Sessions(Bounds()), waiting=dict, profiles=lambda: 0))
+    SimulationMetrics(registry)
+    registry.register(
+        SimulationStatusCollector(
+            SessionStore(SimulationBounds()), waiting=dict, profiles=lambda: 0
+        )
+    )
 
     for metric in registry.collect():
         name = metric.name + ("_total" if metric.type == "counter" else "")

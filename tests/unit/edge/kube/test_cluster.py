@@ -8,46 +8,46 @@ import pytest
 
 from springtide.edge.cluster import (
     PODS,
-    AlreadyThere,
-    BudgetSpent,
-    ClusterFault,
-    Conflict,
-    Denied,
-    Failing,
-    Gone,
-    Invalid,
-    Kind,
-    Malformed,
-    Metadata,
-    NotFound,
-    Throttled,
-    TimedOut,
-    Unknown,
-    Unreachable,
-    node,
-    pod,
+    AlreadyExistsError,
+    ApiServerError,
+    ClusterError,
+    ClusterTimeoutError,
+    ClusterUnreachableError,
+    ConflictError,
+    EvictionBlockedError,
+    ForbiddenError,
+    GoneError,
+    InvalidObjectError,
+    MalformedApiResponseError,
+    MetadataPatch,
+    NotFoundError,
+    ThrottledError,
+    TypedResource,
+    UnauthorizedError,
+    node_ref,
+    pod_ref,
     raw,
 )
-from springtide.edge.kube import KubeCluster, Waiting
+from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.model.lease import Lease
-from springtide.wire.k8s.parts import Parts
-from springtide.wire.k8s.single import decode_pod
-from tests.kubeapi import Asked, Direct, KubeApi, Reply, status
-from tests.objectstore import ObjectStore, Refused
-from tests.virtual import LoopClock, run
-from tests.world import FirstRng
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.decoders import decode_pod
+from tests.support.fakes.clock import FirstRng
+from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
+from tests.support.fakes.object_store import ApiStatusError, ObjectStore
+from tests.support.fakes.virtual_time import LoopClock, run
 
-POD = pod("t", "p", uid="u", version="7")
+POD = pod_ref("t", "p", uid="u", version="7")
 
 
 class Sending:
     """A cluster, and what it was sent."""
 
-    def __init__(self, *replies: Reply) -> None:
+    def __init__(self, *replies: ApiReply) -> None:
         self.api = KubeApi(ObjectStore())
         self.api.scripted = [("/", reply) for reply in replies]
-        waiting = Waiting(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
-        self.cluster = KubeCluster(Direct(self.api), waiting=waiting)
+        waiting = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
+        self.cluster = KubeCluster(DirectTransport(self.api), waiting=waiting)
 
     def ask(self, act: Callable[[KubeCluster], Awaitable[Any]]) -> Any:
         """Have something done, and return what came of it."""
@@ -58,19 +58,19 @@ class Sending:
         return run(whole())
 
     @property
-    def sent(self) -> Asked:
+    def sent(self) -> ReceivedRequest:
         """Return the one request."""
         (asked,) = self.api.asked
         return asked
 
 
-def refusal(code: int, reason: str = "", *, cause: str = "", retry_after: str = "") -> Reply:
-    return status(Refused(code, reason, "so it is.", cause=cause), retry_after=retry_after)
+def refusal(code: int, reason: str = "", *, cause: str = "", retry_after: str = "") -> ApiReply:
+    return status(ApiStatusError(code, reason, "so it is.", cause=cause), retry_after=retry_after)
 
 
 def test_a_patch_names_what_it_may_be_applied_to() -> None:
-    sending = Sending(Reply(body=b'{"metadata":{"name":"p","resourceVersion":"8"}}'))
-    change = Metadata(annotations={"a": "1", "b": None}, labels={"l": "2"})
+    sending = Sending(ApiReply(body=b'{"metadata":{"name":"p","resourceVersion":"8"}}'))
+    change = MetadataPatch(annotations={"a": "1", "b": None}, labels={"l": "2"})
 
     version = sending.ask(lambda cluster: cluster.patch(POD, change))
 
@@ -87,16 +87,16 @@ def test_a_patch_names_what_it_may_be_applied_to() -> None:
 
 
 def test_what_is_not_said_is_not_patched() -> None:
-    sending = Sending(Reply(body=b"{}"))
+    sending = Sending(ApiReply(body=b"{}"))
 
-    sending.ask(lambda cluster: cluster.patch(node("n"), Metadata(annotations={"a": "1"})))
+    sending.ask(lambda cluster: cluster.patch(node_ref("n"), MetadataPatch(annotations={"a": "1"})))
 
     assert sending.sent.path == "/api/v1/nodes/n"
     assert sending.sent.body == {"metadata": {"annotations": {"a": "1"}}}
 
 
 def test_a_binding_and_an_eviction_are_for_one_pod() -> None:
-    binding, eviction = Sending(Reply(status=201)), Sending(Reply(status=201))
+    binding, eviction = Sending(ApiReply(status=201)), Sending(ApiReply(status=201))
 
     binding.ask(lambda cluster: cluster.bind(POD, "n"))
     eviction.ask(lambda cluster: cluster.evict(POD))
@@ -115,7 +115,7 @@ def test_a_binding_and_an_eviction_are_for_one_pod() -> None:
 
 
 def test_a_deletion_may_say_how_much_time_there_is() -> None:
-    gentle, hard = Sending(Reply()), Sending(Reply())
+    gentle, hard = Sending(ApiReply()), Sending(ApiReply())
 
     gentle.ask(lambda cluster: cluster.delete(POD))
     hard.ask(lambda cluster: cluster.delete(POD, grace_s=0))
@@ -128,33 +128,33 @@ def test_a_deletion_may_say_how_much_time_there_is() -> None:
 @pytest.mark.parametrize(
     ("reply", "fault", "words"),
     [
-        (refusal(400, "BadRequest"), Invalid, "Pod t/p: so it is. Look at its admission"),
-        (refusal(401, "Unauthorized"), Unknown, "who is asking: so it is. Log in again"),
-        (refusal(403, "Forbidden"), Denied, "refuses Pod t/p: so it is"),
-        (refusal(404, "NotFound"), NotFound, "no Pod t/p: so it is. Let go of it"),
-        (refusal(409, "Conflict"), Conflict, "Pod t/p is not as it was: so it is. Read it again"),
-        (refusal(409, "AlreadyExists"), AlreadyThere, "Pod t/p exists already: so it is"),
-        (refusal(410, "Gone"), Gone, "Pod t/p is no longer there"),
-        (refusal(418), Malformed, "Code 418 is no answer to Pod t/p: so it is"),
-        (refusal(422, "Invalid"), Invalid, "Pod t/p: so it is"),
-        (refusal(429, "TooManyRequests"), Throttled, "come back later: so it is"),
-        (refusal(429, "TooManyRequests", cause="DisruptionBudget"), BudgetSpent, "Pod t/p may not be evicted"),
-        (refusal(500, "InternalError"), Failing, "Pod t/p with code 500: so it is"),
-        (refusal(503), Failing, "with code 503"),
-        (Reply(cuts=True), Unreachable, "cut"),
-        (Reply(hangs=True), TimedOut, "Nothing came"),
-        (Reply(status=502, body=b"<html>"), Failing, "with code 502. Look at its health"),
+        (refusal(400, "BadRequest"), InvalidObjectError, "Pod t/p: so it is. Look at its admission"),
+        (refusal(401, "Unauthorized"), UnauthorizedError, "who is asking: so it is. Log in again"),
+        (refusal(403, "Forbidden"), ForbiddenError, "refuses Pod t/p: so it is"),
+        (refusal(404, "NotFound"), NotFoundError, "no Pod t/p: so it is. Let go of it"),
+        (refusal(409, "Conflict"), ConflictError, "Pod t/p is not as it was: so it is. Read it again"),
+        (refusal(409, "AlreadyExists"), AlreadyExistsError, "Pod t/p exists already: so it is"),
+        (refusal(410, "Gone"), GoneError, "Pod t/p is no longer there"),
+        (refusal(418), MalformedApiResponseError, "Code 418 is no answer to Pod t/p: so it is"),
+        (refusal(422, "Invalid"), InvalidObjectError, "Pod t/p: so it is"),
+        (refusal(429, "TooManyRequests"), ThrottledError, "come back later: so it is"),
+        (refusal(429, "TooManyRequests", cause="DisruptionBudget"), EvictionBlockedError, "Pod t/p may not be evicted"),
+        (refusal(500, "InternalError"), ApiServerError, "Pod t/p with code 500: so it is"),
+        (refusal(503), ApiServerError, "with code 503"),
+        (ApiReply(cuts=True), ClusterUnreachableError, "cut"),
+        (ApiReply(hangs=True), ClusterTimeoutError, "Nothing came"),
+        (ApiReply(status=502, body=b"<html>"), ApiServerError, "with code 502. Look at its health"),
     ],
 )  # fmt: skip
 def test_each_refusal_is_a_fault_that_names_object_and_remedy(
-    reply: Reply, fault: type[ClusterFault], words: str
+    reply: ApiReply, fault: type[ClusterError], words: str
 ) -> None:
     sending = Sending(reply)
 
     with pytest.raises(fault, match=words.replace(".", r"\.")) as caught:
         sending.ask(lambda cluster: cluster.evict(POD))
 
-    assert type(caught.value) is fault or fault is Unreachable
+    assert type(caught.value) is fault or fault is ClusterUnreachableError
     assert len(sending.api.asked) == 1
 
 
@@ -162,7 +162,7 @@ def test_each_refusal_is_a_fault_that_names_object_and_remedy(
 def test_when_to_come_back_is_told(header: str, seconds: float | None) -> None:
     sending = Sending(refusal(429, retry_after=header))
 
-    with pytest.raises(Throttled) as caught:
+    with pytest.raises(ThrottledError) as caught:
         sending.ask(lambda cluster: cluster.bind(POD, "n"))
 
     assert caught.value.retry_after_s == seconds
@@ -170,9 +170,9 @@ def test_when_to_come_back_is_told(header: str, seconds: float | None) -> None:
 
 def test_when_to_come_back_may_be_told_in_the_body() -> None:
     body = b'{"message":"wait","details":{"retryAfterSeconds":3}}'
-    sending = Sending(Reply(status=429, body=body))
+    sending = Sending(ApiReply(status=429, body=body))
 
-    with pytest.raises(Throttled) as caught:
+    with pytest.raises(ThrottledError) as caught:
         sending.ask(lambda cluster: cluster.bind(POD, "n"))
 
     assert caught.value.retry_after_s == 3.0
@@ -180,23 +180,25 @@ def test_when_to_come_back_may_be_told_in_the_body() -> None:
 
 @pytest.mark.parametrize("body", [b"", b"<html>", b"[]", b'{"metadata":7}'])
 def test_an_answer_that_is_no_object_is_malformed(body: bytes) -> None:
-    sending = Sending(Reply(body=body))
+    sending = Sending(ApiReply(body=body))
 
-    with pytest.raises(Malformed, match="What came for Pod t/p is no object"):
-        sending.ask(lambda cluster: cluster.patch(POD, Metadata(labels={"a": "b"})))
+    with pytest.raises(MalformedApiResponseError, match="What came for Pod t/p is no object"):
+        sending.ask(lambda cluster: cluster.patch(POD, MetadataPatch(labels={"a": "b"})))
 
 
 def test_one_object_is_decoded_or_left_as_it_is() -> None:
     text = b'{"metadata":{"name":"p","namespace":"t","uid":"u"}}'
-    sending = Sending(Reply(body=text), Reply(body=text))
-    parts = Parts()
+    sending = Sending(ApiReply(body=text), ApiReply(body=text))
+    parts = DecodeCache()
 
     decoded = sending.ask(
         lambda cluster: cluster.read(
-            Kind(PODS, lambda data: decode_pod(data, parts)), "p", namespace="t"
+            TypedResource(PODS, lambda data: decode_pod(data, parts)), "p", namespace="t"
         )
     )
-    as_it_is = sending.ask(lambda cluster: cluster.read(Kind(PODS, raw), "p", namespace="t"))
+    as_it_is = sending.ask(
+        lambda cluster: cluster.read(TypedResource(PODS, raw), "p", namespace="t")
+    )
 
     assert decoded.key == "t/p"
     assert as_it_is == text

@@ -9,41 +9,41 @@ import msgspec
 import pytest
 
 from springtide.edge.cluster import (
-    EVERYWHERE,
+    ALL_OBJECTS,
     PODS,
     Added,
-    Change,
+    ApiServerError,
+    ClusterUnreachableError,
     Deleted,
-    Denied,
-    Failing,
-    Gone,
+    ForbiddenError,
+    GoneError,
+    InformerEvent,
     Interrupted,
-    Kind,
-    Malformed,
-    NotServed,
+    MalformedApiResponseError,
+    NotServedError,
     Resumed,
-    Scope,
-    Silent,
     Skipped,
     Synced,
-    Throttled,
-    Unreachable,
+    ThrottledError,
+    TypedResource,
     Updated,
+    WatchScope,
+    WatchStalledError,
 )
 from springtide.edge.cluster.kinds import LEASES
-from springtide.edge.kube import KubeCluster, Waiting
+from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.kube.informer import (
     RETRY_AFTER_S_MAX,
     SILENCE_S_MAX,
     WATCH_FAILURES_MAX,
     WATCH_S_MIN,
 )
-from springtide.edge.kube.listing import RESTARTS_MAX
-from springtide.wire.k8s.resources import Resource
-from tests.kubeapi import Asked, Direct, KubeApi, Reply, status
-from tests.objectstore import ObjectStore, Refused
-from tests.virtual import LoopClock, run
-from tests.world import FirstRng
+from springtide.edge.kube.pagination import RESTARTS_MAX
+from springtide.wire.k8s.api_resources import ApiResource
+from tests.support.fakes.clock import FirstRng
+from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
+from tests.support.fakes.object_store import ApiStatusError, ObjectStore
+from tests.support.fakes.virtual_time import LoopClock, run
 
 PATH = "/api/v1/pods"
 PLACE = ("", "pods")
@@ -61,7 +61,7 @@ def name_of(data: msgspec.Raw) -> str:
     return msgspec.json.decode(data, type=_Named).metadata.name
 
 
-NAMES = Kind(PODS, name_of)
+NAMES = TypedResource(PODS, name_of)
 
 
 class Followed:
@@ -70,30 +70,30 @@ class Followed:
     def __init__(self, *, bookmark_s: float = 60.0) -> None:
         self.store = ObjectStore()
         self.api = KubeApi(self.store, page_objects=2, bookmark_s=bookmark_s)
-        self.inbox: asyncio.Queue[tuple[float, Change[str]]] = asyncio.Queue(100)
+        self.inbox: asyncio.Queue[tuple[float, InformerEvent[str]]] = asyncio.Queue(100)
 
     def put(self, *names: str) -> None:
         """Create pods."""
         for name in names:
             self.store.create(PLACE, "t", {"metadata": {"name": name}})
 
-    def fail(self, *replies: Reply) -> None:
+    def fail(self, *replies: ApiReply) -> None:
         """Have the next requests fail."""
         self.api.scripted += [(PATH, reply) for reply in replies]
 
-    async def deliver(self, change: Change[str]) -> None:
+    async def deliver(self, change: InformerEvent[str]) -> None:
         """Take a change."""
         await self.inbox.put((asyncio.get_running_loop().time(), change))
 
-    async def next(self) -> Change[str]:
+    async def next(self) -> InformerEvent[str]:
         """Return the next change."""
         return (await self.inbox.get())[1]
 
-    async def timed(self) -> tuple[float, Change[str]]:
+    async def timed(self) -> tuple[float, InformerEvent[str]]:
         """Return the next change and when it was told."""
         return await self.inbox.get()
 
-    async def until(self, kind: type[Any]) -> list[Change[str]]:
+    async def until(self, kind: type[Any]) -> list[InformerEvent[str]]:
         """Return the changes up to one of this kind."""
         told = [await self.next()]
         while not isinstance(told[-1], kind):
@@ -101,12 +101,12 @@ class Followed:
         return told
 
     @property
-    def watches(self) -> list[Asked]:
+    def watches(self) -> list[ReceivedRequest]:
         """Return the watches that were asked for."""
         return [each for each in self.api.asked if "watch" in each.query]
 
     @property
-    def lists(self) -> list[Asked]:
+    def lists(self) -> list[ReceivedRequest]:
         """Return the pages that were asked for."""
         return [each for each in self.api.asked if "watch" not in each.query]
 
@@ -115,14 +115,14 @@ def played(
     followed: Followed,
     play: Callable[[], Coroutine[Any, Any, None]],
     *,
-    kind: Kind[str] = NAMES,
-    scope: Scope = EVERYWHERE,
+    kind: TypedResource[str] = NAMES,
+    scope: WatchScope = ALL_OBJECTS,
 ) -> None:
     """Follow pods while something happens."""
 
     async def whole() -> None:
-        waiting = Waiting(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
-        cluster = KubeCluster(Direct(followed.api), waiting=waiting)
+        waiting = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
+        cluster = KubeCluster(DirectTransport(followed.api), waiting=waiting)
         task = asyncio.create_task(cluster.follow(kind, followed.deliver, scope=scope))
         playing = asyncio.ensure_future(play())
         await asyncio.wait([task, playing], return_when=asyncio.FIRST_COMPLETED)
@@ -165,7 +165,7 @@ def test_selectors_and_a_namespace_are_asked_for() -> None:
             assert asked.query["labelSelector"] == "a=b"
             assert asked.query["fieldSelector"] == "spec.nodeName="
 
-    played(pods, play, scope=Scope(namespace="t", labels="a=b", fields="spec.nodeName="))
+    played(pods, play, scope=WatchScope(namespace="t", labels="a=b", fields="spec.nodeName="))
 
 
 def test_a_list_that_expires_in_the_middle_begins_again_and_tells_nothing_twice() -> None:
@@ -188,7 +188,7 @@ def test_a_list_that_expires_in_the_middle_begins_again_and_tells_nothing_twice(
 def test_a_list_that_keeps_expiring_is_asked_for_in_one_piece() -> None:
     pods = Followed()
     pods.put("a", "b", "c")
-    pods.fail(*[status(Refused(410, "Expired", "too old"))] * (1 + RESTARTS_MAX))
+    pods.fail(*[status(ApiStatusError(410, "Expired", "too old"))] * (1 + RESTARTS_MAX))
 
     async def play() -> None:
         told = await pods.until(Synced)
@@ -208,7 +208,7 @@ def test_what_was_deleted_or_made_anew_while_nobody_heard_is_told_as_the_differe
             each.key: each.uid for each in await pods.until(Synced) if isinstance(each, Added)
         }
         await pods.api.until_watched()
-        pods.fail(status(Refused(410, "Expired", "too old")))
+        pods.fail(status(ApiStatusError(410, "Expired", "too old")))
         pods.api.order("cut")
         await pods.until(Interrupted)
         for name in ("a", "b"):
@@ -248,7 +248,7 @@ def test_a_version_that_is_forgotten_is_listed_again(*, in_watch: bool) -> None:
         told = await pods.until(Synced)
 
         faults = [each.fault for each in told if isinstance(each, Interrupted)]
-        assert isinstance(faults[-1], Gone)
+        assert isinstance(faults[-1], GoneError)
         assert [each.record for each in told if isinstance(each, Added)] == ["b"]
 
     played(pods, play)
@@ -268,7 +268,7 @@ def test_a_cut_watch_goes_on_where_it_was_without_a_list() -> None:
         resumed, added = await pods.next(), await pods.next()
 
         assert isinstance(interrupted, Interrupted)
-        assert isinstance(interrupted.fault, Unreachable)
+        assert isinstance(interrupted.fault, ClusterUnreachableError)
         assert isinstance(resumed, Resumed)
         assert isinstance(added, Added)
         assert [each.query["resourceVersion"] for each in pods.watches] == ["100", "101"]
@@ -320,7 +320,7 @@ def test_a_silent_connection_is_taken_for_dead() -> None:
         told = await pods.until(Added)
 
         assert isinstance(interrupted, Interrupted)
-        assert isinstance(interrupted.fault, Silent)
+        assert isinstance(interrupted.fault, WatchStalledError)
         assert when_s == begun_s + SILENCE_S_MAX
         assert isinstance(told[-1], Added)
 
@@ -361,7 +361,7 @@ def test_a_quiet_watch_without_bookmarks_is_no_failure() -> None:
 
 def test_waiting_grows_and_starts_anew_after_a_success() -> None:
     pods = Followed()
-    pods.fail(*[status(Refused(403, "Forbidden", "not yours"))] * 9)
+    pods.fail(*[status(ApiStatusError(403, "Forbidden", "not yours"))] * 9)
 
     async def play() -> None:
         told = [await pods.timed() for _ in range(9)]
@@ -378,7 +378,9 @@ def test_waiting_grows_and_starts_anew_after_a_success() -> None:
         assert isinstance(after_success, Interrupted)
         assert after_success.failures == 1
         assert all(
-            isinstance(each.fault, Denied) for _, each in told if isinstance(each, Interrupted)
+            isinstance(each.fault, ForbiddenError)
+            for _, each in told
+            if isinstance(each, Interrupted)
         )
 
     played(pods, play)
@@ -386,7 +388,7 @@ def test_waiting_grows_and_starts_anew_after_a_success() -> None:
 
 def test_a_server_that_is_busy_is_left_alone_as_long_as_it_wants() -> None:
     pods = Followed()
-    busy = Refused(429, "TooManyRequests", "busy")
+    busy = ApiStatusError(429, "TooManyRequests", "busy")
     pods.fail(status(busy, retry_after="60"), status(busy, retry_after="86400"))
 
     async def play() -> None:
@@ -395,7 +397,7 @@ def test_a_server_that_is_busy_is_left_alone_as_long_as_it_wants() -> None:
         third_s, third = await pods.timed()
 
         assert isinstance(first, Interrupted)
-        assert isinstance(first.fault, Throttled)
+        assert isinstance(first.fault, ThrottledError)
         assert second_s - first_s == 60.0
         assert third_s - second_s == RETRY_AFTER_S_MAX
         assert isinstance(third, Resumed)
@@ -409,7 +411,7 @@ def test_a_watch_that_keeps_failing_is_listed_again() -> None:
     async def play() -> None:
         await pods.until(Synced)
         await pods.api.until_watched()
-        fault = status(Refused(504, "Timeout", "Too large resource version"))
+        fault = status(ApiStatusError(504, "Timeout", "Too large resource version"))
         pods.fail(*[fault] * WATCH_FAILURES_MAX)
         pods.api.order("cut")
         told = await pods.until(Synced)
@@ -428,7 +430,7 @@ def test_a_server_that_is_away_is_not_listed_again() -> None:
     async def play() -> None:
         await pods.until(Synced)
         await pods.api.until_watched()
-        pods.fail(*[Reply(cuts=True)] * 20)
+        pods.fail(*[ApiReply(cuts=True)] * 20)
         pods.api.order("cut")
         await pods.until(Resumed)
 
@@ -476,29 +478,29 @@ def test_nothing_is_read_while_a_delivery_waits() -> None:
 
 def test_the_next_version_is_tried_where_one_is_not_served() -> None:
     pods = Followed()
-    resource = Resource(kind="Pod", plural="pods", versions=("v2", "v1"))
-    pods.api.scripted.append(("/api/v2", status(Refused(404, "NotFound", ""))))
+    resource = ApiResource(kind="Pod", plural="pods", versions=("v2", "v1"))
+    pods.api.scripted.append(("/api/v2", status(ApiStatusError(404, "NotFound", ""))))
 
     async def play() -> None:
         told = await pods.until(Synced)
 
         assert isinstance(told[0], Interrupted)
-        assert isinstance(told[0].fault, NotServed)
+        assert isinstance(told[0].fault, NotServedError)
         assert [each.path for each in pods.lists] == ["/api/v2/pods", PATH]
 
-    played(pods, play, kind=Kind(resource, name_of))
+    played(pods, play, kind=TypedResource(resource, name_of))
 
 
 @pytest.mark.parametrize(
     ("line", "fault"),
     [
-        (b"<html>\n", Malformed),
+        (b"<html>\n", MalformedApiResponseError),
         (
             b'{"type":"RENAMED","object":{"metadata":{"name":"a","resourceVersion":"200"}}}\n',
-            Malformed,
+            MalformedApiResponseError,
         ),
-        (b'{"type":"ERROR","object":{"code":500,"message":"no leader"}}\n', Failing),
-        (b'{"type":"ERROR","object":{"reason":"Expired"}}\n', Gone),
+        (b'{"type":"ERROR","object":{"code":500,"message":"no leader"}}\n', ApiServerError),
+        (b'{"type":"ERROR","object":{"reason":"Expired"}}\n', GoneError),
     ],
 )
 def test_a_line_that_is_no_event_ends_the_watch(line: bytes, fault: type[Exception]) -> None:
@@ -521,7 +523,7 @@ def test_a_line_that_is_no_event_ends_the_watch(line: bytes, fault: type[Excepti
 def test_objects_that_are_none_are_skipped_in_lists_and_watches() -> None:
     pods = Followed()
     page = b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":[7,{"metadata":{"name":"a"}}]}'
-    pods.fail(Reply(body=page))
+    pods.fail(ApiReply(body=page))
 
     async def play() -> None:
         listed = await pods.until(Synced)
@@ -538,7 +540,9 @@ def test_objects_that_are_none_are_skipped_in_lists_and_watches() -> None:
 
 def test_an_empty_list_may_be_null() -> None:
     pods = Followed()
-    pods.fail(Reply(body=b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":null}'))
+    pods.fail(
+        ApiReply(body=b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":null}')
+    )
 
     async def play() -> None:
         assert await pods.until(Synced) == [Synced("100")]
@@ -550,14 +554,14 @@ def test_an_empty_list_may_be_null() -> None:
 def test_a_list_of_something_else_is_malformed(items: bytes) -> None:
     pods = Followed()
     body = b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":' + items + b"}"
-    pods.fail(Reply(body=body))
+    pods.fail(ApiReply(body=body))
 
     async def play() -> None:
         told = await pods.until(Synced)
 
         assert [type(each) for each in told] == [Interrupted, Resumed, Synced]
         assert isinstance(told[0], Interrupted)
-        assert isinstance(told[0].fault, Malformed)
+        assert isinstance(told[0].fault, MalformedApiResponseError)
 
     played(pods, play)
 
@@ -582,11 +586,11 @@ def test_a_watch_that_is_cut_inside_an_object_goes_on_before_it() -> None:
 
 def test_what_no_version_is_served_of_is_asked_for_again() -> None:
     leases = Followed()
-    leases.api.scripted.append(("/apis/coordination", status(Refused(404, "NotFound", ""))))
+    leases.api.scripted.append(("/apis/coordination", status(ApiStatusError(404, "NotFound", ""))))
 
     async def play() -> None:
         told = await leases.until(Synced)
 
         assert [type(each) for each in told] == [Interrupted, Resumed, Synced]
 
-    played(leases, play, kind=Kind(LEASES, name_of))
+    played(leases, play, kind=TypedResource(LEASES, name_of))

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from springtide.edge.cluster.errors import Unusable
-from springtide.edge.kube.kubeconfig import chosen
+from springtide.edge.cluster.errors import KubeconfigError
+from springtide.edge.kube.kubeconfig import load_kubeconfig
 
 
 def write(path: Path, *, contexts: Mapping[str, str], current: str = "", **user: Any) -> str:
@@ -33,7 +33,7 @@ def test_the_named_file_wins_over_the_environment(tmp_path: Path) -> None:
     named = write(tmp_path / "named", contexts={"a": "https://a"}, current="a")
     other = write(tmp_path / "other", contexts={"b": "https://b"}, current="b")
 
-    found = chosen(named, "", environ={"KUBECONFIG": other})
+    found = load_kubeconfig(named, "", environ={"KUBECONFIG": other})
 
     assert found is not None
     assert (found.context, found.server) == ("a", "https://a")
@@ -45,8 +45,8 @@ def test_of_several_files_the_first_that_says_something_counts(tmp_path: Path) -
     third = write(tmp_path / "3", contexts={"c": "https://c"}, current="c")
     environ = {"KUBECONFIG": os.pathsep.join([first, str(tmp_path / "missing"), second, third])}
 
-    current = chosen("", "", environ=environ)
-    named = chosen("", "a", environ=environ)
+    current = load_kubeconfig("", "", environ=environ)
+    named = load_kubeconfig("", "a", environ=environ)
 
     assert current is not None
     assert current.context == "b"
@@ -58,14 +58,14 @@ def test_of_several_files_the_first_that_says_something_counts(tmp_path: Path) -
 def test_the_file_of_the_home_folder_counts_without_any_other(tmp_path: Path) -> None:
     write(tmp_path / ".kube" / "config", contexts={"a": "https://a"}, current="a")
 
-    found = chosen("", "", environ={"HOME": str(tmp_path)})
+    found = load_kubeconfig("", "", environ={"HOME": str(tmp_path)})
 
     assert found is not None
     assert found.context == "a"
 
 
 def test_no_file_at_all_is_no_kubeconfig(tmp_path: Path) -> None:
-    assert chosen("", "", environ={"HOME": str(tmp_path)}) is None
+    assert load_kubeconfig("", "", environ={"HOME": str(tmp_path)}) is None
 
 
 def test_paths_start_at_the_folder_of_their_file(tmp_path: Path) -> None:
@@ -78,7 +78,7 @@ def test_paths_start_at_the_folder_of_their_file(tmp_path: Path) -> None:
         exec=command,
     )
 
-    found = chosen(path, "", environ={})
+    found = load_kubeconfig(path, "", environ={})
 
     assert found is not None
     user = found.document["users"][0]["user"]
@@ -90,7 +90,7 @@ def test_a_command_without_a_folder_is_looked_for_where_commands_are(tmp_path: P
     command = {"apiVersion": "v1", "command": "login"}
     path = write(tmp_path / "config", contexts={"a": "https://a"}, current="a", exec=command)
 
-    found = chosen(path, "", environ={})
+    found = load_kubeconfig(path, "", environ={})
 
     assert found is not None
     assert found.document["users"][0]["user"]["exec"]["command"] == "login"
@@ -114,15 +114,15 @@ def test_nonsense_is_told_with_what_to_do(
     path = tmp_path / "config"
     path.write_text(text, encoding="utf-8")
 
-    with pytest.raises(Unusable) as caught:
-        chosen(str(path), context, environ={})
+    with pytest.raises(KubeconfigError) as caught:
+        load_kubeconfig(str(path), context, environ={})
 
     assert sentence in str(caught.value)
 
 
 def test_a_missing_file_that_was_named_is_a_fault(tmp_path: Path) -> None:
-    with pytest.raises(Unusable, match="cannot be read: No such file"):
-        chosen(str(tmp_path / "missing"), "", environ={})
+    with pytest.raises(KubeconfigError, match="cannot be read: No such file"):
+        load_kubeconfig(str(tmp_path / "missing"), "", environ={})
 
 
 def test_acting_as_somebody_else_is_refused_rather_than_ignored(tmp_path: Path) -> None:
@@ -130,5 +130,5 @@ def test_acting_as_somebody_else_is_refused_rather_than_ignored(tmp_path: Path) 
         tmp_path / "config", contexts={"a": "https://a"}, current="a", **{"as": "somebody"}
     )
 
-    with pytest.raises(Unusable, match="acts as somebody else"):
-        chosen(path, "", environ={})
+    with pytest.raises(KubeconfigError, match="acts as somebody else"):
+        load_kubeconfig(path, "", environ={})

@@ -6,36 +6,36 @@ from typing import Any, Literal
 import pytest
 
 from springtide.edge.serving import (
-    Application,
-    Asked,
-    Budget,
-    Gone,
-    Guard,
-    Limits,
-    Reply,
+    BodyBudget,
+    BodyLimits,
+    ClientDisconnectedError,
+    HttpApplication,
+    HttpRequest,
+    HttpResponse,
+    RequestGuard,
     Route,
-    Routes,
-    everybody,
-    peers_alone,
-    send_reply,
+    RouteTable,
+    allow_all,
+    require_client_cert,
+    send_response,
 )
 from springtide.edge.serving.protocol import PEER
-from springtide.edge.serving.replies import PIECE_BYTES
+from springtide.edge.serving.responses import CHUNK_BYTES
 from springtide.wire.openapi import Content, Endpoint
-from tests.virtual import run as run_virtually
+from tests.support.fakes.virtual_time import run as run_virtually
 
 Method = Literal["GET", "POST", "DELETE"]
 
 
-async def told(asked: Asked) -> Reply:
+async def told(asked: HttpRequest) -> HttpResponse:
     """Say what was asked."""
     text = (
         f"{asked.path} {dict(asked.values)} {asked.query} {asked.header('x')} {bytes(asked.body)!r}"
     )
-    return Reply(body=text.encode())
+    return HttpResponse(body=text.encode())
 
 
-async def broken(_asked: Asked) -> Reply:
+async def broken(_asked: HttpRequest) -> HttpResponse:
     """Do not answer."""
     raise ValueError("a bug")
 
@@ -52,11 +52,11 @@ def route(method: Method, path: str, *, is_public: bool = False, answer: Any = t
             is_public=is_public,
         ),
         answer=answer,
-        limits=Limits(size_max=4, time_s_max=1.0) if method == "POST" else None,
+        limits=BodyLimits(size_max=4, time_s_max=1.0) if method == "POST" else None,
     )
 
 
-ROUTES = Routes(
+ROUTES = RouteTable(
     [
         route("GET", "/boats", is_public=True),
         route("POST", "/boats"),
@@ -86,11 +86,11 @@ class Call:
         self.status = 0
         self.answer = b""
 
-    def made(self, *, guard: Guard = everybody) -> "Call":
+    def made(self, *, guard: RequestGuard = allow_all) -> "Call":
         """Make it."""
-        application = Application(
+        application = HttpApplication(
             ROUTES,
-            budget=Budget(100),
+            budget=BodyBudget(100),
             tell_bug=lambda path, bug: self.bugs.append((path, bug)),
             guard=guard,
         )
@@ -134,7 +134,7 @@ def test_a_path_that_is_not_there_is_not_found(path: str) -> None:
 
 def test_the_same_endpoint_twice_is_a_bug() -> None:
     with pytest.raises(AssertionError, match="twice"):
-        Routes([route("GET", "/boats"), route("GET", "/boats")])
+        RouteTable([route("GET", "/boats"), route("GET", "/boats")])
 
 
 def test_what_answers_gets_the_whole_question() -> None:
@@ -158,9 +158,9 @@ def test_strangers_see_only_what_is_public() -> None:
     known = Call("GET", "/boats/ida")
     known.scope["state"][PEER] = {"subject": "scheduler"}
 
-    assert public.made(guard=peers_alone).status == 200
-    assert other.made(guard=peers_alone).status == 403
-    assert known.made(guard=peers_alone).status == 200
+    assert public.made(guard=require_client_cert).status == 200
+    assert other.made(guard=require_client_cert).status == 403
+    assert known.made(guard=require_client_cert).status == 200
 
 
 def test_a_body_that_is_too_large_is_refused_in_words_where_nothing_else_is_said() -> None:
@@ -189,8 +189,8 @@ def test_whoever_does_not_take_its_answer_is_given_up() -> None:
         raise AssertionError("nothing is asked for")
 
     async def work() -> None:
-        with pytest.raises(Gone):
-            await send_reply(send, Reply(body=bytes(2 * PIECE_BYTES)), receive=receive)
+        with pytest.raises(ClientDisconnectedError):
+            await send_response(send, HttpResponse(body=bytes(2 * CHUNK_BYTES)), receive=receive)
 
     run_virtually(work())
 

@@ -1,11 +1,11 @@
 """Which change is the smaller one."""
 
-from springtide.engine.explain.changes import Change, ChangeKind, smallest_first
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange, smallest_first
 
 
-def change(kind: ChangeKind, size: float = 1.0) -> Change:
+def change(kind: ChangeKind, size: float = 1.0) -> SuggestedChange:
     """Return a change of a kind and size."""
-    return Change(kind=kind, text="do it", subject="it", node="n", size=size)
+    return SuggestedChange(kind=kind, text="do it", subject="it", node="n", size=size)
 
 
 def test_a_change_of_place_comes_before_less_before_other_pods_before_nodes() -> None:

@@ -2,25 +2,25 @@
 
 from collections.abc import Callable, Sequence
 
-from springtide.engine.framework.framework import Framework
-from springtide.engine.placement.classes import Classifier, PodClass
+from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.extenders import (
     FAILURE,
     RULE,
-    Extenders,
-    Failed,
-    Filtered,
-    Question,
+    ExtenderChain,
+    ExtenderFailure,
+    ExtenderQuery,
+    ExtenderVerdict,
 )
-from springtide.engine.placement.placing import Placement
-from springtide.engine.placement.tables import Tables
+from springtide.engine.placement.result import Placement
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod, PodSpec
-from springtide.model.refusal import Refusal
-from tests.builders import node, pod
+from springtide.model.rejection import Rejection
+from tests.support.builders.records import node, pod
 
-Say = Callable[[Question], Filtered | Failed]
+Say = Callable[[ExtenderQuery], ExtenderVerdict | ExtenderFailure]
 
 
 class Scripted:
@@ -40,29 +40,29 @@ class Scripted:
         names = {name for container in spec.containers for name, _ in container.requests}
         return not self._resource or self._resource in names
 
-    def filter(self, questions: Sequence[Question]) -> list[Filtered | Failed]:
+    def filter(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
         """Answer as told."""
         self.asked += [question.nodes for question in questions]
         return [self._say(question) for question in questions]
 
 
 def keeping(*names: str) -> Say:
-    return lambda question: Filtered(kept=[name for name in question.nodes if name in names])
+    return lambda question: ExtenderVerdict(kept=[name for name in question.nodes if name in names])
 
 
 def failing(text: str = "boom") -> Say:
-    return lambda _: Failed(text=text)
+    return lambda _: ExtenderFailure(text=text)
 
 
 def classified(of: Pod | None = None) -> PodClass:
-    return Classifier({}, appearance=lambda each: f"looks of {each.name}").classify(of or pod())
+    return PodClassifier({}, appearance=lambda each: f"looks of {each.name}").classify(of or pod())
 
 
-def asked(members: Sequence[Scripted], *nodes: str) -> list[Refusal | None]:
-    return Extenders(members).answers(classified(), nodes)
+def asked(members: Sequence[Scripted], *nodes: str) -> list[Rejection | None]:
+    return ExtenderChain(members).answers(classified(), nodes)
 
 
-def texts(answers: Sequence[Refusal | None]) -> list[str]:
+def texts(answers: Sequence[Rejection | None]) -> list[str]:
     return ["" if each is None else each.text for each in answers]
 
 
@@ -92,9 +92,9 @@ def test_those_that_may_fail_are_asked_last() -> None:
     order: list[str] = []
 
     def noting(name: str) -> Say:
-        def say(question: Question) -> Filtered:
+        def say(question: ExtenderQuery) -> ExtenderVerdict:
             order.append(name)
-            return Filtered(kept=question.nodes)
+            return ExtenderVerdict(kept=question.nodes)
 
         return say
 
@@ -114,13 +114,13 @@ def test_those_that_may_fail_are_asked_last() -> None:
 def test_the_order_of_an_answer_does_not_count() -> None:
     second = Scripted(keeping("a", "b"))
 
-    asked([Scripted(lambda _: Filtered(kept=["b", "a"])), second], "a", "b")
+    asked([Scripted(lambda _: ExtenderVerdict(kept=["b", "a"])), second], "a", "b")
 
     assert second.asked == [("a", "b")]
 
 
 def test_reasons_are_kept_and_the_unresolvable_one_wins() -> None:
-    answer = Filtered(
+    answer = ExtenderVerdict(
         kept=["d"],
         failed={"a": "no licence", "b": "quota", "d": "kept all the same"},
         unresolvable={"b": "wrong rack", "c": ""},
@@ -129,39 +129,45 @@ def test_reasons_are_kept_and_the_unresolvable_one_wins() -> None:
     answers = asked([Scripted(lambda _: answer, name="lic")], "a", "b", "c", "d")
 
     assert answers == [
-        Refusal(rule=RULE, reasons=("no licence",), detail="says extender lic"),
-        Refusal(
+        Rejection(rule=RULE, reasons=("no licence",), detail="says extender lic"),
+        Rejection(
             rule=RULE, reasons=("wrong rack",), is_unresolvable=True, detail="says extender lic"
         ),
-        Refusal(rule=RULE, reasons=("node(s) filtered out by extender lic",), is_unresolvable=True),
+        Rejection(
+            rule=RULE, reasons=("node(s) filtered out by extender lic",), is_unresolvable=True
+        ),
         None,
     ]
 
 
 def test_a_failure_that_may_be_ignored_keeps_the_nodes_and_is_counted() -> None:
     failed, last = Scripted(failing(), is_ignorable=True), Scripted(keeping("a"), is_ignorable=True)
-    extenders = Extenders([failed, last])
+    extenders = ExtenderChain([failed, last])
 
     answers = extenders.answers(classified(), ["a", "b"])
 
     assert last.asked == [("a", "b")]
     assert texts(answers) == ["", "node(s) filtered out by extender e"]
-    assert extenders.failures[failed] == {Failed(text="boom"): 1}
+    assert extenders.failures[failed] == {ExtenderFailure(text="boom"): 1}
     assert not extenders.failures[last]
 
 
 def test_any_other_failure_ends_the_evaluation_of_such_pods_only() -> None:
-    def say(question: Question) -> Filtered | Failed:
-        return Failed(text="boom") if "bad" in question.appearance else Filtered(kept=["a"])
+    def say(question: ExtenderQuery) -> ExtenderVerdict | ExtenderFailure:
+        return (
+            ExtenderFailure(text="boom")
+            if "bad" in question.appearance
+            else ExtenderVerdict(kept=["a"])
+        )
 
     last = Scripted(keeping("a"))
-    extenders = Extenders([Scripted(say, name="first"), last])
+    extenders = ExtenderChain([Scripted(say, name="first"), last])
 
     bad = extenders.answers(classified(pod("bad")), ["a", "b"])
     again = extenders.answers(classified(pod("bad")), ["c"])
     good = extenders.answers(classified(pod("good")), ["a"])
 
-    failure = Refusal(rule=FAILURE, reasons=("boom",), detail="from extender first")
+    failure = Rejection(rule=FAILURE, reasons=("boom",), detail="from extender first")
     assert bad == [failure, failure]
     assert again == [failure]
     assert good == [None]
@@ -169,16 +175,16 @@ def test_any_other_failure_ends_the_evaluation_of_such_pods_only() -> None:
 
 
 def test_a_node_that_was_not_asked_about_fails_the_call() -> None:
-    answers = asked([Scripted(lambda _: Filtered(kept=["a", "x"]), name="http://e")], "a")
+    answers = asked([Scripted(lambda _: ExtenderVerdict(kept=["a", "x"]), name="http://e")], "a")
 
     text = (
         'extender "http://e" claims a filtered node "x" which is not found in the input node list'
     )
-    assert answers == [Refusal(rule=FAILURE, reasons=(text,))]
+    assert answers == [Rejection(rule=FAILURE, reasons=(text,))]
 
 
 def test_a_node_that_comes_back_twice_fails_the_call() -> None:
-    answers = asked([Scripted(lambda _: Filtered(kept=["a", "a"]), name="http://e")], "a")
+    answers = asked([Scripted(lambda _: ExtenderVerdict(kept=["a", "a"]), name="http://e")], "a")
 
     assert texts(answers) == ['extender "http://e" returns the node "a" twice']
 
@@ -194,7 +200,7 @@ def test_who_is_not_interested_is_not_asked() -> None:
 
 def test_every_pair_of_pod_and_node_is_asked_about_once() -> None:
     extender = Scripted(keeping("a", "c"))
-    extenders = Extenders([extender])
+    extenders = ExtenderChain([extender])
 
     extenders.learn([(classified(pod("p")), ["a", "b"]), (classified(pod("q")), ["a"])])
     answers = extenders.answers(classified(pod("p")), ["c", "b", "a", "b"])
@@ -207,17 +213,17 @@ def test_every_pair_of_pod_and_node_is_asked_about_once() -> None:
 # In the tables
 
 
-def held(of: Tables, name: str, *, cpu: int = 4) -> Holding:
+def held(of: ClassTables, name: str, *, cpu: int = 4) -> Holding:
     return Holding(
         uid=f"on {name}", row=of.ledger.rows[name], amounts=(("cpu", cpu * 1000), ("pods", 1))
     )
 
 
-def tables(extender: Scripted, *names: str) -> Tables:
+def tables(extender: Scripted, *names: str) -> ClassTables:
     ledger = Ledger()
     for name in names:
         ledger.add_node(node(name, cpu=4, pods=10))
-    return Tables(ledger, Framework(), {}, extenders=Extenders([extender]))
+    return ClassTables(ledger, Framework(), {}, extenders=ExtenderChain([extender]))
 
 
 def test_only_nodes_that_nobody_else_refuses_are_asked_about() -> None:

@@ -4,22 +4,22 @@ from collections.abc import Hashable
 
 from msgspec.structs import replace
 
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.beyond_quota import lacking
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.family import Verdicts
-from springtide.engine.placement.placing import Placement, holding
-from springtide.engine.placement.quota import Shortage, shortages
-from springtide.engine.placement.tables import Tables
+from springtide.engine.devices.family import DeviceResults
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.quota import QuotaShortage, shortages
+from springtide.engine.placement.quota_shortage import quota_shortages
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.columns import Rows
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-from springtide.model.quotas import Quotas
+from springtide.model.quotas import QuotaTracker
 from springtide.vendors.nvidia import Nvidia
-from tests.builders import cards, node, pod
-from tests.estimates import template
-from tests.quotas import GPUCORES, GPUMEM
+from tests.support.builders.records import cards, node, pod
+from tests.support.harness.estimator import template
+from tests.support.harness.quotas import GPUCORES, GPUMEM
 
 
 class Watched(Nvidia):
@@ -29,7 +29,7 @@ class Watched(Nvidia):
         super().__init__()
         self.asked: list[int] = []
 
-    def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> Verdicts:
+    def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceResults:
         """Return the verdicts over these rows, vectorised."""
         self.asked.append(len(rows))
         return super().evaluate(ask, columns, rows)
@@ -42,13 +42,13 @@ class World:
         self.family = Watched()
         families = {self.family.name: self.family}
         self.ledger = Ledger()
-        self.ledger.quotas = Quotas(limits)
+        self.ledger.quotas = QuotaTracker(limits)
         made = template(node("n"), devices=cards(4)).inventories
         for index in range(4):
             self.ledger.add_node(node(f"n{index}"), dict(made))
         config = FrameworkConfig(ignored_resources=self.family.resource_names())
-        self.tables = Tables(self.ledger, Framework(config), families)
-        self.classifier = Classifier(families, quotas=self.ledger.quotas)
+        self.tables = ClassTables(self.ledger, Framework(config), families)
+        self.classifier = PodClassifier(families, quotas=self.ledger.quotas)
 
     def classify(self, wanted: Pod, namespace: str) -> PodClass:
         return self.classifier.classify(replace(wanted, namespace=namespace, uid=namespace))
@@ -56,7 +56,7 @@ class World:
     def place(self, pod_class: PodClass, row: int) -> None:
         placement = self.tables.place(pod_class, row)
         assert isinstance(placement, Placement), placement
-        self.ledger.hold(holding(f"pod-{len(self.ledger.holdings)}", pod_class, placement))
+        self.ledger.hold(holding_of(f"pod-{len(self.ledger.holdings)}", pod_class, placement))
 
     def newly_asked(self, pod_class: PodClass) -> list[int]:
         self.family.asked.clear()
@@ -116,17 +116,17 @@ def test_use_that_makes_no_difference_is_not_followed() -> None:
 def test_what_lacks_is_told_where_nothing_else_does() -> None:
     world = World({"a": {GPUMEM: 1500}})
 
-    short = lacking(world.classify(TWO, "a"), world.tables)
+    short = quota_shortages(world.classify(TWO, "a"), world.tables)
 
-    assert short == (Shortage(namespace="a", resource=GPUMEM, used=0, limit=1500, asked=2000),)
-    assert lacking(world.classify(ONE, "a"), world.tables) == ()
-    assert lacking(world.classify(pod(gpu=1, gpumem=90000), "a"), world.tables) == ()
+    assert short == (QuotaShortage(namespace="a", resource=GPUMEM, used=0, limit=1500, asked=2000),)
+    assert quota_shortages(world.classify(ONE, "a"), world.tables) == ()
+    assert quota_shortages(world.classify(pod(gpu=1, gpumem=90000), "a"), world.tables) == ()
 
 
 def test_numbers_of_a_shortage_are_in_the_unit_of_limits_where_limits_are_named() -> None:
     family = Watched()
     family.config = replace(family.config, memory_factor=10)
-    quotas = Quotas({"a": {GPUMEM: 500}})
+    quotas = QuotaTracker({"a": {GPUMEM: 500}})
 
     (short,) = shortages(
         "a", ((GPUMEM, 705), (GPUCORES, 5)), quotas=quotas, families={family.name: family}

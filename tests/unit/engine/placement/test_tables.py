@@ -5,22 +5,22 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from springtide.base.taints import Taint
-from springtide.engine.framework.framework import Framework
-from springtide.engine.placement.classes import Classifier, PodClass
-from springtide.engine.placement.placing import Placement, holding
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.table import EXACT, FITS
-from springtide.engine.placement.tables import TABLES_MIN, Tables
-from springtide.model.device import Device, DeviceView, Inventory, MigPlacement, Share
+from springtide.engine.placement.tables import TABLES_MIN, ClassTables
+from springtide.engine.scheduler.framework.framework import Framework
+from springtide.model.device import Device, DeviceShare, DeviceView, Inventory, MigPlacement
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
-from tests.builders import card, cards, mig_card, node, pod
-from tests.estimates import FAMILIES, tables_of
+from springtide.model.rejection import Rejection
+from tests.support.builders.records import card, cards, mig_card, node, pod
+from tests.support.harness.estimator import FAMILIES, tables_of
 
 
 def classified(of: Pod) -> PodClass:
-    return Classifier(FAMILIES).classify(of)
+    return PodClassifier(FAMILIES).classify(of)
 
 
 def ledger_of(*nodes: tuple[Node, tuple[Device, ...]]) -> Ledger:
@@ -31,9 +31,9 @@ def ledger_of(*nodes: tuple[Node, tuple[Device, ...]]) -> Ledger:
     return ledger
 
 
-def refused(tables: Tables, pod_class: PodClass, row: int) -> Refusal:
+def refused(tables: ClassTables, pod_class: PodClass, row: int) -> Rejection:
     answer = tables.place(pod_class, row)
-    assert isinstance(answer, Refusal)
+    assert isinstance(answer, Rejection)
     assert tables.refusal(pod_class, row) == answer
     return answer
 
@@ -64,7 +64,7 @@ def test_what_a_placed_pod_holds_fits_its_placement() -> None:
     placement = tables_of(ledger).place(pod_class, 0)
     assert isinstance(placement, Placement)
 
-    held = holding("uid", pod_class, placement)
+    held = holding_of("uid", pod_class, placement)
 
     assert (held.uid, held.row, held.shares) == ("uid", 0, placement.shares)
     assert dict(held.amounts)["pods"] == 1
@@ -102,7 +102,7 @@ def test_the_framework_refuses_first_with_all_its_reasons() -> None:
 
     answer = refused(tables, classified(pod(cpu=2, memory="2Gi", gpu=1, gpumem=99999)), 0)
 
-    assert answer == Refusal(
+    assert answer == Rejection(
         rule="NodeResourcesFit",
         reasons=("Insufficient cpu", "Insufficient memory"),
         is_unresolvable=True,
@@ -147,7 +147,7 @@ def test_a_closed_row_says_why() -> None:
 
     answer = refused(tables, classified(pod(gpu=1)), 0)
 
-    assert answer == Refusal(rule="NVIDIA", reasons=("allocation unreadable",))
+    assert answer == Rejection(rule="NVIDIA", reasons=("allocation unreadable",))
     assert isinstance(tables.place(classified(pod()), 0), Placement)
 
 
@@ -178,7 +178,7 @@ def test_a_row_that_goes_to_another_node_is_judged_anew() -> None:
 def full_mig(ledger: Ledger) -> None:
     """Leave slices free that no legal placement uses."""
     taken = tuple(MigPlacement(start, 1) for start in (0, 1, 2, 3, 4))
-    share = Share(position=0, memory_mib=5 * 5120, occupied=taken)
+    share = DeviceShare(position=0, memory_mib=5 * 5120, occupied=taken)
     ledger.hold(Holding(uid="holder", row=0, shares=(("NVIDIA", (share,)),)))
 
 
@@ -282,8 +282,8 @@ def test_a_row_that_was_taken_back_is_no_candidate() -> None:
 
 def test_the_table_that_was_not_looked_at_longest_is_dropped() -> None:
     ledger = ledger_of((node(cpu=1), ()))
-    tables = Tables(ledger, Framework(), FAMILIES, cells_max=1)
-    classifier = Classifier(FAMILIES)
+    tables = ClassTables(ledger, Framework(), FAMILIES, cells_max=1)
+    classifier = PodClassifier(FAMILIES)
     first = classifier.classify(pod())
     table = tables.table(first)
 
@@ -381,7 +381,7 @@ def test_where_no_row_is_looked_at_none_refuses() -> None:
 
 
 def test_equal_pods_get_the_identical_class() -> None:
-    classifier = Classifier(FAMILIES)
+    classifier = PodClassifier(FAMILIES)
 
     assert classifier.classify(pod("a", cpu=1)) is classifier.classify(pod("b", cpu=1))
     assert classifier.classify(pod("a", cpu=1)) is not classifier.classify(pod("a", cpu=2))
@@ -394,7 +394,7 @@ def test_equal_pods_get_the_identical_class() -> None:
 def test_annotations_count_only_if_a_family_reads_them(
     annotations: dict[str, str], *, is_same: bool
 ) -> None:
-    classifier = Classifier(FAMILIES)
+    classifier = PodClassifier(FAMILIES)
 
     plain = classifier.classify(pod(gpu=1))
     noted = classifier.classify(pod(gpu=1, annotations=annotations))
@@ -421,7 +421,7 @@ def test_a_table_that_has_not_read_what_the_log_forgot_judges_all_rows_anew() ->
     asked = classified(pod(gpu=1, gpumem=20000))
     both = tables.candidates(asked).tolist()
     ledger.hold(
-        Holding(uid="x", row=0, shares=(("NVIDIA", (Share(position=0, memory_mib=9999),)),))
+        Holding(uid="x", row=0, shares=(("NVIDIA", (DeviceShare(position=0, memory_mib=9999),)),))
     )
 
     ledger.changes.forget(ledger.changes.position)

@@ -6,21 +6,21 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.base.taints import Taint
-from springtide.engine.profiles.events import Quarantine, Release, WriteStatus
-from springtide.engine.profiles.judging import Standing
+from springtide.engine.profiles.commands import Quarantine, Release, WriteStatus
+from springtide.engine.profiles.node_status import VerificationState
 from springtide.model.device import Device
+from springtide.model.device_profile import MISMATCH_TAINT
 from springtide.model.node import Node
-from springtide.model.profile import MISMATCH_TAINT
-from tests.profiles import CARDS
-from tests.verifying import NOW_S, READY_S, World, a_node, cards
+from tests.support.builders.profiles import CARDS
+from tests.support.harness.profile_verifier import NOW_S, READY_S, ProfileCluster, a_node, cards
 
 MINE = Taint(key=MISMATCH_TAINT, value="a10", effect="NoSchedule")
 THEIRS = Taint(key=MISMATCH_TAINT, effect="NoSchedule")
 
 
-def world(*nodes: Node, **spec: Any) -> World:
+def world(*nodes: Node, **spec: Any) -> ProfileCluster:
     """Return a world with one profile and these nodes, judged."""
-    made = World()
+    made = ProfileCluster()
     made.promise(**spec)
     made.put(*nodes)
     made.settle()
@@ -137,7 +137,7 @@ def test_a_registration_that_cannot_be_read_is_a_mismatch() -> None:
     ("after_s", "reason"), [(599, "AwaitingRegistration"), (600, "DeviceRegistrationTimeout")]
 )
 def test_a_node_has_so_long_from_ready_on_to_register(after_s: float, reason: str) -> None:
-    seen = World()
+    seen = ProfileCluster()
     seen.promise()
     seen.put(a_node(devices=()))
 
@@ -149,7 +149,7 @@ def test_a_node_has_so_long_from_ready_on_to_register(after_s: float, reason: st
 
 
 def test_a_node_that_registers_after_all_is_as_promised() -> None:
-    seen = World()
+    seen = ProfileCluster()
     seen.promise(registrationTimeout="1s")
     seen.put(a_node(devices=()))
     seen.settle()
@@ -222,7 +222,7 @@ def test_profiles_that_contradict_each_other_are_not_used_and_taints_stay() -> N
 
 def test_a_node_goes_by_the_profile_that_it_names() -> None:
     named = {"springtide.io/device-profile": "named"}
-    seen = World()
+    seen = ProfileCluster()
     seen.promise("named", nodeSelector={"matchLabels": {"pool": "b"}})
     seen.put(a_node(labels={}, annotations=named))
 
@@ -270,7 +270,7 @@ def test_who_starts_anew_says_nothing_again() -> None:
 
 
 def test_who_does_not_lead_says_nothing() -> None:
-    seen = World()
+    seen = ProfileCluster()
     seen.machine.lead(is_leading=False)
     seen.promise()
     seen.put(a_node(devices=cards(1)))
@@ -279,7 +279,7 @@ def test_who_does_not_lead_says_nothing() -> None:
 
 
 def test_what_was_not_performed_is_asked_for_again_after_a_while() -> None:
-    seen = World()
+    seen = ProfileCluster()
     seen.promise()
     seen.put(a_node(devices=cards(1)))
 
@@ -316,8 +316,8 @@ def test_how_nodes_stand_can_be_counted() -> None:
     seen = world(a_node("n1"), a_node("n2", cards(1)))
 
     assert seen.machine.standings() == {
-        ("a10", Standing.VERIFIED): 1,
-        ("a10", Standing.MISMATCH): 1,
+        ("a10", VerificationState.VERIFIED): 1,
+        ("a10", VerificationState.MISMATCH): 1,
     }
 
 
@@ -356,7 +356,7 @@ def test_devices_that_no_profile_can_promise_are_not_adopted() -> None:
 
 
 def test_a_status_that_does_not_stay_is_not_written_without_end() -> None:
-    seen = World()
+    seen = ProfileCluster()
     seen.promise()
     seen.put(a_node())
 

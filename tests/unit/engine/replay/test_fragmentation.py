@@ -5,15 +5,15 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.replay import Fragments, fragments, shapes
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.replay import FamilyFragmentation, measure_fragmentation, typical_shapes
 from springtide.engine.replay.fragmentation import SHAPES_MAX
 from springtide.model.device import Device
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from tests.builders import card, cards, node, pod, replicas
-from tests.estimates import FAMILIES, tables_of
-from tests.headrooms import ledger_of
+from tests.support.builders.records import card, cards, node, pod, replicas
+from tests.support.harness.estimator import FAMILIES, tables_of
+from tests.support.harness.headroom import ledger_of
 
 SMALL = pod("small", gpu=1, gpumem=8000)
 WHOLE = pod("whole", gpu=1, gpumem=24576, gpucores=100)
@@ -23,11 +23,11 @@ def found(
     *pods: Pod,
     nodes: Sequence[tuple[Node, Sequence[Device]]],
     running: Sequence[tuple[Pod, int]] = (),
-) -> tuple[Fragments, ...]:
+) -> tuple[FamilyFragmentation, ...]:
     """Return the figure for these pods on these nodes, where others run."""
     tables = tables_of(ledger_of(nodes, running))
-    classifier = Classifier(FAMILIES)
-    return fragments(shapes(pods, classifier), classifier, tables)
+    classifier = PodClassifier(FAMILIES)
+    return measure_fragmentation(typical_shapes(pods, classifier), classifier, tables)
 
 
 def test_all_is_of_use_where_every_device_takes_every_pod() -> None:
@@ -87,10 +87,10 @@ def test_devices_that_serve_nobody_have_no_free_memory() -> None:
 
 
 def test_rare_shapes_are_left_out_and_the_most_frequent_come_first() -> None:
-    classifier = Classifier(FAMILIES)
+    classifier = PodClassifier(FAMILIES)
     pods = (WHOLE, *replicas(99, SMALL))
 
-    typical = shapes(pods, classifier)
+    typical = typical_shapes(pods, classifier)
 
     assert [(each.pod.name, each.count) for each in typical] == [("small-0", 99)]
 
@@ -98,7 +98,7 @@ def test_rare_shapes_are_left_out_and_the_most_frequent_come_first() -> None:
 def test_there_are_never_more_shapes_than_the_bound() -> None:
     pods = [pod(f"p-{size}", gpu=1, gpumem=size) for size in range(1, SHAPES_MAX + 100)]
 
-    typical = shapes(pods, Classifier(FAMILIES))
+    typical = typical_shapes(pods, PodClassifier(FAMILIES))
 
     assert len(typical) == SHAPES_MAX
 
@@ -106,6 +106,6 @@ def test_there_are_never_more_shapes_than_the_bound() -> None:
 def test_what_is_a_pods_own_makes_no_shape() -> None:
     pods = (SMALL, pod("urgent", gpu=1, gpumem=8000, priority=5))
 
-    (only,) = shapes(pods, Classifier(FAMILIES))
+    (only,) = typical_shapes(pods, PodClassifier(FAMILIES))
 
     assert only.count == 2

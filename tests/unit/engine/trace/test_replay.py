@@ -6,28 +6,28 @@ import numpy as np
 import pytest
 
 from springtide.engine.trace import (
-    Capacity,
-    Chance,
-    Fragmentation,
-    Replay,
-    Run,
-    State,
-    Stream,
-    measured,
-    replayed,
+    FragmentationMeasure,
+    RandomStream,
+    SplitMix64,
+    TraceCapacity,
+    TraceCluster,
+    TraceReplay,
+    TraceRun,
+    measure_run,
+    replay_trace,
     shape_of,
 )
 from springtide.engine.trace.metrics import allocation_pct, by_arrival, frag_pct
-from springtide.engine.trace.typical import typical_pods
+from springtide.engine.trace.typical_pods import typical_pods
 from springtide.model.trace import TraceNode, TracePod
 from springtide.policies.published import PUBLISHED
-from tests.traces import in_order, openb_nodes, openb_pods, trace_node, trace_pod
+from tests.support.builders.traces import in_order, openb_nodes, openb_pods, trace_node, trace_pod
 
-RNG = Chance(1, Stream.POLICY)
+RNG = SplitMix64(1, RandomStream.POLICY)
 
 
-def placed(nodes: list[TraceNode], pods: list[TracePod]) -> Run:
-    return replayed(in_order(nodes, pods), PUBLISHED["first-fit"], rng=RNG)
+def placed(nodes: list[TraceNode], pods: list[TracePod]) -> TraceRun:
+    return replay_trace(in_order(nodes, pods), PUBLISHED["first-fit"], rng=RNG)
 
 
 @pytest.mark.parametrize(
@@ -96,14 +96,14 @@ def test_a_run_accounts_for_everything() -> None:
         "3": 1,
     }
     assert (run.arrived, run.failed) == (5, 2)
-    assert run.capacity == Capacity(cpu_milli=13_000, memory_mib=1050, gpu_milli=3000, gpus=3)
+    assert run.capacity == TraceCapacity(cpu_milli=13_000, memory_mib=1050, gpu_milli=3000, gpus=3)
     assert sum(run.labels.values()) == pytest.approx(1600)
     assert run.frag_milli[-1] == pytest.approx(1600 - run.labels["q3"])
 
 
 def test_a_run_may_be_measured_before_its_end() -> None:
     workload = in_order([trace_node()], [trace_pod("a"), trace_pod("b")])
-    replay = Replay(workload, PUBLISHED["first-fit"], rng=RNG)
+    replay = TraceReplay(workload, PUBLISHED["first-fit"], rng=RNG)
     replay.place()
 
     run = replay.run()
@@ -123,10 +123,10 @@ def test_a_measure_that_is_shared_changes_no_run() -> None:
     workload = in_order(
         openb_nodes()[::40], [pod for pod in openb_pods("gpuspec33")[::20] if pod.gpus]
     )
-    shared = Fragmentation(workload.typical)
+    shared = FragmentationMeasure(workload.typical)
 
     runs = [
-        replayed(workload, PUBLISHED["fgd"], rng=RNG, fragmentation=measure)
+        replay_trace(workload, PUBLISHED["fgd"], rng=RNG, fragmentation=measure)
         for measure in (None, shared, shared)
     ]
 
@@ -138,7 +138,7 @@ def test_a_measure_that_is_shared_changes_no_run() -> None:
 def test_placing_on_other_gpus_than_there_are_or_asked_for_is_a_bug(
     devices: tuple[int, ...],
 ) -> None:
-    state = State([trace_node(gpus=2)])
+    state = TraceCluster([trace_node(gpus=2)])
 
     with pytest.raises((AssertionError, IndexError)):
         state.take(0, shape_of(trace_pod()), devices)
@@ -148,7 +148,7 @@ def test_placements_that_overfill_a_gpu_are_a_bug() -> None:
     workload = in_order([trace_node()], [trace_pod("a", milli=600), trace_pod("b", milli=600)])
 
     with pytest.raises(AssertionError):
-        measured(workload, [(0, (0,)), (0, (0,))])
+        measure_run(workload, [(0, (0,)), (0, (0,))])
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_idle_gpus_are_labelled_by_what_ends_each_typical_pod_there(
         trace_pod("c", cpu=1000, milli=500),
         trace_pod("d", cpu=2000, gpus=0, milli=0),
     ]
-    measure = Fragmentation(typical_pods(pods))
+    measure = FragmentationMeasure(typical_pods(pods))
     model, cpu_milli, gpus = node
 
     found = measure.labels(model, measure.level(cpu_milli), gpus)
@@ -184,8 +184,8 @@ def test_idle_gpus_are_labelled_by_what_ends_each_typical_pod_there(
     assert amount == pytest.approx(sum(gpus) - expected.get("q3", 0))
 
 
-def run_of(arrived_milli: list[int], used_milli: list[int]) -> Run:
-    return Run(
+def run_of(arrived_milli: list[int], used_milli: list[int]) -> TraceRun:
+    return TraceRun(
         nodes=np.zeros(len(arrived_milli), np.int32),
         devices=(),
         arrived_milli=np.array(arrived_milli, np.int64),
@@ -196,7 +196,7 @@ def run_of(arrived_milli: list[int], used_milli: list[int]) -> Run:
         memory_used_mib=0,
         nodes_used=0,
         gpus_touched=0,
-        capacity=Capacity(cpu_milli=1, memory_mib=1, gpu_milli=100_000, gpus=100),
+        capacity=TraceCapacity(cpu_milli=1, memory_mib=1, gpu_milli=100_000, gpus=100),
         failed_by_class={},
     )
 

@@ -5,10 +5,22 @@ from collections import Counter
 
 import pytest
 
-from springtide.engine.trace import Chance, Stream, UnusableTrace, recorded, seeded
-from springtide.engine.trace.tuning import tuned
-from springtide.engine.trace.typical import typical_pods
-from tests.traces import openb_nodes, openb_pods, openb_recorded, trace_node, trace_pod
+from springtide.engine.trace import (
+    RandomStream,
+    SplitMix64,
+    UnusableTraceError,
+    recorded_workload,
+    seeded_workload,
+)
+from springtide.engine.trace.typical_pods import typical_pods
+from springtide.engine.trace.workload import tune_arrivals
+from tests.support.builders.traces import (
+    openb_nodes,
+    openb_pods,
+    openb_recorded,
+    trace_node,
+    trace_pod,
+)
 
 NODES = [trace_node(f"n{index}", gpus=4) for index in range(3)]
 PODS = [trace_pod(f"p{index}", gpus=index % 2, milli=1000 * (index % 2)) for index in range(8)]
@@ -17,7 +29,7 @@ DRAWN = [2802244911, 3011683077, 1662685524, 2819275404]
 
 
 def test_the_generator_draws_the_numbers_of_its_definition() -> None:
-    chance = Chance(0, Stream.ORDER)
+    chance = SplitMix64(0, RandomStream.ORDER)
 
     drawn = [chance.choice_index(2**32) for _ in range(4)]
 
@@ -25,7 +37,7 @@ def test_the_generator_draws_the_numbers_of_its_definition() -> None:
 
 
 def test_each_index_is_drawn_about_equally_often() -> None:
-    chance = Chance(1, Stream.POLICY)
+    chance = SplitMix64(1, RandomStream.POLICY)
 
     counts = Counter(chance.choice_index(7) for _ in range(7000))
 
@@ -34,7 +46,7 @@ def test_each_index_is_drawn_about_equally_often() -> None:
 
 
 def test_numbers_that_would_favour_small_indices_are_drawn_again() -> None:
-    chance = Chance(1, Stream.POLICY)
+    chance = SplitMix64(1, RandomStream.POLICY)
     count = 2**63 + 2**62
 
     drawn = [chance.choice_index(count) for _ in range(300)]
@@ -44,14 +56,14 @@ def test_numbers_that_would_favour_small_indices_are_drawn_again() -> None:
 
 
 def test_streams_and_seeds_are_independent() -> None:
-    sources = [Chance(seed, stream) for seed in (1, 2) for stream in Stream]
+    sources = [SplitMix64(seed, stream) for seed in (1, 2) for stream in RandomStream]
 
     assert len({source.choice_index(2**63) for source in sources}) == len(sources)
 
 
 def test_a_seed_gives_the_same_workload_whatever_the_order_of_the_files() -> None:
-    one = seeded(NODES, PODS, seed=3, tune=0)
-    other = seeded(NODES[::-1], PODS[::-1], seed=3, tune=0)
+    one = seeded_workload(NODES, PODS, seed=3, tune=0)
+    other = seeded_workload(NODES[::-1], PODS[::-1], seed=3, tune=0)
 
     assert one.nodes == other.nodes
     assert one.pods == other.pods
@@ -59,7 +71,7 @@ def test_a_seed_gives_the_same_workload_whatever_the_order_of_the_files() -> Non
 
 
 def test_every_pod_comes_once_where_nothing_is_tuned() -> None:
-    workload = seeded(NODES, PODS, seed=3, tune=0)
+    workload = seeded_workload(NODES, PODS, seed=3, tune=0)
 
     assert sorted(workload.arrivals.tolist()) == list(range(8))
     assert not workload.is_clone.any()
@@ -67,7 +79,7 @@ def test_every_pod_comes_once_where_nothing_is_tuned() -> None:
 
 
 def test_the_order_of_a_seed_never_changes() -> None:
-    workload = seeded(NODES, PODS, seed=42, tune=0)
+    workload = seeded_workload(NODES, PODS, seed=42, tune=0)
 
     assert workload.arrivals.tolist() == [1, 3, 4, 5, 0, 7, 6, 2]
     assert [node.name for node in workload.nodes] == ["n2", "n1", "n0"]
@@ -76,7 +88,7 @@ def test_the_order_of_a_seed_never_changes() -> None:
 def test_clones_follow_until_the_next_would_ask_for_too_much() -> None:
     pods = [trace_pod("whole"), trace_pod("pair", gpus=2), trace_pod("cpu", gpus=0, milli=0)]
 
-    workload = seeded([trace_node(gpus=8)], pods, seed=5, tune=0.9)
+    workload = seeded_workload([trace_node(gpus=8)], pods, seed=5, tune=0.9)
 
     asked = [workload.pods[index] for index in workload.arrivals.tolist()]
     total = sum(pod.gpus for pod in asked)
@@ -87,17 +99,21 @@ def test_clones_follow_until_the_next_would_ask_for_too_much() -> None:
 
 
 def test_the_number_of_clones_is_bounded() -> None:
-    with pytest.raises(UnusableTrace, match=r"^It takes 20 pods or more to ask for that many"):
-        tuned(
-            [0], [trace_pod()], target_milli=1e6, chance=Chance(1, Stream.TUNING), arrivals_max=20
+    with pytest.raises(UnusableTraceError, match=r"^It takes 20 pods or more to ask for that many"):
+        tune_arrivals(
+            [0],
+            [trace_pod()],
+            target_milli=1e6,
+            chance=SplitMix64(1, RandomStream.TUNING),
+            arrivals_max=20,
         )
 
 
 def test_pods_leave_at_random_where_there_are_too_many() -> None:
     pods = [trace_pod(f"p{index:02}") for index in range(40)]
 
-    workload = seeded([trace_node(gpus=8)], pods, seed=5, tune=1.3)
-    whole = seeded([trace_node(gpus=8)], pods, seed=5, tune=0)
+    workload = seeded_workload([trace_node(gpus=8)], pods, seed=5, tune=1.3)
+    whole = seeded_workload([trace_node(gpus=8)], pods, seed=5, tune=0)
 
     left = workload.arrivals.tolist()
     assert len(left) == 10
@@ -106,7 +122,7 @@ def test_pods_leave_at_random_where_there_are_too_many() -> None:
 
 @pytest.mark.parametrize(("name", "count"), [("default", 10914), ("multigpu50", 6359)])
 def test_the_public_trace_is_tuned_to_the_share_that_is_asked_for(name: str, count: int) -> None:
-    workload = seeded(openb_nodes(), openb_pods(name), seed=42, tune=1.3)
+    workload = seeded_workload(openb_nodes(), openb_pods(name), seed=42, tune=1.3)
 
     asked = sum(workload.pods[i].gpus * workload.pods[i].gpu_milli for i in workload.arrivals)
     assert 1.299 < asked / workload.capacity.gpu_milli <= 1.3
@@ -158,8 +174,10 @@ def test_a_recording_gives_order_clones_and_ranks() -> None:
 
 
 def test_a_recording_of_other_pods_is_refused() -> None:
-    with pytest.raises(UnusableTrace, match=r"^q comes in the recording but is not in the list"):
-        recorded(NODES, PODS, arrivals=[("q", False)], ranks=["n0", "n1", "n2"])
+    with pytest.raises(
+        UnusableTraceError, match=r"^q comes in the recording but is not in the list"
+    ):
+        recorded_workload(NODES, PODS, arrivals=[("q", False)], ranks=["n0", "n1", "n2"])
 
 
 @pytest.mark.parametrize(
@@ -167,23 +185,23 @@ def test_a_recording_of_other_pods_is_refused() -> None:
     [(["n0", "n1"], "n2 is only in the list of nodes;"), (["n0", "n1", "n2", "x"], "x is only in")],
 )
 def test_a_recording_of_other_nodes_is_refused(ranks: list[str], message: str) -> None:
-    with pytest.raises(UnusableTrace, match=message):
-        recorded(NODES, PODS, arrivals=[], ranks=ranks)
+    with pytest.raises(UnusableTraceError, match=message):
+        recorded_workload(NODES, PODS, arrivals=[], ranks=ranks)
 
 
 @pytest.mark.parametrize("tune", [-1, math.inf, math.nan])
 def test_a_share_that_is_no_number_is_refused(tune: float) -> None:
-    with pytest.raises(UnusableTrace, match="is no number from 0 on"):
-        seeded(NODES, PODS, seed=1, tune=tune)
+    with pytest.raises(UnusableTraceError, match="is no number from 0 on"):
+        seeded_workload(NODES, PODS, seed=1, tune=tune)
 
 
 def test_clones_of_pods_without_gpus_never_ask_for_more() -> None:
     pods = [trace_pod(gpus=0, milli=0)]
 
-    with pytest.raises(UnusableTrace, match="No pod asks for a GPU"):
-        seeded(NODES, pods, seed=1, tune=1)
+    with pytest.raises(UnusableTraceError, match="No pod asks for a GPU"):
+        seeded_workload(NODES, pods, seed=1, tune=1)
 
 
 def test_nodes_without_gpus_cannot_be_measured() -> None:
-    with pytest.raises(UnusableTrace, match="The nodes have no GPU"):
-        seeded([trace_node(gpus=0)], PODS, seed=1, tune=0)
+    with pytest.raises(UnusableTraceError, match="The nodes have no GPU"):
+        seeded_workload([trace_node(gpus=0)], PODS, seed=1, tune=0)

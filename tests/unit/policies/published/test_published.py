@@ -5,20 +5,20 @@ from functools import partial
 import pytest
 
 from springtide.engine.trace import (
-    Chance,
-    Fragmentation,
-    Placing,
-    Setting,
-    State,
-    Stream,
-    replayed,
+    FragmentationMeasure,
+    RandomStream,
+    SplitMix64,
+    TraceCluster,
+    TraceContext,
+    TracePlacer,
+    replay_trace,
     shape_of,
 )
-from springtide.engine.trace.typical import typical_pods
+from springtide.engine.trace.typical_pods import typical_pods
 from springtide.model.trace import TraceNode, TracePod
 from springtide.policies.published import PUBLISHED
 from springtide.policies.published.fgd import Fgd
-from tests.traces import in_order, trace_node, trace_pod
+from tests.support.builders.traces import in_order, trace_node, trace_pod
 
 CPU_POD = trace_pod(gpus=0, milli=0)
 HALF = trace_pod(milli=500)
@@ -29,12 +29,12 @@ class Cluster:
     """One policy on nodes that hold pods already."""
 
     def __init__(self, policy: str, *nodes: TraceNode, typical: tuple[TracePod, ...] = ()) -> None:
-        self.state = State(nodes)
-        self.placing: Placing = PUBLISHED[policy](
-            Setting(
+        self.state = TraceCluster(nodes)
+        self.placing: TracePlacer = PUBLISHED[policy](
+            TraceContext(
                 state=self.state,
-                fragmentation=Fragmentation(typical_pods(typical)),
-                rng=Chance(1, Stream.POLICY),
+                fragmentation=FragmentationMeasure(typical_pods(typical)),
+                rng=SplitMix64(1, RandomStream.POLICY),
             )
         )
 
@@ -153,13 +153,13 @@ def test_a_pod_that_no_typical_one_notices_changes_nothing() -> None:
 def test_what_descent_remembers_is_bounded_and_changes_nothing() -> None:
     pods = [trace_pod(f"p{index:02}", milli=100 + index, cpu=index) for index in range(40)]
     workload = in_order([trace_node("a"), trace_node("b", gpus=8)], pods)
-    free = replayed(workload, PUBLISHED["fgd"], rng=Chance(1, Stream.POLICY))
+    free = replay_trace(workload, PUBLISHED["fgd"], rng=SplitMix64(1, RandomStream.POLICY))
 
-    bounded = replayed(
+    bounded = replay_trace(
         workload,
         partial(Fgd, entries_max=3),
-        rng=Chance(1, Stream.POLICY),
-        fragmentation=Fragmentation(workload.typical, entries_max=3),
+        rng=SplitMix64(1, RandomStream.POLICY),
+        fragmentation=FragmentationMeasure(workload.typical, entries_max=3),
     )
 
     assert bounded.nodes.tolist() == free.nodes.tolist()
@@ -171,7 +171,9 @@ def test_random_draws_nodes_and_gpus_that_take_the_pod() -> None:
     nodes = [trace_node(f"n{index}", gpus=8, cpu=200_000) for index in range(4)]
     pods = [trace_pod(f"p{index:03}", milli=100) for index in range(200)]
 
-    run = replayed(in_order(nodes, pods), PUBLISHED["random"], rng=Chance(1, Stream.POLICY))
+    run = replay_trace(
+        in_order(nodes, pods), PUBLISHED["random"], rng=SplitMix64(1, RandomStream.POLICY)
+    )
 
     assert run.failed == 0
     assert set(run.nodes.tolist()) == {0, 1, 2, 3}
@@ -189,7 +191,7 @@ def test_random_gives_whole_gpus_in_their_order() -> None:
 def test_a_pod_that_fits_nowhere_fails_under_random_too() -> None:
     workload = in_order([trace_node()], [trace_pod(gpus=8)])
 
-    run = replayed(workload, PUBLISHED["random"], rng=Chance(1, Stream.POLICY))
+    run = replay_trace(workload, PUBLISHED["random"], rng=SplitMix64(1, RandomStream.POLICY))
 
     assert run.nodes.tolist() == [-1]
 

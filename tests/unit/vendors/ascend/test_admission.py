@@ -3,7 +3,7 @@
 import pytest
 
 from springtide.vendors.ascend import FAMILY, Ascend, config_from
-from tests.unit.vendors.ascend.building import SOFT, container, limits_after, pod, resources
+from tests.support.builders.ascend import SOFT, container, limits_after, pod, resources
 
 Limits = dict[str, str | int]
 ONE_MODULE = "Ascend910C device request must be 1 or 2*n, got 3"

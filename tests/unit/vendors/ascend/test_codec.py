@@ -4,12 +4,12 @@ import json
 
 from msgspec import structs
 
-from springtide.model.device import Allocation, Grant, Inventory
+from springtide.model.device import Allocation, DeviceGrant, Inventory
 from springtide.model.node import Node
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.vendors.ascend import FAMILY, Ascend, AscendConfig
 from springtide.vendors.ascend.config import DEFAULT_CHIPS
-from tests.unit.vendors.ascend.building import (
+from tests.support.builders.ascend import (
     SOFT_NODE,
     allocated,
     chip,
@@ -22,14 +22,14 @@ from tests.unit.vendors.ascend.building import (
 A = "Ascend910A"
 
 
-def granted(*containers: tuple[Grant, ...]) -> Allocation:
+def granted(*containers: tuple[DeviceGrant, ...]) -> Allocation:
     return Allocation(family="Ascend", containers=containers)
 
 
 def grant(
     device_id: str, *, word: str = A, mib: int = 32768, cores: int = 0, cut: str = ""
-) -> Grant:
-    return Grant(device_id=device_id, type=word, memory_mib=mib, cores=cores, profile=cut)
+) -> DeviceGrant:
+    return DeviceGrant(device_id=device_id, type=word, memory_mib=mib, cores=cores, profile=cut)
 
 
 def test_all_kinds_of_chip_are_one_inventory() -> None:
@@ -54,7 +54,7 @@ def test_one_malformed_registration_makes_no_smaller_node() -> None:
 
     found = FAMILY.inventory(structs.replace(node, annotations=broken))
 
-    assert isinstance(found, Refusal)
+    assert isinstance(found, Rejection)
     assert found.text.startswith(
         "device registration malformed: hami.io/node-register-Ascend310P: "
     )
@@ -136,7 +136,7 @@ def test_ended_init_containers_hold_nothing() -> None:
 def test_an_unreadable_allocation_is_a_refusal() -> None:
     refusal = FAMILY.decode(pod(name="odd", annotations={allocated(A): f"a,{A},x,0:;"}))
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, Rejection)
     assert refusal.text.startswith(
         f"device allocation of pod team-a/odd unreadable: {allocated(A)}: invalid memory field"
     )

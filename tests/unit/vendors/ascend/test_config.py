@@ -2,7 +2,7 @@
 
 import pytest
 
-from springtide.engine.placement.configured import InvalidConfig
+from springtide.engine.devices.config import DeviceConfigError
 from springtide.vendors.ascend import Ascend, config_from
 from springtide.vendors.ascend.config import DEFAULT_CHIPS
 
@@ -27,7 +27,7 @@ def test_the_chips_are_a_list_of_their_own_or_the_whole_section(section: object)
 
 
 def test_a_value_of_another_type_is_named() -> None:
-    with pytest.raises(InvalidConfig) as fault:
+    with pytest.raises(DeviceConfigError) as fault:
         config_from({"vnpus": {"configs": [CHIP | {"memoryFactor": "two"}]}})
 
     assert str(fault.value).startswith("vnpus.configs[0].memoryFactor: expected `int`")

@@ -2,19 +2,19 @@
 
 import pytest
 
-from springtide.model.device import DeviceView, Use
+from springtide.model.device import DeviceUsage, DeviceView
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.vendors.ascend import FAMILY
-from tests.unit.vendors.ascend.building import SOFT, ask, chip, chips, container, pod, view
+from tests.support.builders.ascend import SOFT, chip, chips, container, pod, pod_request, view
 
 C = "Ascend910C"
 
 
 def detail(wanted: Pod, node: DeviceView) -> str:
-    wish = ask(wanted)
+    wish = pod_request(wanted)
     answer = FAMILY.place(wish, node)
-    assert isinstance(answer, Refusal)
+    assert isinstance(answer, Rejection)
     return FAMILY.detail(wish, node.inventory, answer)
 
 
@@ -24,7 +24,7 @@ def detail(wanted: Pod, node: DeviceView) -> str:
         (pod(container(count=1)), view(chip(memory_mib=100)), "65536 MiB asked, 100 MiB a card"),
         (
             pod(container(count=1)),
-            view(chip(), uses=[Use(memory_mib=1)]),
+            view(chip(), uses=[DeviceUsage(memory_mib=1)]),
             "65536 MiB asked, less is free of 65536 MiB a card",
         ),
         (
@@ -44,7 +44,7 @@ def detail(wanted: Pod, node: DeviceView) -> str:
         ),
         (
             pod(container(count=1, memory=5, core=50), annotations=SOFT),
-            view(chip(mode="hami-core"), uses=[Use(cores=60)]),
+            view(chip(mode="hami-core"), uses=[DeviceUsage(cores=60)]),
             "50 cores asked, fewer are free of 100 a card",
         ),
         (

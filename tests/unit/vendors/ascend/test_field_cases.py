@@ -4,20 +4,19 @@ from itertools import permutations
 
 import pytest
 
-from springtide.apps.planner.families import Policies, families
-from springtide.base.quantity import of
-from springtide.engine.framework.framework import Framework, FrameworkConfig
-from springtide.engine.placement.classes import Classifier
-from springtide.engine.placement.tables import Tables
+from springtide.base.quantity import from_int
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.device import Allocation, Device, Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
+from springtide.state.registry import PlacementPolicies, build_families
 from springtide.vendors.ascend import Ascend, config_from
-from tests.clusters import admitted
-from tests.unit.vendors.ascend.building import (
-    Cluster,
+from tests.support.builders.ascend import (
+    AscendCluster,
     allocated,
     chip,
     container,
@@ -26,6 +25,7 @@ from tests.unit.vendors.ascend.building import (
     pod,
     registered,
 )
+from tests.support.harness.device_cluster import admitted
 
 B4 = "Ascend910B4-1"
 FC_026 = Ascend(
@@ -81,7 +81,7 @@ def test_fc_026_slices_are_booked_at_template_size(asked: int, booked: int) -> N
     after = limits_after(container("main", B4, count=1, memory=asked), family=FC_026)
 
     assert not isinstance(after, str)
-    assert dict(after)[f"huawei.com/{B4}-memory"] == of(booked)
+    assert dict(after)[f"huawei.com/{B4}-memory"] == from_int(booked)
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_fc_026_what_no_template_serves_is_denied(count: int, memory: int, denia
 
 
 def test_fc_026_a_chip_takes_as_many_slices_as_its_memory_holds() -> None:
-    cluster = Cluster(registered(chip(word=B4, cores=100)), family=FC_026)
+    cluster = AscendCluster(registered(chip(word=B4, cores=100)), family=FC_026)
     for number in range(4):
         cluster.schedule(pod(container("main", B4, count=1, memory=16384), name=f"p{number}"))
 
@@ -111,7 +111,7 @@ def test_fc_026_a_chip_takes_as_many_slices_as_its_memory_holds() -> None:
 def test_fc_027_one_chip_of_a_module_is_raised_to_two() -> None:
     after = limits_after(container("main", C, count=1), family=PAIRED)
 
-    assert dict(after)[f"huawei.com/{C}"] == of(2)  # type: ignore[arg-type]  # limits, not a denial
+    assert dict(after)[f"huawei.com/{C}"] == from_int(2)  # type: ignore[arg-type]  # limits, not a denial
 
 
 def test_fc_027_an_odd_number_of_chips_is_denied() -> None:
@@ -125,7 +125,7 @@ def test_fc_027_an_odd_number_of_chips_is_denied() -> None:
     [(2, [{"C0", "C1"}, {"C2", "C3"}]), (4, [{"C0", "C1", "C2", "C3"}])],
 )
 def test_fc_027_whole_modules_are_given(count: int, possible: list[set[str]]) -> None:
-    cluster = Cluster(registered(*modules("C", 4)), family=PAIRED)
+    cluster = AscendCluster(registered(*modules("C", 4)), family=PAIRED)
 
     _, allocation = cluster.schedule(pod(container("main", C, count=count)))
 
@@ -133,7 +133,7 @@ def test_fc_027_whole_modules_are_given(count: int, possible: list[set[str]]) ->
 
 
 def test_fc_037_half_modules_are_never_mixed() -> None:
-    cluster = Cluster(
+    cluster = AscendCluster(
         registered(*modules("C", 6), name="n1"),
         registered(*modules("D", 4), name="n2"),
         family=PAIRED,
@@ -164,9 +164,9 @@ FC_031_PODS = {
 }
 
 
-def several_families() -> Tables:
+def several_families() -> ClassTables:
     """Return a cluster of three kinds of accelerator, as the planner sees it."""
-    known = families(None, Policies())
+    known = build_families(None, PlacementPolicies())
     ledger = Ledger()
     for name, (key, device_id, memory_mib, model, mode) in FC_031_NODES.items():
         registration = (
@@ -176,23 +176,23 @@ def several_families() -> Tables:
         node = Node(
             name=name,
             annotations={f"hami.io/{key}": registration},
-            allocatable=(("cpu", of(8)), ("pods", of(10))),
+            allocatable=(("cpu", from_int(8)), ("pods", from_int(10))),
         )
         found = {each: family.inventory(node) for each, family in known.items()}
         ledger.add_node(node, {k: v for k, v in found.items() if isinstance(v, Inventory)})
     managed = frozenset(name for family in known.values() for name in family.resource_names())
-    return Tables(ledger, Framework(FrameworkConfig(ignored_resources=managed)), known)
+    return ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=managed)), known)
 
 
-def nodes_for(tables: Tables, wanted: Pod) -> list[str]:
+def nodes_for(tables: ClassTables, wanted: Pod) -> list[str]:
     for family in tables.families.values():
         wanted = admitted(family, wanted)
-    pod_class = Classifier(tables.families).classify(wanted)
+    pod_class = PodClassifier(tables.families).classify(wanted)
     rows = range(tables.ledger.count)
     return [
         tables.ledger.names[row]
         for row in rows
-        if not isinstance(tables.place(pod_class, row), Refusal)
+        if not isinstance(tables.place(pod_class, row), Rejection)
     ]
 
 

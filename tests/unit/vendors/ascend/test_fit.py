@@ -2,20 +2,20 @@
 
 import pytest
 
-from springtide.model.device import Allocation, Use
+from springtide.model.device import Allocation, DeviceUsage
 from springtide.vendors.ascend import FAMILY
-from tests.unit.vendors.ascend.building import (
+from tests.support.builders.ascend import (
     DEVICE_POLICY,
     SOFT,
     SOFT_NODE,
-    Cluster,
-    ask,
+    AscendCluster,
     chip,
     chips,
     container,
     ids,
     place,
     pod,
+    pod_request,
     registered,
     view,
 )
@@ -63,7 +63,7 @@ def test_a_module_with_a_busy_chip_tells_why() -> None:
     node = view(
         chip("c0", word=C, slots=1),
         chip("c1", word=C, slots=1, index=1),
-        uses=[Use(), Use(slots=1, memory_mib=65536)],
+        uses=[DeviceUsage(), DeviceUsage(slots=1, memory_mib=65536)],
     )
 
     text = place(pod(container("main", C, count=2)), node)
@@ -74,14 +74,22 @@ def test_a_module_with_a_busy_chip_tells_why() -> None:
 @pytest.mark.parametrize(
     ("use", "limits", "reason"),
     [
-        (Use(slots=4), {"count": 1, "memory": 16384}, "CardTimeSlicingExhausted"),
-        (Use(slots=1, memory_mib=60000), {"count": 1, "memory": 16384}, "CardInsufficientMemory"),
-        (Use(slots=1, memory_mib=1), {"count": 1}, "CardInsufficientMemory"),
-        (Use(slots=1, cores=20), {"count": 1, "memory": 16384}, "CardComputeUnitsExhausted"),
+        (DeviceUsage(slots=4), {"count": 1, "memory": 16384}, "CardTimeSlicingExhausted"),
+        (
+            DeviceUsage(slots=1, memory_mib=60000),
+            {"count": 1, "memory": 16384},
+            "CardInsufficientMemory",
+        ),
+        (DeviceUsage(slots=1, memory_mib=1), {"count": 1}, "CardInsufficientMemory"),
+        (
+            DeviceUsage(slots=1, cores=20),
+            {"count": 1, "memory": 16384},
+            "CardComputeUnitsExhausted",
+        ),
     ],
 )
 def test_a_chip_is_refused_for_the_first_check_that_fails(
-    use: Use, limits: Limits, reason: str
+    use: DeviceUsage, limits: Limits, reason: str
 ) -> None:
     assert place(pod(container(**limits)), view(chip(), uses=[use])) == f"1/1 {reason}"
 
@@ -89,15 +97,15 @@ def test_a_chip_is_refused_for_the_first_check_that_fails(
 @pytest.mark.parametrize(
     ("use", "cores", "expected"),
     [
-        (Use(slots=1, cores=60), 40, [["NPU-0"]]),
-        (Use(slots=1, cores=60), 41, "1/1 CardInsufficientCore"),
-        (Use(slots=1), 100, "1/1 ExclusiveDeviceAllocateConflict"),
-        (Use(slots=1, cores=100), 0, "1/1 CardComputeUnitsExhausted"),
-        (Use(), 120, [["NPU-0"]]),
+        (DeviceUsage(slots=1, cores=60), 40, [["NPU-0"]]),
+        (DeviceUsage(slots=1, cores=60), 41, "1/1 CardInsufficientCore"),
+        (DeviceUsage(slots=1), 100, "1/1 ExclusiveDeviceAllocateConflict"),
+        (DeviceUsage(slots=1, cores=100), 0, "1/1 CardComputeUnitsExhausted"),
+        (DeviceUsage(), 120, [["NPU-0"]]),
     ],
 )
 def test_a_chip_counts_as_100_cores_under_the_soft_split(
-    use: Use, cores: int, expected: object
+    use: DeviceUsage, cores: int, expected: object
 ) -> None:
     node = view(chip(mode="hami-core"), uses=[use])
 
@@ -115,7 +123,7 @@ def test_unhealthy_and_unwanted_chips_are_not_given() -> None:
 
 
 def test_a_mutex_wants_chips_that_nobody_uses() -> None:
-    node = view(chip(), uses=[Use(slots=1, memory_mib=16384)])
+    node = view(chip(), uses=[DeviceUsage(slots=1, memory_mib=16384)])
     alone = pod(container(count=1, memory=16384), annotations={DEVICE_POLICY: "mutex"})
 
     assert place(alone, node) == "1/1 ExclusiveDeviceAllocateConflict"
@@ -132,7 +140,9 @@ def test_grants_name_the_template_unless_split_softly() -> None:
     hard = pod(container(count=1, memory=10000))
     soft = pod(container(count=1, memory=16384), annotations=SOFT)
 
-    answers = [FAMILY.place(ask(wanted), view(chip(mode="hami-core"))) for wanted in (hard, soft)]
+    answers = [
+        FAMILY.place(pod_request(wanted), view(chip(mode="hami-core"))) for wanted in (hard, soft)
+    ]
 
     assert [
         answer.containers[0][0].profile for answer in answers if isinstance(answer, Allocation)
@@ -140,7 +150,7 @@ def test_grants_name_the_template_unless_split_softly() -> None:
 
 
 def test_app_containers_see_each_other_and_init_containers_do_not() -> None:
-    cluster = Cluster(registered(chip()))
+    cluster = AscendCluster(registered(chip()))
     half = {"count": 1, "memory": 32768}
     three = pod(
         container("a", **half), container("b", **half), init=[container("i", count=1)], name="three"
@@ -159,13 +169,13 @@ def test_a_container_gets_several_kinds_of_chip() -> None:
     node = registered(chip("b"), chip("p", word="Ascend310P", memory_mib=21527))
     both = pod(container(**{"huawei.com/Ascend910B3": 1, "huawei.com/Ascend310P": 1}))
 
-    answer = Cluster(node).picks(both)
+    answer = AscendCluster(node).picks(both)
 
     assert answer == {"n1": [["b", "p"]]}
 
 
 def test_soft_and_hard_pods_share_a_chip_that_supports_both() -> None:
-    cluster = Cluster(registered(chip(), annotations=SOFT_NODE))
+    cluster = AscendCluster(registered(chip(), annotations=SOFT_NODE))
     cluster.schedule(pod(container(count=1, memory=16384), name="hard"))
 
     cluster.schedule(pod(container(count=1, memory=1000, core=50), annotations=SOFT, name="soft"))

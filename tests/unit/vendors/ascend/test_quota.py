@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from springtide.engine.placement.admission import denial
-from springtide.model.device import Allocation, Grant
+from springtide.engine.placement.admission import quota_denial
+from springtide.model.device import Allocation, DeviceGrant
 from springtide.model.device_columns import DeviceColumns
-from springtide.model.quotas import Quotas
+from springtide.model.quotas import QuotaTracker
 from springtide.vendors.ascend import FAMILY, Ascend
 from springtide.vendors.ascend.config import DEFAULT_CONFIG, AscendConfig
-from tests.unit.vendors.ascend.building import ask, container, pod
+from tests.support.builders.ascend import container, pod, pod_request
 
 WORD = "Ascend910B3"
 MEMORY, CORES = f"huawei.com/{WORD}-memory", f"huawei.com/{WORD}-core"
@@ -20,8 +20,8 @@ def family(*, factor: int) -> Ascend:
     return Ascend(AscendConfig(chips=tuple(chips)))
 
 
-def grant(device_id: str, mib: int, *, word: str = WORD, cores: int = 0) -> Grant:
-    return Grant(device_id=device_id, type=word, memory_mib=mib, cores=cores)
+def grant(device_id: str, mib: int, *, word: str = WORD, cores: int = 0) -> DeviceGrant:
+    return DeviceGrant(device_id=device_id, type=word, memory_mib=mib, cores=cores)
 
 
 @pytest.mark.parametrize(
@@ -30,9 +30,9 @@ def grant(device_id: str, mib: int, *, word: str = WORD, cores: int = 0) -> Gran
 )
 def test_a_limit_is_in_the_unit_of_users(memory: int, *, is_denied: bool) -> None:
     npus = family(factor=4)
-    quotas = Quotas({"team-a": {MEMORY: 8192 * npus.quota_factors()[MEMORY]}})
+    quotas = QuotaTracker({"team-a": {MEMORY: 8192 * npus.quota_factors()[MEMORY]}})
 
-    found = denial(pod(container(count=1, memory=memory)), {npus.name: npus}, quotas=quotas)
+    found = quota_denial(pod(container(count=1, memory=memory)), {npus.name: npus}, quotas=quotas)
 
     assert (found is not None) is is_denied
 
@@ -67,7 +67,7 @@ def test_several_chips_and_containers_add_up_and_init_containers_do_not() -> Non
 
 
 def test_placing_does_not_look_at_quotas() -> None:
-    wanted = ask(pod(container(count=1)))
+    wanted = pod_request(pod(container(count=1)))
 
     assert FAMILY.most(wanted, DeviceColumns("Ascend", 1)) == ()
     assert FAMILY.within(wanted, {MEMORY: 0}) is wanted

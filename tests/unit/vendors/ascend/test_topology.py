@@ -2,7 +2,7 @@
 
 from springtide.model.device import Inventory
 from springtide.vendors.ascend.topology import closeness, nearest, partners, whole_modules
-from tests.unit.vendors.ascend.building import chip, chips
+from tests.support.builders.ascend import chip, chips
 
 
 def test_modules_come_in_the_order_of_their_numbers() -> None:

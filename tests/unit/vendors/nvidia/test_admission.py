@@ -2,16 +2,16 @@
 
 import pytest
 
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import FAMILY, Nvidia, NvidiaConfig, config_from
-from tests.unit.vendors.nvidia.building import container, pod, resources
+from tests.support.builders.nvidia import container, pod, resources
 
 Limits = dict[str, str | int]
 
 
 def limits_after(limits: Limits, config: NvidiaConfig | None = None) -> object:
     spec = Nvidia(config).admit(pod(container(**limits)))
-    return spec if isinstance(spec, Refusal) else spec.containers[0].limits
+    return spec if isinstance(spec, Rejection) else spec.containers[0].limits
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ def test_defaults_are_filled_in(limits: Limits, added: Limits) -> None:
 def test_a_percentage_outside_0_to_100_is_denied(value: str | int) -> None:
     answer = limits_after({"pct": value})
 
-    assert isinstance(answer, Refusal)
+    assert isinstance(answer, Rejection)
     assert answer.text.startswith("invalid nvidia.com/gpumem-percentage value ")
     assert answer.text.endswith("in container main: must be an integer between 0 and 100")
 
@@ -46,12 +46,12 @@ def test_a_percentage_outside_0_to_100_is_denied(value: str | int) -> None:
 def test_requests_mirror_what_is_added() -> None:
     spec = FAMILY.admit(pod(init=[container(mem=1)]))
 
-    assert not isinstance(spec, Refusal)
+    assert not isinstance(spec, Rejection)
     assert spec.init_containers[0].requests == spec.init_containers[0].limits
 
 
 def test_a_denied_init_container_denies_the_pod() -> None:
-    assert isinstance(FAMILY.admit(pod(init=[container(pct=101)])), Refusal)
+    assert isinstance(FAMILY.admit(pod(init=[container(pct=101)])), Rejection)
 
 
 def test_a_complete_spec_stays_the_same_object() -> None:

@@ -5,19 +5,19 @@ from msgspec import structs
 
 from springtide.model.device import Allocation, Inventory
 from springtide.model.node import Node
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import FAMILY
-from tests.unit.vendors.nvidia.building import (
+from tests.support.builders.nvidia import (
     ALLOCATED,
     PAIR_SCORES,
     REGISTER,
     TO_ALLOCATE,
-    ask,
     cards,
     container,
     ids,
     inventory,
     pod,
+    pod_request,
     registered,
     view,
 )
@@ -67,7 +67,7 @@ def test_a_node_without_cards_has_no_inventory(annotations: dict[str, str]) -> N
 def test_t131_a_malformed_registration_is_a_refusal(annotations: dict[str, str], text: str) -> None:
     refusal = FAMILY.inventory(Node(name="n", annotations=annotations))
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, Rejection)
     assert refusal.rule == "NVIDIA"
     assert refusal.text == f"device registration malformed: {text}"
     assert refusal.is_unresolvable
@@ -89,7 +89,8 @@ def test_pair_scores_become_links_of_the_first_card_with_that_id() -> None:
 
 def test_both_annotations_are_written_alike() -> None:
     answer = FAMILY.place(
-        ask(pod(container("s"), container("m", gpu=2, mem=3000, cores=30))), view(*cards("a", "b"))
+        pod_request(pod(container("s"), container("m", gpu=2, mem=3000, cores=30))),
+        view(*cards("a", "b")),
     )
     assert isinstance(answer, Allocation)
 

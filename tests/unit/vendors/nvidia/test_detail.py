@@ -4,15 +4,15 @@ import pytest
 from msgspec import structs
 
 from springtide.model.device import Device
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import FAMILY
-from tests.unit.vendors.nvidia.building import (
-    ask,
+from tests.support.builders.nvidia import (
     card,
     cards,
     container,
     inventory,
     pod,
+    pod_request,
     used,
     view,
 )
@@ -21,9 +21,9 @@ Limits = dict[str, str | int]
 
 
 def detail(limits: Limits, devices: list[Device], notes: dict[str, str] | None = None) -> str:
-    wish = ask(pod(container(**limits), annotations=notes))
+    wish = pod_request(pod(container(**limits), annotations=notes))
     answer = FAMILY.place(wish, view(*devices))
-    assert isinstance(answer, Refusal)
+    assert isinstance(answer, Rejection)
     return FAMILY.detail(wish, inventory(*devices), answer)
 
 
@@ -84,19 +84,19 @@ def test_sick_and_cordoned_cards_are_named() -> None:
 def test_memory_that_others_hold_is_told_apart_from_memory_that_is_not_there(
     limits: Limits, text: str
 ) -> None:
-    wish = ask(pod(container(**limits)))
+    wish = pod_request(pod(container(**limits)))
     answer = FAMILY.place(wish, view((card(), used(1, 24000))))
-    assert isinstance(answer, Refusal)
+    assert isinstance(answer, Rejection)
 
     assert FAMILY.detail(wish, inventory(card()), answer) == text
 
 
 def test_taken_slots_and_cores_are_told() -> None:
-    wish = ask(pod(container(gpu=1, mem=1, cores=60)))
+    wish = pod_request(pod(container(gpu=1, mem=1, cores=60)))
     full = FAMILY.place(wish, view((card(), used(10))))
     busy = FAMILY.place(wish, view((card(), used(1, 0, 50))))
-    assert isinstance(full, Refusal)
-    assert isinstance(busy, Refusal)
+    assert isinstance(full, Rejection)
+    assert isinstance(busy, Rejection)
 
     assert FAMILY.detail(wish, inventory(card()), full) == "10 containers may share a card"
     assert FAMILY.detail(wish, inventory(card()), busy) == (
@@ -105,7 +105,7 @@ def test_taken_slots_and_cores_are_told() -> None:
 
 
 def test_a_refusal_that_explains_itself_is_left_alone() -> None:
-    wish = ask(pod(container(gpu=1)))
-    refusal = Refusal(rule="NVIDIA", reasons=("x",), detail="because")
+    wish = pod_request(pod(container(gpu=1)))
+    refusal = Rejection(rule="NVIDIA", reasons=("x",), detail="because")
 
     assert FAMILY.detail(wish, inventory(card()), refusal) == "because"

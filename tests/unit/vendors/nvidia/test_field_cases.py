@@ -6,29 +6,29 @@ import pytest
 from msgspec import structs
 
 from springtide.model.device import Allocation
-from springtide.model.refusal import Refusal
-from springtide.vendors.nvidia import FAMILY, Nvidia, NvidiaAsk
-from tests.clusters import VGPU_NODE, admitted
-from tests.quotas import GPUCORES, GPUMEM, TEAM, QuotaCluster
-from tests.unit.vendors.nvidia.building import (
+from springtide.model.rejection import Rejection
+from springtide.vendors.nvidia import FAMILY, Nvidia, NvidiaPodRequest
+from tests.support.builders.nvidia import (
     ALLOCATED,
     DEVICE_POLICY,
     NODE_POLICY,
     REGISTER,
-    Cluster,
-    ask,
+    NvidiaCluster,
     card,
     cards,
     container,
     ids,
     mig_card,
     pod,
+    pod_request,
     registered,
 )
+from tests.support.harness.device_cluster import VGPU_NODE, admitted
+from tests.support.harness.quotas import GPUCORES, GPUMEM, TEAM, QuotaCluster
 
 
 def test_fc_001_a_second_container_goes_to_the_card_that_still_has_room() -> None:
-    cluster = Cluster(registered(cards("GPU-a", "GPU-b", memory_mib=10240)))
+    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b", memory_mib=10240)))
     duo = pod(container("trainer", gpu=1, mem=10240), container("helper", gpu=1, mem=1024))
 
     _, allocation = cluster.schedule(duo)
@@ -39,7 +39,7 @@ def test_fc_001_a_second_container_goes_to_the_card_that_still_has_room() -> Non
 
 
 def test_fc_002_positions_survive_containers_without_cards() -> None:
-    cluster = Cluster(registered([card(memory_mib=15360)]))
+    cluster = NvidiaCluster(registered([card(memory_mib=15360)]))
     mixed = pod(container("c1", gpu=1, pct=50), container("c2"), container("c3", gpu=1, mem=2000))
 
     _, allocation = cluster.schedule(mixed)
@@ -64,7 +64,7 @@ def test_fc_003_init_and_app_containers_cost_the_larger_of_both() -> None:
         container("app", gpu=1, mem=20480), init=[container("warm", gpu=1, mem=30720)], name="etl"
     )
     late = pod(container(gpu=1, mem=15000), name="late")
-    cluster = Cluster(registered([card(memory_mib=40960)]))
+    cluster = NvidiaCluster(registered([card(memory_mib=40960)]))
 
     _, allocation = cluster.schedule(etl)
     assert cluster.use("n1") == {"GPU-a": (1, 30720, 0)}
@@ -79,7 +79,7 @@ def test_fc_003_init_and_app_containers_cost_the_larger_of_both() -> None:
 
 
 def test_fc_004_every_container_that_runs_takes_a_slot() -> None:
-    cluster = Cluster(registered([card(slots=2, memory_mib=40960)]))
+    cluster = NvidiaCluster(registered([card(slots=2, memory_mib=40960)]))
     both = pod(container("a", gpu=1, mem=1000), container("b", gpu=1, mem=1000), name="both")
 
     cluster.schedule(both)
@@ -90,23 +90,23 @@ def test_fc_004_every_container_that_runs_takes_a_slot() -> None:
 
 
 def test_fc_005_a_bare_count_means_whole_exclusive_cards() -> None:
-    cluster = Cluster(registered(cards("GPU-a", "GPU-b")))
+    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b")))
     cluster.run("tiny", "n1", "GPU-b,NVIDIA,1,0:;")
     whole, two = pod(container(gpu=1)), pod(container(gpu=2))
 
     spec = FAMILY.admit(whole)
 
-    assert not isinstance(spec, Refusal)
+    assert not isinstance(spec, Rejection)
     limits = {name: str(quantity) for name, quantity in spec.containers[0].limits}
     assert limits == {"nvidia.com/gpu": "1", "nvidia.com/gpucores": "100"}
     assert cluster.texts(whole) == {"n1": "GPU-a,NVIDIA,24576,100:;"}
     refused = cluster.texts(two)["n1"]
     assert "1/2 CardInsufficientMemory" in refused
-    assert "101" not in refused + repr(ask(two))
+    assert "101" not in refused + repr(pod_request(two))
 
 
 def test_fc_006_all_cores_are_exclusive_in_both_directions() -> None:
-    cluster = Cluster(
+    cluster = NvidiaCluster(
         registered([card("GPU-a", memory_mib=16384)], name="n1"),
         registered([card("GPU-b", memory_mib=16384)], name="n2"),
     )
@@ -121,7 +121,7 @@ def test_fc_006_all_cores_are_exclusive_in_both_directions() -> None:
 
 
 def test_fc_007_a_percentage_of_0_is_no_free_pass() -> None:
-    cluster = Cluster(
+    cluster = NvidiaCluster(
         registered([card("GPU-a", memory_mib=81920)], name="full"),
         registered([card("GPU-b", memory_mib=81920)], name="empty"),
     )
@@ -153,7 +153,7 @@ def test_fc_008_a_quantity_that_makes_no_sense_is_refused(
 ) -> None:
     refusal = FAMILY.ask(pod(container("suffix", **limits)))
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, Rejection)
     assert f"container suffix asks {resource}: " in refusal.text
     assert refusal.is_unresolvable
 
@@ -161,12 +161,12 @@ def test_fc_008_a_quantity_that_makes_no_sense_is_refused(
 def test_fc_008_the_remedy_is_named() -> None:
     refusal = FAMILY.ask(pod(container(gpu=1, mem="16Gi")))
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, Rejection)
     assert refusal.detail == "memory is counted in MiB: write 16384"
 
 
 def test_fc_009_allow_and_deny_lists_of_types_apply_together() -> None:
-    cluster = Cluster(
+    cluster = NvidiaCluster(
         registered([card("GPU-a", model="NVIDIA-NVIDIA A10")], name="n1"),
         registered([card("GPU-b", model="NVIDIA-NVIDIA A100-SXM4-80GB")], name="n2"),
     )
@@ -191,7 +191,7 @@ def test_fc_009_allow_and_deny_lists_of_types_apply_together() -> None:
 def test_fc_010_cards_are_pinned_by_exact_id(
     notes: dict[str, str], count: int, expected: set[str]
 ) -> None:
-    cluster = Cluster(registered(cards("GPU-a", "GPU-b", "GPU-c")))
+    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b", "GPU-c")))
 
     _, allocation = cluster.schedule(pod(container(gpu=count, mem=1000), annotations=notes))
 
@@ -200,15 +200,15 @@ def test_fc_010_cards_are_pinned_by_exact_id(
 
 
 def test_fc_010_a_list_shorter_than_the_count_counts_the_other_cards() -> None:
-    cluster = Cluster(registered(cards("GPU-a", "GPU-b", "GPU-c")))
+    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b", "GPU-c")))
     short = pod(container(gpu=2, mem=1000), annotations={"nvidia.com/use-gpuuuid": "GPU-b"})
 
     assert "2/3 CardUuidMismatch" in cluster.texts(short)["n1"]
-    assert ask(short).names_devices
+    assert pod_request(short).names_devices
 
 
 def test_fc_011_n_gpus_are_n_different_cards() -> None:
-    cluster = Cluster(registered([card()]))
+    cluster = NvidiaCluster(registered([card()]))
 
     assert cluster.texts(pod(container(gpu=9, mem=500))) == {"n1": "NodeInsufficientDevice"}
 
@@ -216,7 +216,7 @@ def test_fc_011_n_gpus_are_n_different_cards() -> None:
 @pytest.mark.parametrize(("policy", "expected"), [("spread", "GPU-3"), ("binpack", "GPU-0")])
 def test_fc_012_load_comes_before_numa(policy: str, expected: str) -> None:
     devices = cards("GPU-0", "GPU-1", "GPU-2", "GPU-3", memory_mib=40960, numa=[0, 0, 1, 1])
-    cluster = Cluster(registered(devices))
+    cluster = NvidiaCluster(registered(devices))
     cluster.run("r0", "n1", "GPU-0,NVIDIA,36000,80:;")
     cluster.run("r1", "n1", "GPU-1,NVIDIA,28000,60:;")
     cluster.run("r2", "n1", "GPU-2,NVIDIA,12000,20:;")
@@ -230,7 +230,7 @@ def test_fc_012_load_comes_before_numa(policy: str, expected: str) -> None:
 def test_fc_013_the_node_policy_packs_unless_told_to_spread(
     notes: dict[str, str], node: str
 ) -> None:
-    cluster = Cluster(
+    cluster = NvidiaCluster(
         registered(cards("A0", "A1", "A2", "A3"), name="nodeA"),
         registered(cards("B0", "B1", "B2", "B3"), name="nodeB"),
     )
@@ -253,7 +253,7 @@ def test_fc_014_linked_pairs_stay_together(count: int, expected: set[str]) -> No
         card(device_id, index=index, links=links)
         for index, (device_id, links) in enumerate(pairs.items())
     ]
-    cluster = Cluster(registered(devices))
+    cluster = NvidiaCluster(registered(devices))
     cluster.run("r", "n1", "GPU-a,NVIDIA,24576,100:;")
 
     _, allocation = cluster.schedule(
@@ -264,7 +264,7 @@ def test_fc_014_linked_pairs_stay_together(count: int, expected: set[str]) -> No
 
 
 def test_fc_015_two_instances_may_come_from_one_mig_card() -> None:
-    cluster = Cluster(registered([mig_card()]))
+    cluster = NvidiaCluster(registered([mig_card()]))
     wanted = pod(container(gpu=2, mem=4000), annotations={"nvidia.com/vgpu-mode": "mig"})
 
     _, allocation = cluster.schedule(wanted)
@@ -275,7 +275,7 @@ def test_fc_015_two_instances_may_come_from_one_mig_card() -> None:
     assert second.mig_placement is not None
     assert not first.mig_placement.overlaps(second.mig_placement)
     assert cluster.use("n1") == {"GPU-m": (2, 10240, 28)}
-    plain = Cluster(registered([card()]))
+    plain = NvidiaCluster(registered([card()]))
     assert plain.texts(pod(container(gpu=2, mem=4000))) == {"n1": "NodeInsufficientDevice"}
 
 
@@ -291,19 +291,19 @@ def test_fc_020_a_pod_that_fell_back_to_pending_holds_nothing() -> None:
 def test_fc_028_a_missing_health_flag_means_unhealthy() -> None:
     devices = cards("GPU-a", "GPU-b", numa=[0, 1])
     devices[1] = structs.replace(devices[1], is_healthy=False)
-    cluster = Cluster(registered(devices))
+    cluster = NvidiaCluster(registered(devices))
     two = pod(container(gpu=2, mem=1000))
 
     refused = cluster.texts(two)["n1"]
 
     assert "1/2 CardNotHealth" in refused
     assert cluster.texts(pod(container(gpu=1, mem=1000))) == {"n1": "GPU-a,NVIDIA,1000,0:;"}
-    healed = Cluster(registered(cards("GPU-a", "GPU-b", numa=[0, 1])))
+    healed = NvidiaCluster(registered(cards("GPU-a", "GPU-b", numa=[0, 1])))
     assert set(ids(healed.schedule(two)[1])[0]) == {"GPU-a", "GPU-b"}
 
 
 def test_fc_029_numa_binding_takes_all_cards_from_one_socket_or_none() -> None:
-    cluster = Cluster(
+    cluster = NvidiaCluster(
         registered(cards("GPU-a", "GPU-b", "GPU-c", "GPU-d", numa=[0, 0, 1, 1]), name="n1"),
         registered(cards("GPU-e", "GPU-f", numa=[0, 1]), name="n2"),
     )
@@ -315,7 +315,7 @@ def test_fc_029_numa_binding_takes_all_cards_from_one_socket_or_none() -> None:
 
     assert isinstance(answers["n1"], Allocation)
     assert set(ids(answers["n1"])[0]) == {"GPU-c", "GPU-d"}
-    assert isinstance(answers["n2"], Refusal)
+    assert isinstance(answers["n2"], Rejection)
     assert "1/2 NumaNotFit" in answers["n2"].text
     assert isinstance(free["n2"], Allocation)
 
@@ -323,7 +323,7 @@ def test_fc_029_numa_binding_takes_all_cards_from_one_socket_or_none() -> None:
 def test_fc_030_a_percentage_is_resolved_per_card() -> None:
     devices = cards(*(f"GPU-{index}" for index in range(8)), memory_mib=81920)
     devices[7] = structs.replace(devices[7], memory_mib=79000)
-    cluster = Cluster(registered(devices))
+    cluster = NvidiaCluster(registered(devices))
 
     _, allocation = cluster.schedule(pod(container(gpu=8, pct=100, cores=50)))
 
@@ -338,11 +338,11 @@ def test_fc_031_other_families_are_not_ours() -> None:
 
     assert FAMILY.inventory(npu) is None
     assert FAMILY.ask(npu_pod) is None
-    assert isinstance(FAMILY.ask(pod(container(gpu=1, mem=1000, cores=10))), NvidiaAsk)
+    assert isinstance(FAMILY.ask(pod(container(gpu=1, mem=1000, cores=10))), NvidiaPodRequest)
 
 
 def test_fc_032_cards_that_disappear_in_use_free_nothing() -> None:
-    cluster = Cluster(registered(cards(*(f"GPU-{i}" for i in range(6)), memory_mib=81920)))
+    cluster = NvidiaCluster(registered(cards(*(f"GPU-{i}" for i in range(6)), memory_mib=81920)))
     held = "".join(f"GPU-{index},NVIDIA,81920,100:" for index in range(8))
     cluster.run("pod0", "n1", f"{held};")
 
@@ -353,7 +353,7 @@ def test_fc_032_cards_that_disappear_in_use_free_nothing() -> None:
 
 
 def test_fc_033_an_init_container_without_cards_shifts_nothing() -> None:
-    cluster = Cluster(registered([card(memory_mib=40000)]))
+    cluster = NvidiaCluster(registered([card(memory_mib=40000)]))
     apps = (container("a", gpu=1, pct=40), container("b", gpu=1, pct=40))
 
     cluster.schedule(pod(*apps, init=[container("prep")]))
@@ -363,7 +363,7 @@ def test_fc_033_an_init_container_without_cards_shifts_nothing() -> None:
 
 def test_fc_034_mig_cards_count_once_under_the_topology_policy() -> None:
     devices = [mig_card(f"GPU-{index}", index=index) for index in range(8)]
-    cluster = Cluster(registered(devices))
+    cluster = NvidiaCluster(registered(devices))
     notes = {"nvidia.com/vgpu-mode": "mig", DEVICE_POLICY: "topology-aware"}
 
     _, allocation = cluster.schedule(pod(container(gpu=4, mem=5000), annotations=notes))
@@ -372,7 +372,7 @@ def test_fc_034_mig_cards_count_once_under_the_topology_policy() -> None:
 
 
 def test_fc_034_instances_of_one_card_serve_where_cards_are_few() -> None:
-    cluster = Cluster(registered([mig_card()]))
+    cluster = NvidiaCluster(registered([mig_card()]))
     notes = {"nvidia.com/vgpu-mode": "mig", DEVICE_POLICY: "topology-aware"}
 
     _, allocation = cluster.schedule(pod(container(gpu=3, mem=5000), annotations=notes))
@@ -385,7 +385,7 @@ def test_fc_036_an_unreadable_allocation_is_a_refusal_that_points_to_it() -> Non
 
     refusal = FAMILY.decode(odd)
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, Rejection)
     assert refusal.text == (
         "device allocation of pod team-a/odd unreadable: hami.io/vgpu-devices-allocated: "
         'invalid memory field: strconv.ParseInt: parsing "abc": invalid syntax'
@@ -402,7 +402,7 @@ def test_fc_036_an_unreadable_allocation_is_a_refusal_that_points_to_it() -> Non
 def test_fc_038_a_template_answers_fit_or_unfit_and_keeps_its_state(
     limits: dict[str, str | int], answer: str
 ) -> None:
-    cluster = Cluster(registered(cards("GPU-k0", "GPU-k1", memory_mib=11441)))
+    cluster = NvidiaCluster(registered(cards("GPU-k0", "GPU-k1", memory_mib=11441)))
 
     answers = [cluster.texts(pod(container(**limits))) for _ in range(3)]
 
@@ -411,7 +411,7 @@ def test_fc_038_a_template_answers_fit_or_unfit_and_keeps_its_state(
 
 
 def test_fc_042_pods_of_one_session_see_each_other() -> None:
-    session = Cluster(registered([card()]))
+    session = NvidiaCluster(registered([card()]))
     wanted = [pod(container(gpu=1, mem=10240), name=f"p{index}") for index in range(3)]
 
     session.schedule(wanted[0])
@@ -425,7 +425,7 @@ def test_a_registration_with_a_null_is_malformed_not_a_crash() -> None:
 
     refusal = FAMILY.inventory(node)
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, Rejection)
     assert refusal.text == (
         "device registration malformed: hami.io/node-nvidia-register: [0] is null, not an object"
     )

@@ -3,22 +3,22 @@
 import pytest
 from msgspec import structs
 
-from springtide.model.device import Allocation, Device, DeviceView, Use
-from springtide.model.refusal import Refusal
+from springtide.model.device import Allocation, Device, DeviceUsage, DeviceView
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import FAMILY
-from springtide.vendors.nvidia.ask import NvidiaAsk, Request
 from springtide.vendors.nvidia.cards import CardTrial
 from springtide.vendors.nvidia.fit import fit_cards
-from tests.unit.vendors.nvidia.building import (
+from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
+from tests.support.builders.nvidia import (
     DEVICE_POLICY,
-    Cluster,
-    ask,
+    NvidiaCluster,
     card,
     cards,
     container,
     mig_card,
     place,
     pod,
+    pod_request,
     registered,
     used,
     view,
@@ -36,32 +36,34 @@ def dev(
     cores: tuple[int, int] = (0, 100),
     numa: int = 0,
     is_healthy: bool = True,
-) -> tuple[Device, Use]:
+) -> tuple[Device, DeviceUsage]:
     registered = card(
         device_id, slots=slots[1], memory_mib=memory[1], cores=cores[1], numa=numa,
         model="NVIDIA", mode="", is_healthy=is_healthy,
     )  # fmt: skip
-    return registered, Use(slots=slots[0], memory_mib=memory[0], cores=cores[0])
+    return registered, DeviceUsage(slots=slots[0], memory_mib=memory[0], cores=cores[0])
 
 
 def fitted(
     node: DeviceView,
-    request: Request,
+    request: GpuRequest,
     notes: dict[str, str] | None = None,
 ) -> tuple[list[str], list[tuple[int, int]]] | str:
     """Fit one request as it stands, without counting candidates first."""
     wish = structs.replace(
-        ask(pod(container(gpu=1, mem=1), annotations=notes)), requests=(request,)
+        pod_request(pod(container(gpu=1, mem=1), annotations=notes)), requests=(request,)
     )
     trial = CardTrial(node, wish, kind=node.inventory)
     answer = fit_cards(wish, request, trial)
-    if isinstance(answer, Refusal):
+    if isinstance(answer, Rejection):
         return answer.text
     return [g.device_id for g in answer], [(g.memory_mib, g.cores) for g in answer]
 
 
-def request(count: int = 1, memory_mib: int = 0, pct: int | None = None, cores: int = 0) -> Request:
-    return Request(count=count, memory_mib=memory_mib, memory_pct=pct, cores=cores)
+def request(
+    count: int = 1, memory_mib: int = 0, pct: int | None = None, cores: int = 0
+) -> GpuRequest:
+    return GpuRequest(count=count, memory_mib=memory_mib, memory_pct=pct, cores=cores)
 
 
 @pytest.mark.parametrize(
@@ -165,8 +167,8 @@ def request(count: int = 1, memory_mib: int = 0, pct: int | None = None, cores: 
     ],
 )
 def test_cards_are_taken_or_refused_as_hami_does(
-    states: list[tuple[Device, Use]],
-    wanted: Request,
+    states: list[tuple[Device, DeviceUsage]],
+    wanted: GpuRequest,
     notes: dict[str, str],
     expected: tuple[list[str], list[tuple[int, int]]] | str,
 ) -> None:
@@ -174,7 +176,7 @@ def test_cards_are_taken_or_refused_as_hami_does(
 
 
 def test_a_card_with_an_unknown_mig_instance_counts_as_unhealthy() -> None:
-    node = view((mig_card(), Use(slots=1, opaque=1)))
+    node = view((mig_card(), DeviceUsage(slots=1, opaque=1)))
 
     assert place(pod(container(gpu=1, mem=10)), node) == "1/1 CardNotHealth"
 
@@ -189,7 +191,7 @@ def test_a_card_with_an_unknown_mig_instance_counts_as_unhealthy() -> None:
 def test_cordoned_cards_take_nothing(cordon: str, expected: dict[str, str]) -> None:
     node = registered(cards("dev-0", "dev-1"), **{"hami.io/device-cordon": cordon})
 
-    assert Cluster(node).texts(pod(container(gpu=1, mem=10))) == expected
+    assert NvidiaCluster(node).texts(pod(container(gpu=1, mem=10))) == expected
 
 
 def test_more_cards_than_there_are_candidates_is_told_at_once() -> None:
@@ -314,16 +316,16 @@ def test_cards_with_one_id_are_charged_at_the_first_of_them() -> None:
     ],
 )
 def test_a_refusal_says_whether_emptying_the_node_could_help(
-    states: list[tuple[Device, Use]], *, is_unresolvable: bool
+    states: list[tuple[Device, DeviceUsage]], *, is_unresolvable: bool
 ) -> None:
-    answer = FAMILY.place(ask(pod(container(gpu=1, mem=512, cores=20))), view(*states))
+    answer = FAMILY.place(pod_request(pod(container(gpu=1, mem=512, cores=20))), view(*states))
 
-    assert isinstance(answer, Refusal)
+    assert isinstance(answer, Rejection)
     assert answer.is_unresolvable is is_unresolvable
 
 
 def test_a_placement_knows_its_init_containers() -> None:
-    wish: NvidiaAsk = ask(pod(container(gpu=1), init=[container("i")]))
+    wish: NvidiaPodRequest = pod_request(pod(container(gpu=1), init=[container("i")]))
 
     answer = FAMILY.place(wish, view(card()))
 

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from springtide.engine.placement.configured import InvalidConfig
-from springtide.model.refusal import Refusal
+from springtide.engine.devices.config import DeviceConfigError
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import Nvidia, config_from
 from springtide.vendors.nvidia.codec import ALLOCATED, TO_ALLOCATE
-from tests.unit.vendors.nvidia.building import ask, container, mig_card, pod, view
+from tests.support.builders.nvidia import container, mig_card, pod, pod_request, view
 
 SMALL, MEDIUM = {"memory": 5120, "core": 14}, {"memory": 10240, "core": 28}
 ALLOWED = [
@@ -36,8 +36,8 @@ def schedule(*pods):
     """Place pods in turn, charging each by its annotations; yield allocations or rejections."""
     node = view(CARD)
     for each in pods:
-        placed = FAMILY.place(ask(each, family=FAMILY), node)
-        if isinstance(placed, Refusal):
+        placed = FAMILY.place(pod_request(each, family=FAMILY), node)
+        if isinstance(placed, Rejection):
             yield placed.text
             continue
         annotations = FAMILY.encode(placed)
@@ -93,11 +93,11 @@ def test_an_instance_that_does_not_match_its_card_closes_the_card(card, suffix):
     node = node.plus(FAMILY.shares(held, node.inventory))
 
     assert node.uses[0].memory_mib == 5120
-    assert isinstance(FAMILY.place(ask(requesting(1), family=FAMILY), node), Refusal)
+    assert isinstance(FAMILY.place(pod_request(requesting(1), family=FAMILY), node), Rejection)
 
 
 def test_an_impossible_count_is_rejected_with_its_field():
-    with pytest.raises(InvalidConfig, match=r"allowedGeometries\[0\]\[0\].count"):
+    with pytest.raises(DeviceConfigError, match=r"allowedGeometries\[0\]\[0\].count"):
         config_from(
             {"nvidia": {"knownMigGeometries": [{"allowedGeometries": [[{"count": 10**9}]]}]}}
         )

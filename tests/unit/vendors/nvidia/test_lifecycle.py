@@ -4,17 +4,17 @@ import pytest
 from msgspec import structs
 
 from springtide.model.pod import Pod
-from tests.clusters import VGPU_NODE
-from tests.unit.vendors.nvidia.building import (
+from tests.support.builders.nvidia import (
     ALLOCATED,
     DEVICE_POLICY,
-    Cluster,
+    NvidiaCluster,
     card,
     cards,
     container,
     pod,
     registered,
 )
+from tests.support.harness.device_cluster import VGPU_NODE
 
 UNREGISTERED = "node unregistered"
 
@@ -32,12 +32,12 @@ def warmed() -> Pod:
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster(registered([card(memory_mib=40960)]))
+def cluster() -> NvidiaCluster:
+    return NvidiaCluster(registered([card(memory_mib=40960)]))
 
 
 def test_t64_init_and_app_containers_share_the_card_of_the_fullest_node() -> None:
-    cluster = Cluster(
+    cluster = NvidiaCluster(
         registered(cards("device1", "device2", memory_mib=8000), name="node1"),
         registered(cards("device3", "device4", memory_mib=8000), name="node2"),
     )
@@ -58,13 +58,15 @@ def test_t64_init_and_app_containers_share_the_card_of_the_fullest_node() -> Non
     ]
 
 
-def test_t69_a_pod_costs_the_larger_of_its_phases(cluster: Cluster) -> None:
+def test_t69_a_pod_costs_the_larger_of_its_phases(cluster: NvidiaCluster) -> None:
     cluster.hold(warmed())
 
     assert cluster.use("n1") == {"GPU-a": (1, 20000, 10)}
 
 
-def test_t70_t71_once_the_init_containers_have_ended_it_costs_what_runs(cluster: Cluster) -> None:
+def test_t70_t71_once_the_init_containers_have_ended_it_costs_what_runs(
+    cluster: NvidiaCluster,
+) -> None:
     cluster.hold(warmed())
     started = structs.replace(warmed(), is_init_done=True)
 
@@ -75,13 +77,13 @@ def test_t70_t71_once_the_init_containers_have_ended_it_costs_what_runs(cluster:
         assert cluster.use("n1") == {"GPU-a": (1, 10000, 5)}
 
 
-def test_t72_every_app_container_takes_a_slot(cluster: Cluster) -> None:
+def test_t72_every_app_container_takes_a_slot(cluster: NvidiaCluster) -> None:
     cluster.run("two", "n1", "GPU-a,NVIDIA,1000,0:;GPU-a,NVIDIA,1000,0:;")
 
     assert cluster.use("n1") == {"GPU-a": (2, 2000, 0)}
 
 
-def test_t75_a_card_that_the_node_does_not_have_costs_nothing(cluster: Cluster) -> None:
+def test_t75_a_card_that_the_node_does_not_have_costs_nothing(cluster: NvidiaCluster) -> None:
     cluster.run("gone", "n1", "GPU-gone,NVIDIA,1000,10:;")
 
     assert cluster.use("n1") == {"GPU-a": (0, 0, 0)}
@@ -95,7 +97,7 @@ def test_t75_a_card_that_the_node_does_not_have_costs_nothing(cluster: Cluster) 
     ],
 )
 def test_a_template_is_judged_and_left_as_it_is(limits: dict[str, str | int], answer: str) -> None:
-    template = Cluster(registered([card(memory_mib=8192)], name="template"))
+    template = NvidiaCluster(registered([card(memory_mib=8192)], name="template"))
     wanted = pod(container(gpu=1, **limits))
 
     assert template.texts(wanted) == {"template": answer}
@@ -104,7 +106,7 @@ def test_a_template_is_judged_and_left_as_it_is(limits: dict[str, str | int], an
 
 
 def test_t130_every_template_that_fits_is_named_in_the_order_asked() -> None:
-    templates = Cluster(*(registered([card()], name=name) for name in ("c", "a", "b")))
+    templates = NvidiaCluster(*(registered([card()], name=name) for name in ("c", "a", "b")))
 
     answers = templates.texts(pod(container(gpu=1, mem=1024)))
 

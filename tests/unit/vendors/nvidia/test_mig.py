@@ -4,19 +4,19 @@ import json
 
 import pytest
 
-from springtide.model.device import Allocation, MigPlacement, MigProfile, Share, Use
+from springtide.model.device import Allocation, DeviceShare, DeviceUsage, MigPlacement, MigProfile
 from springtide.vendors.nvidia import FAMILY, mig
-from tests.unit.vendors.nvidia.building import (
+from tests.support.builders.nvidia import (
     A100_PROFILES,
     ALLOCATED,
     MIG_ALLOCATIONS,
-    ask,
     card,
     container,
     inventory,
     mig_card,
     place,
     pod,
+    pod_request,
     view,
 )
 
@@ -37,7 +37,8 @@ def test_t39_profiles_fill_a_card_from_both_ends() -> None:
 
 def test_the_smallest_sufficient_profile_is_recorded() -> None:
     answer = FAMILY.place(
-        ask(pod(container(gpu=1, mem=10000, cores=3), annotations=MIG_POD)), view(mig_card())
+        pod_request(pod(container(gpu=1, mem=10000, cores=3), annotations=MIG_POD)),
+        view(mig_card()),
     )
 
     assert isinstance(answer, Allocation)
@@ -57,14 +58,14 @@ def test_the_smallest_sufficient_profile_is_recorded() -> None:
 def test_a_card_without_room_for_the_shape_refuses(
     limits: dict[str, str | int], expected: list[list[str]] | str
 ) -> None:
-    node = view((mig_card(), Use(slots=3, memory_mib=30720, cores=84, occupied=TWO_SLICES)))
+    node = view((mig_card(), DeviceUsage(slots=3, memory_mib=30720, cores=84, occupied=TWO_SLICES)))
 
     assert place(pod(container(gpu=1, **limits), annotations=MIG_POD), node) == expected
 
 
 def test_instances_of_one_request_do_not_overlap_and_refusals_are_counted() -> None:
     wanted = pod(container(gpu=2, mem=5000), annotations=MIG_POD)
-    one_left = (mig_card(), Use(slots=3, memory_mib=30720, occupied=TWO_SLICES))
+    one_left = (mig_card(), DeviceUsage(slots=3, memory_mib=30720, occupied=TWO_SLICES))
 
     refused = place(wanted, view(one_left))
     spread = place(wanted, view(one_left, mig_card("GPU-n", index=1)))
@@ -87,7 +88,7 @@ def test_a_mode_annotation_without_mig_keeps_mig_cards_out() -> None:
 
 
 def test_reservations_are_written_by_position_and_read_back() -> None:
-    wish = ask(pod(container("a"), container("b", gpu=2, mem=4000), annotations=MIG_POD))
+    wish = pod_request(pod(container("a"), container("b", gpu=2, mem=4000), annotations=MIG_POD))
     allocation = FAMILY.place(wish, view(mig_card()))
     assert isinstance(allocation, Allocation)
 
@@ -101,7 +102,7 @@ def test_reservations_are_written_by_position_and_read_back() -> None:
 
 
 def test_one_pods_instances_on_a_card_are_one_slot_and_all_placements() -> None:
-    wish = ask(pod(container(gpu=2, mem=4000), annotations=MIG_POD))
+    wish = pod_request(pod(container(gpu=2, mem=4000), annotations=MIG_POD))
     allocation = FAMILY.place(wish, view(mig_card()))
     assert isinstance(allocation, Allocation)
 
@@ -114,7 +115,7 @@ def test_one_pods_instances_on_a_card_are_one_slot_and_all_placements() -> None:
 
 
 def test_cards_with_one_id_fail_when_the_first_of_them_is_full() -> None:
-    seven = (mig_card("twin"), Use(slots=1, occupied=(MigPlacement(start=1, size=7),)))
+    seven = (mig_card("twin"), DeviceUsage(slots=1, occupied=(MigPlacement(start=1, size=7),)))
     node = view(seven, (mig_card("twin", index=1), seven[1]))
 
     answer = place(pod(container(gpu=2, mem=5000), annotations=MIG_POD), node)
@@ -137,7 +138,9 @@ RESERVATION = json.dumps(
 )
 
 
-def shares_read(*, allocated: str, reserved: str | None, mode: str = "mig") -> tuple[Share, ...]:
+def shares_read(
+    *, allocated: str, reserved: str | None, mode: str = "mig"
+) -> tuple[DeviceShare, ...]:
     notes = {ALLOCATED: allocated} | ({} if reserved is None else {MIG_ALLOCATIONS: reserved})
     allocation = FAMILY.decode(pod(container(gpu=1), annotations=notes))
     assert isinstance(allocation, Allocation)
@@ -149,7 +152,7 @@ def shares_read(*, allocated: str, reserved: str | None, mode: str = "mig") -> t
 def test_an_instance_without_a_readable_reservation_closes_its_card(reserved: str | None) -> None:
     (share,) = shares_read(allocated="GPU-m,NVIDIA,5120,14:;", reserved=reserved)
 
-    assert share == Share(position=0, slots=1, memory_mib=5120, cores=14, is_opaque=True)
+    assert share == DeviceShare(position=0, slots=1, memory_mib=5120, cores=14, is_opaque=True)
 
 
 def test_a_readable_reservation_occupies_its_placement() -> None:
@@ -169,7 +172,7 @@ def test_a_reservation_on_a_card_that_is_not_cut_closes_it() -> None:
 def test_a_reservation_without_a_grant_still_occupies_its_card() -> None:
     (share,) = shares_read(allocated=";", reserved=RESERVATION)
 
-    assert share == Share(position=0, slots=0, occupied=(MigPlacement(start=6, size=1),))
+    assert share == DeviceShare(position=0, slots=0, occupied=(MigPlacement(start=6, size=1),))
 
 
 def test_a_reservation_for_an_unknown_card_closes_all_mig_cards() -> None:

@@ -7,20 +7,20 @@ import pytest
 
 from springtide.model.device import Allocation
 from springtide.model.pod import Pod
-from springtide.model.refusal import Refusal
+from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import FAMILY
 from springtide.wire.hami import mig
-from tests.clusters import VGPU_NODE
-from tests.unit.vendors.nvidia.building import (
+from tests.support.builders.nvidia import (
     MIG_ALLOCATIONS,
     TO_ALLOCATE,
-    Cluster,
+    NvidiaCluster,
     card,
     container,
     mig_card,
     pod,
     registered,
 )
+from tests.support.harness.device_cluster import VGPU_NODE
 
 MIG_POD = {"nvidia.com/vgpu-mode": "mig"}
 Change = Callable[[dict[str, object]], dict[str, object]]
@@ -35,7 +35,7 @@ def stored(asking: Pod, notes: dict[str, str]) -> Pod:
     return pod(*asking.spec.containers, annotations=MIG_POD | notes | {VGPU_NODE: "n1"})
 
 
-def reserved(cluster: Cluster, asking: Pod) -> dict[str, str]:
+def reserved(cluster: NvidiaCluster, asking: Pod) -> dict[str, str]:
     """Place a pod on the node, and return what is written of it."""
     _, allocation = cluster.schedule(asking)
     return FAMILY.encode(allocation)
@@ -52,24 +52,24 @@ def realised(notes: dict[str, str], change: Change = lambda entry: entry) -> dic
     }
 
 
-def starts(cluster: Cluster) -> list[int]:
+def starts(cluster: NvidiaCluster) -> list[int]:
     view = cluster.ledger.view(0, "NVIDIA")
     assert view is not None
     return sorted(place.start for use in view.uses for place in use.occupied)
 
 
-def is_closed(cluster: Cluster) -> bool:
+def is_closed(cluster: NvidiaCluster) -> bool:
     view = cluster.ledger.view(0, "NVIDIA")
     assert view is not None
     return any(use.opaque for use in view.uses)
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster(registered([mig_card()]))
+def cluster() -> NvidiaCluster:
+    return NvidiaCluster(registered([mig_card()]))
 
 
-def test_a_free_slot_is_reserved_by_the_placement(cluster: Cluster) -> None:
+def test_a_free_slot_is_reserved_by_the_placement(cluster: NvidiaCluster) -> None:
     notes = reserved(cluster, wanted("first"))
 
     (entry,) = mig.decode(notes[MIG_ALLOCATIONS])
@@ -78,7 +78,7 @@ def test_a_free_slot_is_reserved_by_the_placement(cluster: Cluster) -> None:
     assert starts(cluster) == [0]
 
 
-def test_what_is_reserved_and_what_exists_counts_alike(cluster: Cluster) -> None:
+def test_what_is_reserved_and_what_exists_counts_alike(cluster: NvidiaCluster) -> None:
     first = wanted("first", count=2)
     notes = reserved(cluster, first)
     before = cluster.ledger.view(0, "NVIDIA")
@@ -91,7 +91,7 @@ def test_what_is_reserved_and_what_exists_counts_alike(cluster: Cluster) -> None
     assert cluster.texts(wanted("next")) == {"n1": "GPU-m,NVIDIA,10240,28:;"}
 
 
-def test_a_realised_instance_is_read_as_it_was_reserved(cluster: Cluster) -> None:
+def test_a_realised_instance_is_read_as_it_was_reserved(cluster: NvidiaCluster) -> None:
     first = wanted("first")
     notes = reserved(cluster, first)
 
@@ -103,7 +103,7 @@ def test_a_realised_instance_is_read_as_it_was_reserved(cluster: Cluster) -> Non
     assert as_realised == as_reserved
 
 
-def test_an_instance_is_released_with_its_pod(cluster: Cluster) -> None:
+def test_an_instance_is_released_with_its_pod(cluster: NvidiaCluster) -> None:
     first, second = wanted("first"), wanted("second")
     reserved(cluster, first)
     reserved(cluster, second)
@@ -131,7 +131,7 @@ def without(name: str) -> Change:
     ],
 )
 def test_t12_half_an_identity_closes_the_card_while_the_pod_holds_it(
-    cluster: Cluster, change: Change
+    cluster: NvidiaCluster, change: Change
 ) -> None:
     first = wanted("first")
     notes = reserved(cluster, first)
@@ -146,20 +146,24 @@ def test_t12_half_an_identity_closes_the_card_while_the_pod_holds_it(
     assert cluster.texts(wanted("next")) == {"n1": "GPU-m,NVIDIA,10240,28:;"}
 
 
-def test_a_card_that_left_mig_mode_is_closed_for_what_is_still_reserved(cluster: Cluster) -> None:
+def test_a_card_that_left_mig_mode_is_closed_for_what_is_still_reserved(
+    cluster: NvidiaCluster,
+) -> None:
     first = wanted("first")
     notes = reserved(cluster, first)
-    switched = Cluster(registered([card("GPU-m", memory_mib=40960)]))
+    switched = NvidiaCluster(registered([card("GPU-m", memory_mib=40960)]))
 
     switched.hold(stored(first, realised(notes)))
 
     assert is_closed(switched)
     answer = switched.answers(pod(container(gpu=1, mem=1000), name="next"))["n1"]
-    assert isinstance(answer, Refusal)
+    assert isinstance(answer, Rejection)
     assert answer.text == "1/1 CardNotHealth"
 
 
-def test_the_whole_card_is_cut_into_as_many_instances_as_it_has_slots(cluster: Cluster) -> None:
+def test_the_whole_card_is_cut_into_as_many_instances_as_it_has_slots(
+    cluster: NvidiaCluster,
+) -> None:
     for number in range(7):
         reserved(cluster, wanted(f"p{number}", mem=5000))
 

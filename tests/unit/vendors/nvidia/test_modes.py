@@ -3,9 +3,9 @@
 import pytest
 
 from springtide.vendors.nvidia import Nvidia
-from tests.unit.vendors.nvidia.building import (
+from tests.support.builders.nvidia import (
     DEVICE_POLICY,
-    Cluster,
+    NvidiaCluster,
     card,
     container,
     ids,
@@ -20,8 +20,8 @@ MPS = card("mps", index=1, memory_mib=40960, mode="mps")
 MIG = mig_card("mig", index=2)
 
 
-def mixed(*, is_strict: bool = False) -> Cluster:
-    return Cluster(registered([CORE, MPS, MIG]), family=Nvidia(is_strict=is_strict))
+def mixed(*, is_strict: bool = False) -> NvidiaCluster:
+    return NvidiaCluster(registered([CORE, MPS, MIG]), family=Nvidia(is_strict=is_strict))
 
 
 def notes(mode: str | None, policy: str = "spread") -> dict[str, str]:
@@ -49,7 +49,7 @@ def test_the_mode_that_a_pod_names_decides_which_cards_serve(
 
 
 def test_a_card_without_a_mode_serves_pods_of_every_mode() -> None:
-    cluster = Cluster(registered([card("old", mode="")]))
+    cluster = NvidiaCluster(registered([card("old", mode="")]))
 
     for mode in (None, "mps", "mig", "hami-core"):
         answer = cluster.texts(pod(container(gpu=1, mem=10), annotations=notes(mode)))
@@ -57,7 +57,7 @@ def test_a_card_without_a_mode_serves_pods_of_every_mode() -> None:
 
 
 def test_mps_cards_are_shared_by_memory_cores_and_slots_like_others() -> None:
-    cluster = Cluster(registered([MPS]))
+    cluster = NvidiaCluster(registered([MPS]))
     for number in range(3):
         wanted = pod(
             container(gpu=1, mem=10000, cores=30), annotations=notes("mps"), name=f"p{number}"
@@ -135,7 +135,7 @@ def test_fc_034_strictly_every_free_instance_is_a_candidate_of_its_own(
     expected: set[str], *, is_strict: bool
 ) -> None:
     devices = [mig_card(f"GPU-{index}", index=index) for index in range(8)]
-    cluster = Cluster(registered(devices), family=Nvidia(is_strict=is_strict))
+    cluster = NvidiaCluster(registered(devices), family=Nvidia(is_strict=is_strict))
     wanted = pod(container(gpu=4, mem=5000), annotations=notes("mig", "topology-aware"))
 
     _, allocation = cluster.schedule(wanted)
@@ -150,7 +150,7 @@ def test_strictly_links_still_part_instances() -> None:
         for index, name in enumerate(("GPU-a", "GPU-b"))
     ]
     whole = mig_card("GPU-m", index=2)
-    cluster = Cluster(registered([*devices, whole]), family=Nvidia(is_strict=True))
+    cluster = NvidiaCluster(registered([*devices, whole]), family=Nvidia(is_strict=True))
     wanted = pod(container(gpu=2, mem=5000), annotations={DEVICE_POLICY: "topology-aware"})
 
     _, allocation = cluster.schedule(wanted)
@@ -159,7 +159,7 @@ def test_strictly_links_still_part_instances() -> None:
 
 
 def test_strictly_too_few_instances_are_all_counted() -> None:
-    cluster = Cluster(registered([mig_card()]), family=Nvidia(is_strict=True))
+    cluster = NvidiaCluster(registered([mig_card()]), family=Nvidia(is_strict=True))
     wanted = pod(container(gpu=5, mem=10000), annotations=notes("mig", "topology-aware"))
 
     assert cluster.texts(wanted) == {

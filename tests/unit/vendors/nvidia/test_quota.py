@@ -3,32 +3,32 @@
 import pytest
 from msgspec import structs
 
-from springtide.model.device import Allocation, Grant
+from springtide.model.device import Allocation, DeviceGrant
 from springtide.model.pod import Pod
-from springtide.model.quotas import Quotas
+from springtide.model.quotas import QuotaTracker
 from springtide.vendors.nvidia import FAMILY, Nvidia, NvidiaConfig
-from springtide.vendors.nvidia.ask import Allowance, NvidiaAsk
-from springtide.vendors.nvidia.quota import Bound
-from tests.quotas import GPUCORES, GPUMEM, TEAM, QuotaCluster
-from tests.unit.vendors.nvidia.building import (
+from springtide.vendors.nvidia.quota import PodQuotaTracker
+from springtide.vendors.nvidia.request import GpuAllowance, NvidiaPodRequest
+from tests.support.builders.nvidia import (
     ALLOCATED,
-    ask,
     card,
     cards,
     container,
     mig_card,
     pod,
+    pod_request,
     registered,
     view,
 )
+from tests.support.harness.quotas import GPUCORES, GPUMEM, TEAM, QuotaCluster
 
-LIMIT = Allowance(memory_mib=2048)
+LIMIT = GpuAllowance(memory_mib=2048)
 Mib = tuple[str, int]
 
 
-def grants(*each: Mib) -> tuple[Grant, ...]:
+def grants(*each: Mib) -> tuple[DeviceGrant, ...]:
     return tuple(
-        Grant(device_id=name, type="NVIDIA", memory_mib=mib, cores=0) for name, mib in each
+        DeviceGrant(device_id=name, type="NVIDIA", memory_mib=mib, cores=0) for name, mib in each
     )
 
 
@@ -55,7 +55,7 @@ def test_what_containers_hold_is_summed_up_as_it_is_charged(
     init: int, app: int, allocated: list[list[Mib]], picked: list[Mib], *, fits: bool
 ) -> None:
     asking = [container(f"c{index}", gpu=1, mem=1) for index in range(init + app)]
-    bound = Bound(ask(pod(*asking[init:], init=asking[:init])), LIMIT)
+    bound = PodQuotaTracker(pod_request(pod(*asking[init:], init=asking[:init])), LIMIT)
     for each in allocated:
         bound.note(grants(*each))
 
@@ -154,7 +154,7 @@ def test_t70_an_init_container_that_has_ended_counts_no_longer() -> None:
 def test_limits_of_memory_are_in_the_unit_of_users() -> None:
     family = Nvidia(NvidiaConfig(memory_factor=2))
 
-    wanted = ask(pod(container(gpu=1, mem=500)), family=family)
+    wanted = pod_request(pod(container(gpu=1, mem=500)), family=family)
 
     assert family.quota_factors() == {GPUMEM: 2, GPUCORES: 1}
     assert family.most(wanted, QuotaCluster([FOUR]).ledger.devices["NVIDIA"]) == (
@@ -186,16 +186,16 @@ def test_an_ask_that_is_covered_whatever_it_gets_is_not_bound() -> None:
 
     assert cluster.tables.asks_of(whole) == whole.asks
     (bound,) = cluster.tables.asks_of(two)
-    assert isinstance(bound, NvidiaAsk)
-    assert bound.allowance == Allowance(memory_mib=8000, cores=100)
+    assert isinstance(bound, NvidiaPodRequest)
+    assert bound.allowance == GpuAllowance(memory_mib=8000, cores=100)
 
 
 def test_what_is_less_than_one_card_takes_is_as_good_as_nothing() -> None:
-    wanted = ask(pod(container(gpu=1, mem=1000, cores=30)))
+    wanted = pod_request(pod(container(gpu=1, mem=1000, cores=30)))
 
     short = [FAMILY.within(wanted, {GPUMEM: left, GPUCORES: 29}) for left in (0, 10, 999)]
 
-    assert short == [structs.replace(wanted, allowance=Allowance(memory_mib=-1, cores=-1))] * 3
+    assert short == [structs.replace(wanted, allowance=GpuAllowance(memory_mib=-1, cores=-1))] * 3
 
 
 def test_init_containers_of_one_card_do_not_add_up() -> None:
@@ -222,13 +222,13 @@ def test_without_quotas_nothing_is_counted() -> None:
 
     assert cluster.place(pod(container(gpu=2, mem=1000))) == "node1"
     assert cluster.ledger.quotas.counts() == {}
-    assert FAMILY.place(ask(pod(container(gpu=1))), view(card())) == FAMILY.place(
-        structs.replace(ask(pod(container(gpu=1))), allowance=Allowance()), view(card())
+    assert FAMILY.place(pod_request(pod(container(gpu=1))), view(card())) == FAMILY.place(
+        structs.replace(pod_request(pod(container(gpu=1))), allowance=GpuAllowance()), view(card())
     )
 
 
 def test_a_limit_of_0_lets_through_who_takes_nothing() -> None:
-    quotas = Quotas({TEAM: {GPUCORES: 0}})
+    quotas = QuotaTracker({TEAM: {GPUCORES: 0}})
     cluster = QuotaCluster([registered([card()])], quotas.limits)
 
     assert cluster.place(pod(container(gpu=1, mem=1, cores=1))) == "1/1 ResourceQuotaNotFit"

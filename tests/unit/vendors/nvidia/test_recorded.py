@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tools.replay.hami import DIFFERENCES, Report, load, replay
-from tools.replay.hami_kinds import Json
+from tools.replay.hami import DIFFERENCES, ScenarioReport, load, replay
+from tools.replay.hami_families import Json
 
 FOLDER = Path(__file__).parents[3] / "recorded" / "hami"
 SHARES = 8
@@ -31,7 +31,7 @@ def recording() -> list[Json]:
     return load(FOLDER / "nvidia.jsonl.gz")
 
 
-def hold(reports: list[Report], *, least: int) -> None:
+def hold(reports: list[ScenarioReport], *, least: int) -> None:
     """Hold reports to the rules of every replay."""
     assert [text for report in reports for text in report.differences] == []
     assert [text for report in reports for text in report.unlike] == []

@@ -6,16 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.vendors.nvidia.topology import chosen
-from tests.unit.vendors.nvidia.building import (
-    DEVICE_POLICY,
-    card,
-    container,
-    place,
-    pod,
-    used,
-    view,
-)
+from springtide.vendors.nvidia.topology import select_cards
+from tests.support.builders.nvidia import DEVICE_POLICY, card, container, place, pod, used, view
 
 TOPOLOGY = {DEVICE_POLICY: "topology-aware"}
 
@@ -103,4 +95,4 @@ def test_the_search_finds_the_first_best_combination(
 
     # `max` keeps the first of equal ones, and combinations come in lexicographic order.
     expected = max(combinations(range(len(scores)), count), key=value)
-    assert chosen(scores, count) == list(expected)
+    assert select_cards(scores, count) == list(expected)

@@ -3,21 +3,21 @@
 import numpy as np
 import pytest
 
-from springtide.engine.placement.family import ABSENT, ACCEPTED, Verdicts
+from springtide.engine.devices.family import ABSENT, ACCEPTED, DeviceResults
 from springtide.model.columns import Float32
-from springtide.model.device import Device, MigPlacement, Share
+from springtide.model.device import Device, DeviceShare, MigPlacement
 from springtide.model.device_columns import DeviceColumns
-from springtide.vendors.nvidia import FAMILY, NvidiaAsk
-from tests.unit.vendors.nvidia.building import (
+from springtide.vendors.nvidia import FAMILY, NvidiaPodRequest
+from tests.support.builders.nvidia import (
     DEVICE_POLICY,
     NODE_POLICY,
-    ask,
     card,
     cards,
     container,
     inventory,
     mig_card,
     pod,
+    pod_request,
 )
 
 UNREGISTERED = "node unregistered"
@@ -30,15 +30,15 @@ def columns(*nodes: list[Device] | None) -> DeviceColumns:
     return made
 
 
-def judged(wish: NvidiaAsk, made: DeviceColumns) -> Verdicts:
+def judged(wish: NvidiaPodRequest, made: DeviceColumns) -> DeviceResults:
     return FAMILY.evaluate(wish, made, np.arange(len(made.count)))
 
 
-def scores(wish: NvidiaAsk, made: DeviceColumns) -> Float32:
+def scores(wish: NvidiaPodRequest, made: DeviceColumns) -> Float32:
     return FAMILY.scores(wish, made, np.arange(len(made.count)), loads=made.load)
 
 
-def texts(wish: NvidiaAsk, made: DeviceColumns) -> list[str]:
+def texts(wish: NvidiaPodRequest, made: DeviceColumns) -> list[str]:
     verdicts = judged(wish, made)
     return [
         "fits" if fits else FAMILY.refusal(wish, codes).text
@@ -48,9 +48,9 @@ def texts(wish: NvidiaAsk, made: DeviceColumns) -> list[str]:
 
 def test_t76_t129_every_row_has_its_own_answer() -> None:
     made = columns(cards("a", "b"), [card("c", memory_mib=10)], cards("d"), None)
-    made.take(2, [Share(position=0, slots=10)])
+    made.take(2, [DeviceShare(position=0, slots=10)])
 
-    answers = texts(ask(pod(container(gpu=1, mem=1000))), made)
+    answers = texts(pod_request(pod(container(gpu=1, mem=1000))), made)
 
     assert answers == [
         "fits",
@@ -63,7 +63,7 @@ def test_t76_t129_every_row_has_its_own_answer() -> None:
 def test_cells_without_a_candidate_are_absent() -> None:
     made = columns(cards("a", "b", "c"), [card("d"), card("e", model="Tesla T4")])
 
-    verdicts = judged(ask(pod(container(gpu=1, mem=1))), made)
+    verdicts = judged(pod_request(pod(container(gpu=1, mem=1))), made)
 
     assert verdicts.codes.tolist() == [[ACCEPTED] * 3, [ACCEPTED, ABSENT, ABSENT]]
     assert verdicts.is_exact.all()
@@ -71,7 +71,7 @@ def test_cells_without_a_candidate_are_absent() -> None:
 
 def test_a_node_with_too_few_cards_says_so_even_after_padding() -> None:
     made = columns(cards("a"), cards("b", "c", "d"))
-    wish = ask(pod(container(gpu=2, mem=1)))
+    wish = pod_request(pod(container(gpu=2, mem=1)))
 
     verdicts = judged(wish, made)
     padded = np.append(verdicts.codes[0], np.uint8(ABSENT))
@@ -82,8 +82,10 @@ def test_a_node_with_too_few_cards_says_so_even_after_padding() -> None:
 
 def test_ids_and_types_are_judged_per_distinct_inventory_and_type() -> None:
     made = columns(cards("a", "b"), cards("a", "b"), [card("c", model="NVIDIA-T4")], None)
-    by_id = ask(pod(container(gpu=1, mem=1), annotations={"nvidia.com/use-gpuuuid": "c"}))
-    by_type = ask(pod(container(gpu=1, mem=1), annotations={"nvidia.com/use-gputype": "a10"}))
+    by_id = pod_request(pod(container(gpu=1, mem=1), annotations={"nvidia.com/use-gpuuuid": "c"}))
+    by_type = pod_request(
+        pod(container(gpu=1, mem=1), annotations={"nvidia.com/use-gputype": "a10"})
+    )
 
     assert texts(by_id, made) == ["2/2 CardUuidMismatch"] * 2 + ["fits", UNREGISTERED]
     assert texts(by_type, made) == ["fits", "fits", "1/1 CardTypeMismatch", UNREGISTERED]
@@ -101,7 +103,7 @@ def test_ids_and_types_are_judged_per_distinct_inventory_and_type() -> None:
 def test_several_app_containers_make_a_passing_row_an_upper_bound(
     containers: list[object], init: list[object], *, is_exact: bool
 ) -> None:
-    wish = ask(pod(*containers, init=init))  # type: ignore[arg-type]  # built above
+    wish = pod_request(pod(*containers, init=init))  # type: ignore[arg-type]  # built above
 
     verdicts = judged(wish, columns(cards("a", "b")))
 
@@ -110,7 +112,7 @@ def test_several_app_containers_make_a_passing_row_an_upper_bound(
 
 
 def test_the_first_container_that_is_refused_gives_an_exact_refusal() -> None:
-    init_first = ask(
+    init_first = pod_request(
         pod(
             container("a", gpu=1, mem=99999),
             container("b", gpu=1, mem=1),
@@ -126,10 +128,10 @@ def test_the_first_container_that_is_refused_gives_an_exact_refusal() -> None:
 
 
 def test_mig_cards_that_might_serve_are_an_upper_bound() -> None:
-    wish = ask(pod(container(gpu=3, mem=5000)))
+    wish = pod_request(pod(container(gpu=3, mem=5000)))
     made = columns([mig_card()], [mig_card()])
-    made.take(0, [Share(position=0, slots=1, occupied=(MigPlacement(start=0, size=8),))])
-    made.take(1, [Share(position=0, slots=7)])
+    made.take(0, [DeviceShare(position=0, slots=1, occupied=(MigPlacement(start=0, size=8),))])
+    made.take(1, [DeviceShare(position=0, slots=7)])
 
     verdicts = judged(wish, made)
 
@@ -141,8 +143,8 @@ def test_numa_binding_over_several_numa_nodes_is_an_upper_bound() -> None:
     bound = {"nvidia.com/numa-bind": "true"}
     made = columns(cards("a", "b", numa=[0, 1]), cards("c", "d"))
 
-    two = judged(ask(pod(container(gpu=2, mem=1), annotations=bound)), made)
-    one = judged(ask(pod(container(gpu=1, mem=1), annotations=bound)), made)
+    two = judged(pod_request(pod(container(gpu=2, mem=1), annotations=bound)), made)
+    one = judged(pod_request(pod(container(gpu=1, mem=1), annotations=bound)), made)
 
     assert two.fits.tolist() == [True, True]
     assert two.is_exact.tolist() == [False, True]
@@ -153,15 +155,15 @@ def test_rows_that_are_closed_are_not_judged_exactly() -> None:
     made = columns(cards("a"), cards("b"))
     made.closed[1] = {"uid": "unreadable"}
 
-    verdicts = judged(ask(pod(container(gpu=1, mem=1))), made)
+    verdicts = judged(pod_request(pod(container(gpu=1, mem=1))), made)
 
     assert verdicts.is_exact.tolist() == [True, False]
 
 
 def test_mutex_wants_idle_cards() -> None:
     made = columns(cards("a"))
-    made.take(0, [Share(position=0)])
-    wish = ask(pod(container(gpu=1, mem=1), annotations={DEVICE_POLICY: "spread, mutex"}))
+    made.take(0, [DeviceShare(position=0)])
+    wish = pod_request(pod(container(gpu=1, mem=1), annotations={DEVICE_POLICY: "spread, mutex"}))
 
     assert texts(wish, made) == ["1/1 ExclusiveDeviceAllocateConflict"]
 
@@ -169,11 +171,11 @@ def test_mutex_wants_idle_cards() -> None:
 def test_scores_prefer_the_fuller_node_unless_told_to_spread() -> None:
     devices = [card(f"d{i}", index=i, memory_mib=8000) for i in range(2)]
     made = columns(devices, devices, None)
-    made.take(0, [Share(position=0, memory_mib=2000, cores=25)])
-    made.take(1, [Share(position=1, memory_mib=6000, cores=75)])
+    made.take(0, [DeviceShare(position=0, memory_mib=2000, cores=25)])
+    made.take(1, [DeviceShare(position=1, memory_mib=6000, cores=75)])
 
-    packed = scores(ask(pod(container(gpu=1))), made)
-    spread = scores(ask(pod(container(gpu=1), annotations={NODE_POLICY: "spread"})), made)
+    packed = scores(pod_request(pod(container(gpu=1))), made)
+    spread = scores(pod_request(pod(container(gpu=1), annotations={NODE_POLICY: "spread"})), made)
 
     assert packed.tolist() == [3.0, 8.0, 0.0]
     assert spread.tolist() == [-3.0, -8.0, 0.0]
@@ -196,10 +198,10 @@ def test_policies_choose_the_node_and_then_the_card(
         [card(f"device{i}", memory_mib=8000) for i in (1, 2)],
         [card(f"device{i}", memory_mib=8000) for i in (3, 4)],
     )
-    made.take(0, [Share(position=0, memory_mib=2000, cores=25)])
-    made.take(1, [Share(position=1, memory_mib=6000, cores=75)])
+    made.take(0, [DeviceShare(position=0, memory_mib=2000, cores=25)])
+    made.take(1, [DeviceShare(position=1, memory_mib=6000, cores=75)])
     notes = {NODE_POLICY: node_policy, DEVICE_POLICY: device_policy}
-    wish = ask(pod(container(gpu=1, mem=1000, cores=20), annotations=notes))
+    wish = pod_request(pod(container(gpu=1, mem=1000, cores=20), annotations=notes))
 
     best = int(scores(wish, made).argmax())
     seen = made.view(best)

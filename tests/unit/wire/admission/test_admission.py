@@ -6,19 +6,19 @@ from typing import Any
 import msgspec
 import pytest
 
-from springtide.base.quantity import of
+from springtide.base.quantity import from_int
 from springtide.wire.admission import (
-    MalformedReview,
-    Patch,
+    JsonPatch,
+    MalformedReviewError,
     add_environment,
-    allowed,
-    creation,
+    allow_response,
+    deny_response,
+    patch_resources,
+    read_creation,
     read_review,
-    refused,
-    set_amounts,
 )
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s import Parts
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import DecodeCache
 
 POD: dict[str, Any] = {
     "apiVersion": "v1",
@@ -67,7 +67,7 @@ def patched(pod: Any, operations: list[dict[str, Any]]) -> Any:
 def test_a_review_is_answered_in_its_version(version: str) -> None:
     review = read_review(body(version=version))
 
-    answer = msgspec.json.decode(allowed(review))
+    answer = msgspec.json.decode(allow_response(review))
 
     assert answer == {
         "apiVersion": f"admission.k8s.io/{version}",
@@ -77,7 +77,7 @@ def test_a_review_is_answered_in_its_version(version: str) -> None:
 
 
 def test_a_pod_without_a_name_gets_the_namespace_of_the_request() -> None:
-    made = creation(read_review(body()), Parts())
+    made = read_creation(read_review(body()), DecodeCache())
 
     assert made.pod.key == "team/train-"
     assert (made.scheduler_name, made.privileged, made.has_runtime_class) == ("", "", False)
@@ -90,7 +90,7 @@ def test_what_admission_looks_at_is_read_from_the_pod_as_it_is_written() -> None
     ]
     spec = {"schedulerName": "other", "runtimeClassName": "nvidia", "containers": containers}
 
-    made = creation(read_review(body({**POD, "spec": spec})), Parts())
+    made = read_creation(read_review(body({**POD, "spec": spec})), DecodeCache())
 
     assert made.scheduler_name == "other"
     assert made.privileged == "second"
@@ -110,7 +110,7 @@ def test_what_admission_looks_at_is_read_from_the_pod_as_it_is_written() -> None
     ],
 )
 def test_a_body_that_is_no_review_is_told(data: bytes) -> None:
-    with pytest.raises(MalformedReview):
+    with pytest.raises(MalformedReviewError):
         read_review(data)
 
 
@@ -120,8 +120,8 @@ def test_a_body_that_is_no_review_is_told(data: bytes) -> None:
 def test_a_pod_that_cannot_be_read_is_told(pod: object) -> None:
     review = read_review(body(pod))
 
-    with pytest.raises(MalformedObject):
-        creation(review, Parts())
+    with pytest.raises(MalformedObjectError):
+        read_creation(review, DecodeCache())
 
 
 def test_other_requests_than_creations_are_told_apart() -> None:
@@ -130,7 +130,7 @@ def test_other_requests_than_creations_are_told_apart() -> None:
 
 
 def test_a_denial_has_a_code_and_a_reason() -> None:
-    response = answered(refused(read_review(body()), "pod has no containers"))
+    response = answered(deny_response(read_review(body()), "pod has no containers"))
 
     assert response == {
         "uid": "r1",
@@ -141,19 +141,19 @@ def test_a_denial_has_a_code_and_a_reason() -> None:
 
 def test_changes_are_a_patch_that_makes_what_is_missing() -> None:
     review = read_review(body())
-    before = creation(review, Parts()).pod.spec
-    amounts = (("nvidia.com/gpu", of(1)),)
+    before = read_creation(review, DecodeCache()).pod.spec
+    amounts = (("nvidia.com/gpu", from_int(1)),)
     container = msgspec.structs.replace(before.containers[0], limits=amounts, requests=amounts)
-    patch = Patch(review.raw)
+    patch = JsonPatch(review.raw)
 
-    set_amounts(
+    patch_resources(
         patch, before=before, after=msgspec.structs.replace(before, containers=(container,))
     )
     add_environment(patch, before, [("main", "A", "1"), ("main", "B", "2")])
     patch.set(("spec", "schedulerName"), "hami-scheduler")
     patch.remove(("metadata", "annotations", "a"))
     patch.remove(("metadata", "labels", "never"))
-    response = answered(allowed(review, patch.operations))
+    response = answered(allow_response(review, patch.operations))
 
     changed = patched(
         msgspec.json.decode(msgspec.json.encode(POD)),
@@ -179,10 +179,10 @@ def test_changes_are_a_patch_that_makes_what_is_missing() -> None:
 def test_changes_leave_alone_what_is_already_so() -> None:
     spec = {"containers": [{"name": "main", "resources": {"limits": {"x.com/y": "1"}}, "env": []}]}
     review = read_review(body({**POD, "spec": spec}))
-    before = creation(review, Parts()).pod.spec
-    patch = Patch(review.raw)
+    before = read_creation(review, DecodeCache()).pod.spec
+    patch = JsonPatch(review.raw)
 
-    set_amounts(patch, before=before, after=before)
+    patch_resources(patch, before=before, after=before)
     add_environment(patch, before, [("main", "A", "1")])
 
     assert patch.operations == [

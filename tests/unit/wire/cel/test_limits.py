@@ -2,10 +2,10 @@
 
 import pytest
 
-from springtide.model.device_facts import DeviceFacts, SelectorFault
-from springtide.wire.cel import Selectors
+from springtide.model.resource_slices import DeviceProperties, DeviceSelectorError
+from springtide.wire.cel import CelEvaluator
 
-DEVICE = DeviceFacts(driver="a.com", attributes={f"a.com/a{i}": "x" * 64 for i in range(32)})
+DEVICE = DeviceProperties(driver="a.com", attributes={f"a.com/a{i}": "x" * 64 for i in range(32)})
 DOMAIN = 'device.attributes["a.com"]'
 
 
@@ -29,19 +29,19 @@ def nested(depth: int) -> str:
 def test_an_expression_of_ten_kibibytes_is_the_longest() -> None:
     longest = '"' + "a" * (10 * 1024 - 12) + '" != "a"'
 
-    faults = [Selectors().fault_of(longest + " " * extra) for extra in (3, 4)]
+    faults = [CelEvaluator().fault_of(longest + " " * extra) for extra in (3, 4)]
 
     assert faults == [None, "it is longer than 10240 bytes"]
 
 
 def test_a_text_may_be_doubled_a_few_times() -> None:
-    answer = Selectors().matches(doubled(8), DEVICE)
+    answer = CelEvaluator().matches(doubled(8), DEVICE)
 
     assert answer
 
 
 def test_a_text_that_grows_beyond_all_bounds_is_too_expensive() -> None:
-    fault = Selectors().fault_of(doubled(25))
+    fault = CelEvaluator().fault_of(doubled(25))
 
     assert fault == ("it is too expensive: it may build more than 10000000 characters")
 
@@ -49,17 +49,17 @@ def test_a_text_that_grows_beyond_all_bounds_is_too_expensive() -> None:
 def test_replacing_again_and_again_is_too_expensive() -> None:
     expression = '"a"' + '.replace("a", "aa")' * 20 + ".size() > 0"
 
-    fault = Selectors().fault_of(expression)
+    fault = CelEvaluator().fault_of(expression)
 
     assert fault is not None
     assert "too expensive" in fault
 
 
 def test_loops_within_loops_end() -> None:
-    selectors = Selectors()
+    selectors = CelEvaluator()
 
     answer = selectors.matches(nested(3), DEVICE)
-    with pytest.raises(SelectorFault) as caught:
+    with pytest.raises(DeviceSelectorError) as caught:
         selectors.matches(nested(5), DEVICE)
 
     assert answer
@@ -77,7 +77,7 @@ def test_loops_within_loops_end() -> None:
     ],
 )
 def test_looking_at_all_attributes_is_not_too_expensive(expression: str) -> None:
-    answer = Selectors().matches(expression, DEVICE)
+    answer = CelEvaluator().matches(expression, DEVICE)
 
     assert answer
 
@@ -85,14 +85,14 @@ def test_looking_at_all_attributes_is_not_too_expensive(expression: str) -> None
 def test_alternatives_may_be_many() -> None:
     expression = " || ".join(f'device.driver == "{index}.com"' for index in range(200))
 
-    answer = Selectors().matches(expression, DEVICE)
+    answer = CelEvaluator().matches(expression, DEVICE)
 
     assert not answer
 
 
 @pytest.mark.parametrize("expression", ["1" + " + 1" * 60 + " > 0", "(" * 60 + "true" + ")" * 60])
 def test_what_is_nested_too_deeply_is_refused(expression: str) -> None:
-    fault = Selectors().fault_of(expression)
+    fault = CelEvaluator().fault_of(expression)
 
     assert fault is not None
     assert "recursion" in fault

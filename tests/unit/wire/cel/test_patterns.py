@@ -5,14 +5,14 @@ import re
 import pytest
 
 from springtide.wire.cel import patterns
-from springtide.wire.cel.selectors import Selectors
+from springtide.wire.cel.selectors import CelEvaluator
 
 
 @pytest.mark.parametrize(
     "pattern", ["(", "[a", "a{2,1}", "*", "a(?=b)", "(?<!a)b", r"(a)\1", "(?>a)"]
 )
 def test_a_pattern_that_re2_cannot_read_is_found(pattern: str) -> None:
-    fault = patterns.fault(pattern)
+    fault = patterns.pattern_error(pattern)
 
     assert fault is not None
 
@@ -22,7 +22,7 @@ def test_a_pattern_that_re2_cannot_read_is_found(pattern: str) -> None:
     ["^[ah]1", "(?i)A", "a(?i)b", r"\pL+", r"\z", "[[:alpha:]]+", "(?P<n>a)", r"\\1", r"\Q(\E", ""],
 )
 def test_a_pattern_of_re2_is_allowed(pattern: str) -> None:
-    fault = patterns.fault(pattern)
+    fault = patterns.pattern_error(pattern)
 
     assert fault is None
 
@@ -46,7 +46,7 @@ def test_groups_lose_their_captures_and_nothing_else(pattern: str, plain: str) -
 
 
 def test_a_pattern_that_only_the_library_can_judge_is_judged_by_it() -> None:
-    fault = Selectors().fault_of(r"device.driver.matches('\\p{Nonsense}')")
+    fault = CelEvaluator().fault_of(r"device.driver.matches('\\p{Nonsense}')")
 
     assert fault is not None
     assert re.search("invalid matches argument: .*Nonsense", fault)

@@ -8,19 +8,19 @@ of its own.
 import pytest
 
 from springtide.base.quantity import parse
-from springtide.model.device_facts import DeviceFacts, SelectorFault, Version
-from springtide.wire.cel import Selectors
+from springtide.model.resource_slices import DeviceProperties, DeviceSelectorError, VersionAttribute
+from springtide.wire.cel import CelEvaluator
 
 DRIVER = "gpu.example.com"
-DEVICE = DeviceFacts(
+DEVICE = DeviceProperties(
     driver=DRIVER,
     attributes={
         f"{DRIVER}/model": "h100",
         f"{DRIVER}/index": 3,
         f"{DRIVER}/healthy": True,
-        f"{DRIVER}/driverVersion": Version("1.10.0"),
+        f"{DRIVER}/driverVersion": VersionAttribute("1.10.0"),
         f"{DRIVER}/zero": 0,
-        f"{DRIVER}/pre": Version("2.0.0-rc.1+build5"),
+        f"{DRIVER}/pre": VersionAttribute("2.0.0-rc.1+build5"),
         f"{DRIVER}/name": DRIVER,
         "other.example.com/serial": "x1",
     },
@@ -369,23 +369,23 @@ REFUSED = {
 
 @pytest.mark.parametrize("expression", MATCHING)
 def test_an_expression_that_holds_matches(expression: str) -> None:
-    answer = Selectors().matches(expression, DEVICE)
+    answer = CelEvaluator().matches(expression, DEVICE)
 
     assert answer
 
 
 @pytest.mark.parametrize("expression", NOT_MATCHING)
 def test_an_expression_that_does_not_hold_does_not_match(expression: str) -> None:
-    answer = Selectors().matches(expression, DEVICE)
+    answer = CelEvaluator().matches(expression, DEVICE)
 
     assert not answer
 
 
 @pytest.mark.parametrize(("expression", "reason"), FAILING.items())
 def test_an_expression_without_a_value_fails_and_says_why(expression: str, reason: str) -> None:
-    selectors = Selectors()
+    selectors = CelEvaluator()
 
-    with pytest.raises(SelectorFault) as caught:
+    with pytest.raises(DeviceSelectorError) as caught:
         selectors.matches(expression, DEVICE)
 
     assert str(caught.value) == reason
@@ -395,17 +395,17 @@ def test_an_expression_without_a_value_fails_and_says_why(expression: str, reaso
 def test_an_expression_that_does_not_compile_is_refused_with_the_place(
     expression: str, reason: str
 ) -> None:
-    selectors = Selectors()
+    selectors = CelEvaluator()
 
     fault = selectors.fault_of(expression)
 
     assert fault == reason
-    with pytest.raises(SelectorFault, match="compilation failed: "):
+    with pytest.raises(DeviceSelectorError, match="compilation failed: "):
         selectors.matches(expression, DEVICE)
 
 
 @pytest.mark.parametrize("expression", [*MATCHING, *NOT_MATCHING, *FAILING])
 def test_an_expression_that_compiles_has_no_fault(expression: str) -> None:
-    fault = Selectors().fault_of(expression)
+    fault = CelEvaluator().fault_of(expression)
 
     assert fault is None

@@ -6,17 +6,17 @@ from typing import Any, Final
 import pytest
 
 from springtide.wire.delegation import (
-    Attributes,
+    AccessAttributes,
     FrontProxy,
-    User,
+    UserInfo,
     access_review,
     read_access_review,
     read_front_proxy,
     read_token_review,
     token_review,
-    user_of_headers,
+    user_from_headers,
 )
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 
 AUTHORITY: Final = "-----BEGIN CERTIFICATE-----"
 
@@ -64,7 +64,7 @@ UNREADABLE: Final = (
 
 @pytest.mark.parametrize("text", UNREADABLE)
 def test_a_config_map_that_cannot_be_read_is_told(text: bytes) -> None:
-    with pytest.raises(MalformedObject):
+    with pytest.raises(MalformedObjectError):
         read_front_proxy(text)
 
 
@@ -79,25 +79,27 @@ def test_headers_say_for_whom_it_is() -> None:
         (b"x-other", b"z"),
     ]
 
-    found = user_of_headers(front_proxy(), headers)
+    found = user_from_headers(front_proxy(), headers)
 
     assert found is not None
     assert (found.name, found.uid, found.groups) == ("hpa", "7", ("a", "b"))
     assert dict(found.extra)["scopes/of"]
-    assert user_of_headers(front_proxy(), [(b"x-remote-group", b"system:masters")]) is None
+    assert user_from_headers(front_proxy(), [(b"x-remote-group", b"system:masters")]) is None
 
 
 @pytest.mark.parametrize(
     ("user", "groups"),
     [
-        (User(name="a"), ("system:authenticated",)),
-        (User(name="a", groups=("b",)), ("b", "system:authenticated")),
-        (User(name="a", groups=("system:authenticated",)), ("system:authenticated",)),
-        (User(name="a", groups=("system:unauthenticated",)), ("system:unauthenticated",)),
-        (User(name="system:anonymous"), ()),
+        (UserInfo(name="a"), ("system:authenticated",)),
+        (UserInfo(name="a", groups=("b",)), ("b", "system:authenticated")),
+        (UserInfo(name="a", groups=("system:authenticated",)), ("system:authenticated",)),
+        (UserInfo(name="a", groups=("system:unauthenticated",)), ("system:unauthenticated",)),
+        (UserInfo(name="system:anonymous"), ()),
     ],
 )
-def test_who_is_known_is_in_the_group_of_those_who_are(user: User, groups: tuple[str, ...]) -> None:
+def test_who_is_known_is_in_the_group_of_those_who_are(
+    user: UserInfo, groups: tuple[str, ...]
+) -> None:
     assert user.as_known().groups == groups
 
 
@@ -106,18 +108,20 @@ def test_a_token_is_somebody_s_only_if_it_is_said() -> None:
     good = json.dumps({"status": {"authenticated": True, "user": user}}).encode()
 
     assert token_review("t")["spec"] == {"token": "t"}
-    assert read_token_review(good) == User(name="a", uid="1", groups=("g",), extra=(("k", ("v",)),))
+    assert read_token_review(good) == UserInfo(
+        name="a", uid="1", groups=("g",), extra=(("k", ("v",)),)
+    )
     assert read_token_review(b"{}") is None
     assert read_token_review(b'{"status":{"authenticated":true}}') is None
-    with pytest.raises(MalformedObject):
+    with pytest.raises(MalformedObjectError):
         read_token_review(b"[")
 
 
 def test_a_right_is_asked_for_with_all_that_is_known_of_the_user() -> None:
-    user = User(name="a", uid="1", groups=("g",), extra=(("k", ("v",)),))
+    user = UserInfo(name="a", uid="1", groups=("g",), extra=(("k", ("v",)),))
 
-    page = access_review(user, Attributes(verb="get", path="/apis"))["spec"]
-    value = access_review(user, Attributes(verb="get", group="x", resource="m"))["spec"]
+    page = access_review(user, AccessAttributes(verb="get", path="/apis"))["spec"]
+    value = access_review(user, AccessAttributes(verb="get", group="x", resource="m"))["spec"]
 
     assert page == {
         "user": "a", "uid": "1", "groups": ["g"], "extra": {"k": ["v"]},

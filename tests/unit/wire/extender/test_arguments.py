@@ -4,12 +4,12 @@ import msgspec
 import pytest
 
 from springtide.wire.extender import (
-    Candidates,
-    MalformedArguments,
+    FilterArguments,
+    MalformedArgumentsError,
     read_binding,
-    read_candidates,
+    read_filter_arguments,
 )
-from springtide.wire.k8s import Parts
+from springtide.wire.k8s import DecodeCache
 
 POD = (
     b'{"metadata":{"name":"train","namespace":"default","uid":"u1","creationTimestamp":null},'
@@ -18,9 +18,9 @@ POD = (
 )
 
 
-def read(body: bytes) -> Candidates:
+def read(body: bytes) -> FilterArguments:
     """Return what a body asks."""
-    return read_candidates(body, Parts())
+    return read_filter_arguments(body, DecodeCache())
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ def test_a_call_may_name_no_nodes_at_all() -> None:
     ],
 )
 def test_what_makes_no_sense_is_told(body: bytes, words: str) -> None:
-    with pytest.raises(MalformedArguments, match=words):
+    with pytest.raises(MalformedArgumentsError, match=words):
         read(body)
 
 
@@ -109,5 +109,5 @@ def test_a_binding_is_read() -> None:
 def test_a_binding_says_which_pod_and_node(key: str) -> None:
     said = {"PodName": "train", "PodNamespace": "default", "PodUID": "u1", "Node": "a", key: ""}
 
-    with pytest.raises(MalformedArguments, match=f"missing {key}"):
+    with pytest.raises(MalformedArgumentsError, match=f"missing {key}"):
         read_binding(msgspec.json.encode(said))

@@ -4,12 +4,12 @@ import msgspec
 
 from springtide.wire.extender import (
     binding_result,
-    failed_nodes,
+    encode_failed_nodes,
+    encode_feasible_names,
+    encode_feasible_nodes,
+    encode_priorities,
     filter_error,
-    kept_names,
-    kept_nodes,
-    priorities,
-    read_answer,
+    read_filter_response,
 )
 
 
@@ -19,7 +19,7 @@ def test_one_name_passes() -> None:
         b'"FailedAndUnresolvableNodes":null,"Error":""}'
     )
 
-    assert kept_names(["node2"]) == expected
+    assert encode_feasible_names(["node2"]) == expected
 
 
 def test_no_node_passes() -> None:
@@ -28,20 +28,20 @@ def test_no_node_passes() -> None:
         b'"FailedAndUnresolvableNodes":null,"Error":""}'
     )
 
-    assert failed_nodes({"node1": "2/2 CardInsufficientMemory"}) == expected
+    assert encode_failed_nodes({"node1": "2/2 CardInsufficientMemory"}) == expected
 
 
 def test_nodes_go_back_as_they_came() -> None:
     node = msgspec.Raw(b'{"metadata": {"name":"a"}}')
 
-    answer = kept_nodes([node])
+    answer = encode_feasible_nodes([node])
 
     assert b'"Nodes":{"items":[{"metadata": {"name":"a"}}],"metadata":{}}' in answer
-    assert read_answer(answer, by_name=False).kept == ("a",)
+    assert read_filter_response(answer, by_name=False).kept == ("a",)
 
 
 def test_an_error_is_all_there_is() -> None:
-    answer = read_answer(filter_error("why"), by_name=True)
+    answer = read_filter_response(filter_error("why"), by_name=True)
 
     assert (answer.kept, answer.failed, answer.error) == ((), {}, "why")
 
@@ -52,4 +52,4 @@ def test_a_bind_is_answered() -> None:
 
 
 def test_scores_are_a_list() -> None:
-    assert priorities({"a": 10}) == b'[{"Host":"a","Score":10}]'
+    assert encode_priorities({"a": 10}) == b'[{"Host":"a","Score":10}]'

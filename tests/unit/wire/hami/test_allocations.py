@@ -3,11 +3,11 @@
 import pytest
 from msgspec import structs
 
-from springtide.model.device import Grant
+from springtide.model.device import DeviceGrant
 from springtide.model.pod import Container, Pod, PodSpec
-from springtide.wire.hami.allocations import fell_back, realigned, without_ended_init
+from springtide.wire.hami.allocations import has_failed_bind, realign_grants, without_finished_init
 
-A, B = ((Grant(device_id=each, type="X", memory_mib=1, cores=0),) for each in "ab")
+A, B = ((DeviceGrant(device_id=each, type="X", memory_mib=1, cores=0),) for each in "ab")
 FAILED = Pod(
     namespace="n",
     name="p",
@@ -30,7 +30,7 @@ FAILED = Pod(
 def test_short_lists_are_dealt_to_containers_that_ask(
     granted: object, is_asking: list[bool], expected: object
 ) -> None:
-    assert realigned(granted, is_asking) == expected  # type: ignore[arg-type]  # rows of the table
+    assert realign_grants(granted, is_asking) == expected  # type: ignore[arg-type]  # rows of the table
 
 
 @pytest.mark.parametrize(
@@ -45,11 +45,11 @@ def test_short_lists_are_dealt_to_containers_that_ask(
 def test_a_failed_bind_counts_while_the_pod_waits(
     change: dict[str, object], *, expected: bool
 ) -> None:
-    assert fell_back(structs.replace(FAILED, **change)) is expected
+    assert has_failed_bind(structs.replace(FAILED, **change)) is expected
 
 
 def test_init_containers_hold_until_they_have_ended() -> None:
     ended = structs.replace(FAILED, is_init_done=True)
 
-    assert without_ended_init((A, B), FAILED) == (A, B)
-    assert without_ended_init((A, B), ended) == ((), B)
+    assert without_finished_init((A, B), FAILED) == (A, B)
+    assert without_finished_init((A, B), ended) == ((), B)

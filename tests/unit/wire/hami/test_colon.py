@@ -3,7 +3,7 @@
 import pytest
 
 from springtide.model.device import Device
-from springtide.wire.hami import Malformed, colon
+from springtide.wire.hami import MalformedAnnotationError, colon
 
 P4 = Device(
     id="GPU-03f69c50",
@@ -73,7 +73,7 @@ def test_separators_alone_hold_no_device(text: str) -> None:
     ],
 )
 def test_faults_keep_their_words(text: str, fault: str) -> None:
-    with pytest.raises(Malformed) as raised:
+    with pytest.raises(MalformedAnnotationError) as raised:
         colon.decode(text)
 
     assert str(raised.value) == fault

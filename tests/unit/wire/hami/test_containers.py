@@ -2,14 +2,14 @@
 
 import pytest
 
-from springtide.model.device import Grant
-from springtide.wire.hami import Malformed, containers
+from springtide.model.device import DeviceGrant
+from springtide.wire.hami import MalformedAnnotationError, containers
 
-Lists = list[list[Grant]]
+Lists = list[list[DeviceGrant]]
 
 
-def grant(device_id: str, memory_mib: int, cores: int) -> Grant:
-    return Grant(device_id=device_id, type="NVIDIA", memory_mib=memory_mib, cores=cores)
+def grant(device_id: str, memory_mib: int, cores: int) -> DeviceGrant:
+    return DeviceGrant(device_id=device_id, type="NVIDIA", memory_mib=memory_mib, cores=cores)
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ def test_the_older_placeholder_is_no_device() -> None:
     ],
 )
 def test_a_broken_device_refuses_the_whole_text(text: str, fault: str) -> None:
-    with pytest.raises(Malformed) as raised:
+    with pytest.raises(MalformedAnnotationError) as raised:
         containers.decode(text)
 
     assert str(raised.value) == fault

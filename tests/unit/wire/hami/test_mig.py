@@ -5,11 +5,11 @@ import json
 import pytest
 
 from springtide.model.device import MigPlacement
-from springtide.wire.hami import Malformed, mig
-from springtide.wire.hami.mig import Reservation
+from springtide.wire.hami import MalformedAnnotationError, mig
+from springtide.wire.hami.mig import MigReservation
 
 PARTIAL = "MIG allocation 0 has partial runtime identity"
-RESERVED = Reservation(
+RESERVED = MigReservation(
     container_index=0,
     device_index=0,
     device_id="GPU-a",
@@ -68,12 +68,12 @@ def test_t11_an_id_of_zero_is_an_id() -> None:
     ],
 )
 def test_one_broken_reservation_refuses_all(entries: list[object], fault: str) -> None:
-    with pytest.raises(Malformed) as raised:
+    with pytest.raises(MalformedAnnotationError) as raised:
         mig.decode(json.dumps(entries))
 
     assert str(raised.value) == fault
 
 
 def test_broken_json_is_malformed() -> None:
-    with pytest.raises(Malformed):
+    with pytest.raises(MalformedAnnotationError):
         mig.decode("[{")

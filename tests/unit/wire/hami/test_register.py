@@ -5,7 +5,7 @@ import json
 import pytest
 
 from springtide.model.device import Device, MigPlacement, MigProfile
-from springtide.wire.hami import Malformed, links, register
+from springtide.wire.hami import MalformedAnnotationError, links, register
 
 SLICE = MigProfile(
     name="1g.5gb",
@@ -91,7 +91,7 @@ def test_an_empty_registration_has_no_devices(text: str) -> None:
     ],
 )
 def test_a_fault_names_the_position_and_the_field(text: str, part: str) -> None:
-    with pytest.raises(Malformed) as raised:
+    with pytest.raises(MalformedAnnotationError) as raised:
         register.decode(text)
 
     assert str(raised.value).startswith(part)
@@ -143,7 +143,7 @@ def test_t08_pair_scores_read_by_card() -> None:
     ],
 )
 def test_broken_pair_scores_are_malformed(text: str, part: str) -> None:
-    with pytest.raises(Malformed) as raised:
+    with pytest.raises(MalformedAnnotationError) as raised:
         links.decode(text)
 
     assert str(raised.value).startswith(part)

@@ -7,12 +7,12 @@ import pytest
 
 from springtide.apps import snapshot
 from springtide.wire.documents import decode
-from springtide.wire.errors import InvalidDocument
+from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.k8s.controllers.fields import merge, nest
 from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.objects import NODES_MAX
-from springtide.wire.source import Source
-from tests.workloads import (
+from springtide.wire.source import InputSource
+from tests.support.builders.workloads import (
     EXPECTED,
     MANIFESTS,
     RUNTIMES,
@@ -54,7 +54,7 @@ def deployment(replicas, gpus=2, name="w", kind="Deployment"):
 
 def saved(*objects, key=None):
     return snapshot.run(
-        [Source("in.json", as_list(objects).encode())], snapshot.Choices(key=key)
+        [InputSource("in.json", as_list(objects).encode())], snapshot.SnapshotOptions(key=key)
     ).data
 
 
@@ -63,7 +63,7 @@ def load(request):
     key = b"key" if request.param.startswith("anonymised") else None
     if request.param == "file":
         return read
-    return lambda *objects: decode([Source("saved.json", saved(*objects, key=key))])
+    return lambda *objects: decode([InputSource("saved.json", saved(*objects, key=key))])
 
 
 def gpus(found):
@@ -383,10 +383,10 @@ def test_a_wrong_type_anywhere_gives_pods_or_a_blocking_problem(kind):
 
 
 def test_the_pod_limit_applies_before_expansion():
-    with pytest.raises(InvalidDocument, match="limit of 300,000 pods"):
+    with pytest.raises(InvalidDocumentError, match="limit of 300,000 pods"):
         read(*(deployment(100_000, name=f"w{number}") for number in range(60)))
 
 
 def test_the_node_limit():
-    with pytest.raises(InvalidDocument, match="limit of 30,000 nodes"):
+    with pytest.raises(InvalidDocumentError, match="limit of 30,000 nodes"):
         read(*({"kind": "Node", "metadata": {"name": f"n{n}"}} for n in range(NODES_MAX + 1)))

@@ -5,8 +5,8 @@ from typing import Any
 
 from springtide.base.selectors import label_selector
 from springtide.model.disruption import DisruptionBudget
-from springtide.wire.documents import Input, decode
-from springtide.wire.source import Source
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.source import InputSource
 
 
 def budget(name: str, **fields: Any) -> dict[str, Any]:
@@ -18,9 +18,9 @@ def budget(name: str, **fields: Any) -> dict[str, Any]:
     }
 
 
-def read(*items: dict[str, Any]) -> Input:
+def read(*items: dict[str, Any]) -> DecodedInput:
     listed = {"apiVersion": "v1", "kind": "List", "items": list(items)}
-    return decode([Source("in.json", json.dumps(listed).encode())])
+    return decode([InputSource("in.json", json.dumps(listed).encode())])
 
 
 def test_a_budget_is_read_with_what_is_left_of_it() -> None:

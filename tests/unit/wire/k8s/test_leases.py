@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from springtide.model.lease import Lease
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.leases import decode_lease, lease_object
 
 LEASE = Lease(
@@ -40,5 +40,5 @@ def test_what_is_empty_is_not_written() -> None:
     "data", [b"{}", b'{"metadata":{"name":"l"},"spec":{"leaseTransitions":"x"}}']
 )
 def test_what_is_no_lease_is_malformed(data: bytes) -> None:
-    with pytest.raises(MalformedObject):
+    with pytest.raises(MalformedObjectError):
         decode_lease(data)

@@ -8,12 +8,12 @@ import pytest
 from springtide.base import quantity
 from springtide.base.taints import Taint
 from springtide.model.node import Node
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s import Parts, decode_node
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import DecodeCache, decode_node
 
 
 def node(**fields: Any) -> Node:
-    return decode_node(json.dumps({"metadata": {"name": "n"}, **fields}).encode(), Parts())
+    return decode_node(json.dumps({"metadata": {"name": "n"}, **fields}).encode(), DecodeCache())
 
 
 def test_all_that_decides_about_a_node_is_read() -> None:
@@ -34,7 +34,7 @@ def test_all_that_decides_about_a_node_is_read() -> None:
         },
     }  # fmt: skip
 
-    found = decode_node(json.dumps(read).encode(), Parts())
+    found = decode_node(json.dumps(read).encode(), DecodeCache())
 
     assert found == Node(
         name="n",
@@ -57,15 +57,19 @@ def test_a_node_may_lack_everything_but_its_name() -> None:
 
 
 def test_a_node_without_a_name_is_malformed() -> None:
-    with pytest.raises(MalformedObject, match=r"metadata\.name: the node has no name"):
+    with pytest.raises(MalformedObjectError, match=r"metadata\.name: the node has no name"):
         node(metadata={})
 
 
 def test_a_malformed_amount_is_named() -> None:
-    with pytest.raises(MalformedObject, match=r'status\.allocatable\["memory"\]: "1Gb" is not'):
+    with pytest.raises(
+        MalformedObjectError, match=r'status\.allocatable\["memory"\]: "1Gb" is not'
+    ):
         node(status={"allocatable": {"memory": "1Gb"}})
 
 
 def test_a_label_that_is_no_text_is_named() -> None:
-    with pytest.raises(MalformedObject, match=r'metadata\.labels\["b"\]: this is a whole number'):
+    with pytest.raises(
+        MalformedObjectError, match=r'metadata\.labels\["b"\]: this is a whole number'
+    ):
         node(metadata={"name": "n", "labels": {"a": "x", "b": 5}})

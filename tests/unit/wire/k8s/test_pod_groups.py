@@ -7,15 +7,15 @@ import pytest
 
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.pod import GangLink
-from springtide.wire.documents import Input, decode
-from springtide.wire.source import Source
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.source import InputSource
 
 Json = dict[str, Any]
 
 
-def read(*objects: Json) -> Input:
+def read(*objects: Json) -> DecodedInput:
     listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([Source("in.json", json.dumps(listed).encode())])
+    return decode([InputSource("in.json", json.dumps(listed).encode())])
 
 
 def thing(kind: str, version: str, spec: Json, *, name: str = "train") -> Json:
@@ -100,7 +100,7 @@ def test_items_may_leave_their_version_to_the_list() -> None:
     item = {"metadata": {"name": "train", "namespace": "team"}, "spec": {"minMember": 4}}
     listed = {"apiVersion": VOLCANO, "kind": "PodGroupList", "items": [item]}
 
-    found = decode([Source("in.json", json.dumps(listed).encode())])
+    found = decode([InputSource("in.json", json.dumps(listed).encode())])
 
     assert [(each.api, each.minimum) for each in found.pod_groups] == [(GangApi.VOLCANO, 4)]
 

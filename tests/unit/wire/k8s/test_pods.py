@@ -13,11 +13,16 @@ from springtide.base.selectors import (
     label_selector,
 )
 from springtide.base.taints import Toleration
-from springtide.model.neighbours import ALONE, AffinityTerm, Neighbours, SpreadConstraint
-from springtide.model.pod import ContainerResize, HostPort, Owner, Pod, Resize
+from springtide.model.pod import ContainerResize, HostPort, Owner, Pod, PodResize
+from springtide.model.pod_affinity import (
+    NO_INTER_POD_CONSTRAINTS,
+    AffinityTerm,
+    InterPodConstraints,
+    SpreadConstraint,
+)
 from springtide.model.volumes import ClaimVolume, DiskKind, DiskVolume, EphemeralVolume
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s import Parts, decode_pod
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import DecodeCache, decode_pod
 
 CPU_1 = (("cpu", quantity.parse("1")),)
 CPU_2 = (("cpu", quantity.parse("2")),)
@@ -28,40 +33,40 @@ def pod(
     *,
     metadata: dict[str, Any] | None = None,
     status: dict[str, Any] | None = None,
-    parts: Parts | None = None,
+    parts: DecodeCache | None = None,
 ) -> Pod:
     read = {
         "metadata": {"name": "p", "uid": "u", **(metadata or {})},
         "spec": spec or {},
         "status": status or {},
     }
-    return decode_pod(json.dumps(read).encode(), parts or Parts())
+    return decode_pod(json.dumps(read).encode(), parts or DecodeCache())
 
 
 def container(**fields: Any) -> dict[str, Any]:
     return {"name": "main", **fields}
 
 
-def resized(**status: Any) -> Resize | None:
+def resized(**status: Any) -> PodResize | None:
     spec = {"containers": [container(resources={"requests": {"cpu": "1"}})]}
     return pod(spec, status=status).resize
 
 
-def fault(spec: dict[str, Any]) -> MalformedObject:
-    with pytest.raises(MalformedObject) as caught:
+def fault(spec: dict[str, Any]) -> MalformedObjectError:
+    with pytest.raises(MalformedObjectError) as caught:
         pod(spec)
     return caught.value
 
 
 def test_a_pod_without_namespace_and_uid_gets_the_defaults() -> None:
-    found = decode_pod(b'{"metadata":{"name":"p"}}', Parts())
+    found = decode_pod(b'{"metadata":{"name":"p"}}', DecodeCache())
 
     assert (found.namespace, found.uid, found.phase) == ("default", "default/p", "Pending")
 
 
 def test_a_pod_without_a_name_is_malformed() -> None:
-    with pytest.raises(MalformedObject) as caught:
-        decode_pod(b'{"metadata":{}}', Parts())
+    with pytest.raises(MalformedObjectError) as caught:
+        decode_pod(b'{"metadata":{}}', DecodeCache())
 
     assert caught.value.field == "metadata.name"
 
@@ -245,7 +250,7 @@ def test_tolerations_selector_gates_and_overhead_are_read() -> None:
 
 
 def test_equal_specs_are_one_object_whatever_is_the_pods_own() -> None:
-    parts = Parts()
+    parts = DecodeCache()
     spec = {"containers": [container(resources={"requests": {"cpu": "1"}})]}
 
     one = pod({**spec, "nodeName": "n1", "volumes": [{"name": "token-1"}]}, parts=parts)
@@ -256,7 +261,7 @@ def test_equal_specs_are_one_object_whatever_is_the_pods_own() -> None:
 
 
 def test_specs_that_are_equal_but_written_differently_are_one_object() -> None:
-    parts = Parts()
+    parts = DecodeCache()
 
     one = pod({"nodeSelector": {"a": "1", "b": "2"}}, parts=parts)
     two = pod({"nodeSelector": {"b": "2", "a": "1"}}, parts=parts)
@@ -300,8 +305,8 @@ def test_a_quantity_of_the_wrong_type_is_named_with_its_path() -> None:
 
 
 def test_a_number_beyond_all_bounds_is_named() -> None:
-    with pytest.raises(MalformedObject) as caught:
-        decode_pod(b'{"metadata":{"name":"p"},"spec":{"overhead":{"cpu":1e400}}}', Parts())
+    with pytest.raises(MalformedObjectError) as caught:
+        decode_pod(b'{"metadata":{"name":"p"},"spec":{"overhead":{"cpu":1e400}}}', DecodeCache())
 
     assert caught.value.field.startswith("spec.overhead")
     assert caught.value.reason == "number out of range; correct it."
@@ -337,7 +342,7 @@ def test_a_status_that_differs_is_a_resize() -> None:
         "name": "main", "allocatedResources": {"cpu": "2"}, "resources": {"requests": {"cpu": "1"}},
     }  # fmt: skip
 
-    assert resized(containerStatuses=[report]) == Resize(
+    assert resized(containerStatuses=[report]) == PodResize(
         containers=(ContainerResize(name="main", allocated=CPU_2, actuated=CPU_1),)
     )
 
@@ -345,7 +350,7 @@ def test_a_status_that_differs_is_a_resize() -> None:
 def test_a_status_without_requests_reports_nothing_actuated() -> None:
     report = {"name": "main", "allocatedResources": {"cpu": "2"}, "resources": {}}
 
-    assert resized(containerStatuses=[report]) == Resize(
+    assert resized(containerStatuses=[report]) == PodResize(
         containers=(ContainerResize(name="main", allocated=CPU_2),)
     )
 
@@ -353,13 +358,13 @@ def test_a_status_without_requests_reports_nothing_actuated() -> None:
 def test_a_status_with_empty_requests_reports_none_of_them() -> None:
     found = resized(containerStatuses=[{"name": "main", "resources": {"requests": {}}}])
 
-    assert found == Resize(containers=(ContainerResize(name="main", actuated=()),))
+    assert found == PodResize(containers=(ContainerResize(name="main", actuated=()),))
 
 
 def test_the_pod_level_status_is_read() -> None:
     found = resized(allocatedResources={"cpu": "2"}, resources={"requests": {"cpu": "1"}})
 
-    assert found == Resize(allocated=CPU_2, actuated=CPU_1)
+    assert found == PodResize(allocated=CPU_2, actuated=CPU_1)
 
 
 def test_an_infeasible_resize_counts_even_where_the_status_repeats_the_spec() -> None:
@@ -368,7 +373,7 @@ def test_an_infeasible_resize_counts_even_where_the_status_repeats_the_spec() ->
 
     found = resized(conditions=[condition], containerStatuses=[report])
 
-    assert found == Resize(
+    assert found == PodResize(
         containers=(ContainerResize(name="main", allocated=CPU_1),), is_infeasible=True
     )
 
@@ -430,7 +435,7 @@ def test_volumes_that_decide_about_nodes_are_kept_in_order() -> None:
 
 
 def test_volumes_that_decide_nothing_do_not_part_equal_pods() -> None:
-    parts = Parts()
+    parts = DecodeCache()
 
     first, second = (
         pod({"volumes": [{"name": f"kube-api-access-{each}", "projected": {}}]}, parts=parts)
@@ -553,7 +558,7 @@ def test_affinity_terms_are_read_as_they_stand() -> None:
     found = pod(spec, metadata={"labels": {"ver": "1"}}).spec.neighbours
 
     expression = LabelSelectorRequirement(key="app", operator="Exists")
-    assert found == Neighbours(
+    assert found == InterPodConstraints(
         anti_affinity=(
             AffinityTerm(
                 topology_key="zone",
@@ -568,4 +573,4 @@ def test_affinity_terms_are_read_as_they_stand() -> None:
 
 
 def test_pods_that_ask_nothing_of_others_share_one_record() -> None:
-    assert pod({"affinity": {}}).spec.neighbours is ALONE
+    assert pod({"affinity": {}}).spec.neighbours is NO_INTER_POD_CONSTRAINTS

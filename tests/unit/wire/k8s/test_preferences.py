@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 
 from springtide.base.selectors import LabelSelectorRequirement, label_selector
-from springtide.model.neighbours import AffinityTerm
-from springtide.model.node import Image
+from springtide.model.node import NodeImage
 from springtide.model.pod import Pod
-from springtide.model.preferences import INDIFFERENT, Preferences, PreferredNodes, PreferredPods
-from springtide.wire.errors import MalformedObject
-from springtide.wire.k8s import Objects, Parts, decode_node, decode_pod
-from tests.builders import term
+from springtide.model.pod_affinity import AffinityTerm
+from springtide.model.preferences import NO_PREFERENCES, Preferences, PreferredNodes, PreferredPods
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import DecodeCache, ObjectCollector, decode_node, decode_pod
+from tests.support.builders.records import term
 
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 SELECTOR = {"matchLabels": {"app": "db"}}
@@ -46,12 +46,12 @@ NODE = {
 }
 
 
-def pod(parts: Parts, name: str = "p") -> Pod:
+def pod(parts: DecodeCache, name: str = "p") -> Pod:
     return decode_pod(json.dumps({"metadata": {"name": name}, "spec": SPEC}).encode(), parts)
 
 
-def objects(*given: dict[str, Any], with_preferences: bool = True) -> Objects:
-    found = Objects(with_preferences=with_preferences)
+def objects(*given: dict[str, Any], with_preferences: bool = True) -> ObjectCollector:
+    found = ObjectCollector(with_preferences=with_preferences)
     for each in given:
         group = "apps" if each["kind"] == "Deployment" else ""
         raw = json.dumps(each).encode()
@@ -63,7 +63,7 @@ def objects(*given: dict[str, Any], with_preferences: bool = True) -> Objects:
 def test_all_that_a_pod_would_like_is_read() -> None:
     db = label_selector({"app": "db"})
 
-    found = pod(Parts(with_preferences=True))
+    found = pod(DecodeCache(with_preferences=True))
 
     assert found.preferences == Preferences(
         nodes=(PreferredNodes(5, term("zone", "In", "a")),),
@@ -74,13 +74,13 @@ def test_all_that_a_pod_would_like_is_read() -> None:
 
 
 def test_equal_preferences_are_shared() -> None:
-    parts = Parts(with_preferences=True)
+    parts = DecodeCache(with_preferences=True)
 
     assert pod(parts).preferences is pod(parts, "q").preferences
 
 
 def test_preferences_do_not_part_specs() -> None:
-    parts = Parts(with_preferences=True)
+    parts = DecodeCache(with_preferences=True)
     other = {**SPEC, "containers": [{"name": "main", "image": "app:2"}, {"name": "bare"}]}
 
     found = decode_pod(json.dumps({"metadata": {"name": "q"}, "spec": other}).encode(), parts)
@@ -90,26 +90,26 @@ def test_preferences_do_not_part_specs() -> None:
 
 
 def test_nothing_is_read_unasked() -> None:
-    parts = Parts()
+    parts = DecodeCache()
 
-    assert pod(parts).preferences is INDIFFERENT
+    assert pod(parts).preferences is NO_PREFERENCES
     assert decode_node(json.dumps(NODE).encode(), parts).images == ()
 
 
 def test_images_of_a_node_are_read() -> None:
-    parts = Parts(with_preferences=True)
+    parts = DecodeCache(with_preferences=True)
 
     found = decode_node(json.dumps(NODE).encode(), parts)
 
-    assert found.images == (Image(("app@sha256:1", "app:1"), 5), Image(("b:1",), 0))
+    assert found.images == (NodeImage(("app@sha256:1", "app:1"), 5), NodeImage(("b:1",), 0))
     assert decode_node(json.dumps(NODE).encode(), parts).images is found.images
 
 
 def test_images_that_make_no_sense_are_told() -> None:
     wrong = {"metadata": {"name": "n"}, "status": {"images": [{"sizeBytes": "big"}]}}
 
-    with pytest.raises(MalformedObject) as caught:
-        decode_node(json.dumps(wrong).encode(), Parts(with_preferences=True))
+    with pytest.raises(MalformedObjectError) as caught:
+        decode_node(json.dumps(wrong).encode(), DecodeCache(with_preferences=True))
 
     assert caught.value.field == "status.images[0].sizeBytes"
 

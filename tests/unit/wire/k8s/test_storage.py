@@ -9,18 +9,18 @@ from springtide.base import quantity
 from springtide.base.selectors import label_selector
 from springtide.model.pod import Owner
 from springtide.model.storage import (
-    Claim,
     ClaimReference,
     CsiDriver,
     CsiNode,
     PersistentVolume,
-    Storage,
     StorageCapacity,
     StorageClass,
+    StorageObjects,
+    VolumeClaim,
 )
-from springtide.wire.documents import Input, decode
-from springtide.wire.source import Source
-from tests.builders import term
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.source import InputSource
+from tests.support.builders.records import term
 
 VERSIONS = {"PersistentVolumeClaim": "v1", "PersistentVolume": "v1"}
 
@@ -31,12 +31,12 @@ def made(kind: str, name: str = "x", **fields: Any) -> dict[str, Any]:
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
 
 
-def read(*objects: dict[str, Any]) -> Input:
+def read(*objects: dict[str, Any]) -> DecodedInput:
     listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([Source("in.json", json.dumps(listed).encode())])
+    return decode([InputSource("in.json", json.dumps(listed).encode())])
 
 
-def storage(*objects: dict[str, Any]) -> Storage:
+def storage(*objects: dict[str, Any]) -> StorageObjects:
     found = read(*objects)
     assert found.problems == ()
     return found.storage
@@ -63,7 +63,7 @@ def test_a_bound_claim_is_read() -> None:
     )
 
     assert storage(claim).claims == {
-        "team/x": Claim(
+        "team/x": VolumeClaim(
             namespace="team",
             name="x",
             uid="u",
@@ -199,7 +199,7 @@ def test_a_broken_object_is_left_out_and_told(
     found = read(broken)
 
     assert [(each.object, each.field) for each in found.problems] == [(name, field)]
-    assert found.storage == Storage()
+    assert found.storage == StorageObjects()
 
 
 def test_the_first_of_two_objects_of_one_name_counts() -> None:

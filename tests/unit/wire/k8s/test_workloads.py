@@ -10,16 +10,16 @@ from springtide.base.selectors import compile_selector
 from springtide.base.taints import Toleration
 from springtide.model.pod import HostPort, Owner
 from springtide.model.volumes import DiskVolume
-from springtide.wire.documents import Input, decode
-from springtide.wire.source import Source
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.source import InputSource
 
 GPU = {"limits": {"nvidia.com/gpu": "1"}}
 ONE_GPU = (("nvidia.com/gpu", quantity.parse("1")),)
 
 
-def read(*objects: dict[str, Any]) -> Input:
+def read(*objects: dict[str, Any]) -> DecodedInput:
     listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([Source("in.json", json.dumps(listed).encode())])
+    return decode([InputSource("in.json", json.dumps(listed).encode())])
 
 
 def workload(kind: str, name: str = "w", **spec: Any) -> dict[str, Any]:
@@ -53,7 +53,7 @@ def stored_pod(name: str = "p", **metadata: Any) -> dict[str, Any]:
     }
 
 
-def names(found: Input) -> list[str]:
+def names(found: DecodedInput) -> list[str]:
     return [pod.name for pod in found.manifests]
 
 

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from springtide.wire.kubescheduler import CONSTRUCTION_FAULTS, from_json, validation_faults
+from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, from_json, validate_configuration
 
 HEADER = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 
 
 def faults(**fields: Any) -> list[str]:
     configuration = from_json(json.dumps({**HEADER, **fields}).encode())
-    return [fault.text for fault in validation_faults(configuration)]
+    return [fault.text for fault in validate_configuration(configuration)]
 
 
 def fault_of_arguments(name: str, **args: Any) -> list[str]:
@@ -25,7 +25,7 @@ def fault_of_fit(**args: Any) -> str | None:
     profile = {"schedulerName": "a", "pluginConfig": [config]}
     configuration = from_json(json.dumps({**HEADER, "profiles": [profile]}).encode())
     read = configuration.profiles[0].arguments("NodeResourcesFit")
-    return CONSTRUCTION_FAULTS["NodeResourcesFit"](read)
+    return CONSTRUCTION_VALIDATORS["NodeResourcesFit"](read)
 
 
 def test_both_limits_of_preemption_cannot_be_zero() -> None:

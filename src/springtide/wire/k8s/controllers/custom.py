@@ -6,13 +6,13 @@ from typing import Final
 
 import msgspec
 
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers import kserve, ray, trainer
-from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Role
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, merge, to_field
 from springtide.wire.k8s.controllers.table import Count, RoleRule, WorkloadKind
-from springtide.wire.k8s.parts import decoded
+from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.workloads import namespace_of
 
 _GANG_SCHEDULERS: Final = frozenset({"volcano", "scheduler-plugins-scheduler"})
@@ -39,7 +39,7 @@ def custom_state(
     roles = tuple(_roles(root, row, read.metadata.name))
     if not roles and not root["spec.clusterSelector"].mapping():
         path = row.roles[0].path.removesuffix(".*")
-        raise MalformedObject(path, "this field is missing or empty; add the pod templates.")
+        raise MalformedObjectError(path, "this field is missing or empty; add the pod templates.")
     gangs, minimum = _gangs(root, row, roles)
     return DesiredState(
         roles=roles,
@@ -72,7 +72,7 @@ def _visible(
     }
 
 
-def _roles(root: Field, row: WorkloadKind, workload: str) -> Iterator[Role]:
+def _roles(root: Field, row: WorkloadKind, workload: str) -> Iterator[WorkloadRole]:
     inherited = {"schedulerName": row.scheduler} if row.scheduler else {}
     inherited |= {key: value for key in row.inherited if (value := root["spec"][key].text())}
     for rule in row.roles:
@@ -90,11 +90,11 @@ def _roles(root: Field, row: WorkloadKind, workload: str) -> Iterator[Role]:
             defaults = {"metadata": {"labels": labels}, "spec": inherited}
             raw = msgspec.json.encode(merge(defaults, template.mapping()))
             count = math.prod(_count(entry, each) for each in rule.counts)
-            yield Role(
+            yield WorkloadRole(
                 name=name,
                 label_value=value,
                 count=count,
-                template=decoded(raw, _TEMPLATE, path=template.path),
+                template=decode_typed(raw, _TEMPLATE, path=template.path),
                 path=template.path,
                 raw=msgspec.Raw(raw),
                 gang_minimum=entry[rule.gang_minimum].count(count) if rule.joins_gang else 0,
@@ -118,7 +118,7 @@ def _count(entry: Field, rule: Count) -> int:
     return max(0, min(number, entry[rule.at_most].count(number)) - rule.minus)
 
 
-def _gangs(root: Field, row: WorkloadKind, roles: Sequence[Role]) -> tuple[int, int]:
+def _gangs(root: Field, row: WorkloadKind, roles: Sequence[WorkloadRole]) -> tuple[int, int]:
     """Return the number of gangs and the minimum size of each."""
     rule = row.gang
     has_scheduler = any(each.template.spec.scheduler_name in _GANG_SCHEDULERS for each in roles)

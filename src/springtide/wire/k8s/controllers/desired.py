@@ -5,7 +5,7 @@ import msgspec
 from springtide.wire.k8s import schema
 
 
-class Role(msgspec.Struct, frozen=True, kw_only=True):
+class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     """Pods that share a template, which is at `path` and is written as `raw`.
 
     `label_value` identifies its existing pods; a role without one takes those of no other role.
@@ -34,7 +34,7 @@ class Caveat(msgspec.Struct, frozen=True):
 class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
     """The roles of a workload, split evenly into `gangs` gangs of at least `gang_minimum` pods."""
 
-    roles: tuple[Role, ...] = ()
+    roles: tuple[WorkloadRole, ...] = ()
     gangs: int = 0
     gang_minimum: int = 0
     is_suspended: bool = False

@@ -8,23 +8,25 @@ from msgspec.structs import replace
 
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.pod import GangLink, Owner, Pod
-from springtide.wire.k8s.controllers.desired import Role
+from springtide.wire.k8s.controllers.desired import WorkloadRole
 from springtide.wire.k8s.controllers.missing import MissingPods, MissingRole
+from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.gang_links import gang_links
-from springtide.wire.k8s.parts import Parts
 from springtide.wire.k8s.preferences import to_preferences
 
 
-class Expander:
+class WorkloadExpander:
     """Creates pods and `groups` under names that the input does not use."""
 
-    def __init__(self, parts: Parts, pod_keys: Iterable[str], groups: Iterable[PodGroup]) -> None:
+    def __init__(
+        self, parts: DecodeCache, pod_keys: Iterable[str], groups: Iterable[PodGroup]
+    ) -> None:
         self._parts = parts
         self._pod_keys = set(pod_keys)
         self._group_keys = {(each.namespace, each.name) for each in groups}
         self.groups: list[PodGroup] = []
 
-    def expand(self, missing: MissingPods) -> Iterator[tuple[Role, Iterator[Pod]]]:
+    def expand(self, missing: MissingPods) -> Iterator[tuple[WorkloadRole, Iterator[Pod]]]:
         """Yield each role with its new pods, which are named `<workload>[-<role>]-<number>`."""
         link = self._gang(missing)
         for each in missing.roles:

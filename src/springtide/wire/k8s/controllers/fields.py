@@ -7,11 +7,11 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.table import When
-from springtide.wire.k8s.parts import plain, resources, without_nulls
-from springtide.wire.validation import malformed
+from springtide.wire.k8s.decode_cache import decode_untyped, parse_resources, without_nulls
+from springtide.wire.validation import to_object_error
 
 T = TypeVar("T")
 _STEP: Final = re.compile(r'\["([^"]+)"\]|([^.\[]+)')
@@ -62,7 +62,7 @@ class Field(msgspec.Struct, frozen=True):
         try:
             return default if self.value is None else msgspec.convert(self.value, expected)
         except msgspec.ValidationError as error:
-            raise malformed(error, self.value).within(self.path) from error
+            raise to_object_error(error, self.value).within(self.path) from error
 
     def mapping(self) -> dict[str, Any]:
         """Return the value as a map."""
@@ -76,14 +76,14 @@ class Field(msgspec.Struct, frozen=True):
         """Return the value as a non-negative integer."""
         number = self.typed(int, default)
         if number < 0:
-            raise MalformedObject(self.path, f"{number} is negative; use 0 or more.")
+            raise MalformedObjectError(self.path, f"{number} is negative; use 0 or more.")
         return number
 
     def requirements(self) -> dict[str, Any]:
         """Return the value as a container's `resources`, after validating its quantities."""
         read = self.typed(schema.ResourceRequirements, schema.ResourceRequirements())
-        resources(read.requests or {}, f"{self.path}.requests")
-        resources(read.limits or {}, f"{self.path}.limits")
+        parse_resources(read.requests or {}, f"{self.path}.requests")
+        parse_resources(read.limits or {}, f"{self.path}.limits")
         return self.mapping()
 
 
@@ -92,9 +92,9 @@ def to_field(read: schema.CustomResource) -> Field:
     metadata = {"labels": read.metadata.labels, "annotations": read.metadata.annotations}
     parts = (("spec", read.spec), ("status", read.status))
     try:
-        body = {key: without_nulls(plain(raw)) for key, raw in parts if raw}
+        body = {key: without_nulls(decode_untyped(raw)) for key, raw in parts if raw}
     except (RecursionError, msgspec.ValidationError) as error:
-        raise MalformedObject("spec", f"cannot be decoded ({error}); correct it.") from error
+        raise MalformedObjectError("spec", f"cannot be decoded ({error}); correct it.") from error
     return Field({"metadata": metadata, **body})
 
 

@@ -4,19 +4,24 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.model.pod import Pod, PodSpec
-from springtide.model.problem import Problem
-from springtide.wire.errors import MalformedObject
+from springtide.model.problem import InputProblem
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.between import merged
-from springtide.wire.k8s.controllers.builtin import builtin_state
-from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Role
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, WorkloadRole
+from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.ownership import Ownership
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
-from springtide.wire.k8s.parts import Parts
-from springtide.wire.k8s.specs import to_spec
-from springtide.wire.k8s.workloads import REPLICAS_MAX, WorkloadEntry, WorkloadKey
+from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
+from springtide.wire.k8s.pod_affinity import merge_label_keys
+from springtide.wire.k8s.pod_specs import to_spec
+from springtide.wire.k8s.workloads import REPLICAS_MAX, Replicated, WorkloadEntry, WorkloadKey
+
+_TEMPLATE: Final = "spec.template"
+_JOB_ENDED: Final = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"})
+_JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
 
 # Other controllers wait until a terminating pod is gone, and its capacity is free again.
 _REPLACES_TERMINATING: Final = frozenset({"Deployment", "ReplicaSet", "ReplicationController"})
@@ -25,7 +30,7 @@ _REPLACES_TERMINATING: Final = frozenset({"Deployment", "ReplicaSet", "Replicati
 class MissingRole(msgspec.Struct, frozen=True):
     """A role that lacks `count` pods."""
 
-    role: Role
+    role: WorkloadRole
     spec: PodSpec
     count: int
 
@@ -48,8 +53,8 @@ def find_missing(
     workloads: Mapping[WorkloadKey, WorkloadEntry],
     runtimes: Sequence[schema.CustomResource],
     pods: Iterable[Pod],
-    parts: Parts,
-    problems: list[Problem],
+    parts: DecodeCache,
+    problems: list[InputProblem],
 ) -> Iterator[MissingPods]:
     """Yield the workloads that lack pods, sorted by key; problems are added to the list."""
     ownership = Ownership(workloads, pods)
@@ -67,14 +72,14 @@ def find_missing(
         try:
             state = _desired_state(entry, runtimes)
             roles = tuple(_missing_roles(entry, state, existing, parts, caveats))
-        except MalformedObject as error:
+        except MalformedObjectError as error:
             caveats = [Caveat(error.field, f"{error.reason} The object is left out.")]
         else:
             if roles:
                 caveats.extend(state.caveats)
                 yield MissingPods(entry, state, roles, existing)
         problems.extend(
-            Problem(source=entry.source, object=key.label, **msgspec.structs.asdict(each))
+            InputProblem(source=entry.source, object=key.label, **msgspec.structs.asdict(each))
             for each in caveats
         )
 
@@ -106,7 +111,7 @@ def _desired_state(entry: WorkloadEntry, runtimes: Sequence[schema.CustomResourc
         state = builtin_state(entry.read, entry.raw)
     count = sum(role.count for role in state.roles)
     if count > REPLICAS_MAX:
-        raise MalformedObject(
+        raise MalformedObjectError(
             "spec",
             f"{count} pods are more than the {REPLICAS_MAX} that can be planned for one workload; "
             "lower the number of replicas.",
@@ -124,7 +129,11 @@ def _active(entry: WorkloadEntry, pods: list[Pod]) -> list[Pod]:
 
 
 def _missing_roles(
-    entry: WorkloadEntry, state: DesiredState, pods: list[Pod], parts: Parts, caveats: list[Caveat]
+    entry: WorkloadEntry,
+    state: DesiredState,
+    pods: list[Pod],
+    parts: DecodeCache,
+    caveats: list[Caveat],
 ) -> Iterator[MissingRole]:
     for role, own in zip(state.roles, _by_role(entry, state.roles, pods), strict=True):
         count = role.count - max(len(own), role.reported)
@@ -134,7 +143,7 @@ def _missing_roles(
         if not role.template.spec.containers:
             if own and count <= 0:
                 continue
-            raise MalformedObject(f"{path}.containers", "there is no container; add one.")
+            raise MalformedObjectError(f"{path}.containers", "there is no container; add one.")
         spec = to_spec(role.template.spec, parts, path=path, is_manifest=True)
         if entry.is_manifest and own and all(_requests_more(spec, pod.spec) for pod in own):
             message = (
@@ -143,10 +152,12 @@ def _missing_roles(
             )
             caveats.append(Caveat(path, message))
         if count > 0:
-            yield MissingRole(role, merged(spec, role.template.metadata.labels), count)
+            yield MissingRole(role, merge_label_keys(spec, role.template.metadata.labels), count)
 
 
-def _by_role(entry: WorkloadEntry, roles: Sequence[Role], pods: list[Pod]) -> list[list[Pod]]:
+def _by_role(
+    entry: WorkloadEntry, roles: Sequence[WorkloadRole], pods: list[Pod]
+) -> list[list[Pod]]:
     """Return the existing pods of each role; pods without a known role fill the remaining gaps."""
     row = WORKLOAD_KINDS.get(entry.key[:2])
     if row is None:
@@ -174,3 +185,34 @@ def _requests_more(new: PodSpec, old: PodSpec) -> bool:
         if (held := before.get(container.name)) is not None
         for name, amount in container.requests
     )
+
+
+def builtin_state(read: Replicated, raw: msgspec.Raw | None) -> DesiredState:
+    """Return the single role of a workload, or raise MalformedObject; `raw` is its JSON, if kept."""
+    template = read.spec.template
+    written = msgspec.json.encode(Field(decode_untyped(raw))[_TEMPLATE].mapping()) if raw else b""
+    role = WorkloadRole(count=0, template=template, path=_TEMPLATE, raw=msgspec.Raw(written))
+    if isinstance(read, schema.Job):
+        labels = dict.fromkeys(_JOB_NAME_LABELS, read.metadata.name) | template.metadata.labels
+        template = replace(template, metadata=replace(template.metadata, labels=labels))
+        role = replace(role, count=_job_size(read), template=template, reported=read.status.active)
+        return DesiredState(roles=(role,), is_suspended=read.spec.suspend)
+    if isinstance(read, schema.StatefulSet) and read.spec.volume_claim_templates:
+        # The controller adds a volume for each claim template.
+        claim = schema.Volume(persistent_volume_claim=schema.ClaimSource())
+        spec = replace(template.spec, volumes=(*template.spec.volumes, claim))
+        template = replace(template, spec=spec)
+    count = Field(read.spec.replicas, "spec.replicas").count(1)
+    return DesiredState(roles=(replace(role, count=count, template=template),))
+
+
+def _job_size(job: schema.Job) -> int:
+    """Return how many pods of the Job should be active now."""
+    if any(each.type in _JOB_ENDED and each.status == "True" for each in job.status.conditions):
+        return 0
+    parallelism = Field(job.spec.parallelism, "spec.parallelism").count(1)
+    if job.spec.completions is None:
+        # Without a number of completions, the first success ends the work.
+        return 0 if job.status.succeeded else parallelism
+    completions = Field(job.spec.completions, "spec.completions").count(1)
+    return max(0, min(parallelism, completions - job.status.succeeded))

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from springtide.wire.errors import MalformedObject
+from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.fields import Field, merge, nest
 from springtide.wire.k8s.controllers.table import WorkloadKind
 
@@ -24,7 +24,7 @@ def resolve(root: Field, row: WorkloadKind) -> Field:
         spec = root["spec"].mapping() | {"rayClusterSpec": None}
         return Field(root.mapping() | {"spec": spec})
     if not head.mapping():
-        raise MalformedObject(head.path, "this field is required and missing; add it.")
+        raise MalformedObjectError(head.path, "this field is required and missing; add it.")
     if not cluster["enableInTreeAutoscaling"].typed(bool, default=False):
         return root
     resources = cluster["autoscalerOptions.resources"].requirements() or _AUTOSCALER_RESOURCES

@@ -25,6 +25,15 @@ from springtide.wire.k8s.schema.classes import (
     RuntimeClass,
     RuntimeScheduling,
 )
+from springtide.wire.k8s.schema.meta import (
+    ABSENT,
+    ApiStruct,
+    Condition,
+    Metadata,
+    OwnerReference,
+    Present,
+    Quantities,
+)
 from springtide.wire.k8s.schema.nodes import (
     ContainerImage,
     Namespace,
@@ -35,40 +44,29 @@ from springtide.wire.k8s.schema.nodes import (
 )
 from springtide.wire.k8s.schema.objects import Object
 from springtide.wire.k8s.schema.pods import (
+    AwsDisk,
+    AzureDisk,
+    ClaimSource,
     Container,
     ContainerPort,
     ContainerState,
     ContainerStatus,
-    MadeClaim,
+    GceDisk,
+    ImageVolume,
+    IscsiDisk,
     Pod,
     PodClaim,
+    PodClaimStatus,
     PodSpec,
     PodStatus,
+    RbdImage,
     ResourceRequirements,
     RestartRule,
     SchedulingGate,
     SchedulingGroup,
     Terminated,
-    WorkloadRef,
-)
-from springtide.wire.k8s.schema.shared import (
-    ABSENT,
-    Condition,
-    Metadata,
-    OwnerReference,
-    Present,
-    Quantities,
-    Read,
-)
-from springtide.wire.k8s.schema.volumes import (
-    AwsDisk,
-    AzureDisk,
-    ClaimSource,
-    GceDisk,
-    ImageVolume,
-    IscsiDisk,
-    RbdImage,
     Volume,
+    WorkloadRef,
 )
 from springtide.wire.k8s.schema.workloads import (
     CustomResource,
@@ -92,6 +90,7 @@ from springtide.wire.k8s.schema.workloads import (
 __all__ = [
     "ABSENT",
     "Affinity",
+    "ApiStruct",
     "AwsDisk",
     "AzureDisk",
     "ClaimSource",
@@ -113,7 +112,6 @@ __all__ = [
     "JobStatus",
     "LabelRequirement",
     "LabelSelector",
-    "MadeClaim",
     "Metadata",
     "Namespace",
     "Node",
@@ -129,6 +127,7 @@ __all__ = [
     "PodAffinity",
     "PodAffinityTerm",
     "PodClaim",
+    "PodClaimStatus",
     "PodSpec",
     "PodStatus",
     "PodTemplate",
@@ -137,7 +136,6 @@ __all__ = [
     "PriorityClass",
     "Quantities",
     "RbdImage",
-    "Read",
     "ReplicaSet",
     "ReplicaSpec",
     "ReplicationController",

@@ -3,10 +3,10 @@
 from msgspec import field
 
 from springtide.base.selectors import NodeSelectorRequirement
-from springtide.wire.k8s.schema.shared import Read
+from springtide.wire.k8s.schema.meta import ApiStruct
 
 
-class LabelRequirement(Read, frozen=True):
+class LabelRequirement(ApiStruct, frozen=True):
     """One of the expressions of a label selector; the operator may be anything."""
 
     key: str = ""
@@ -14,14 +14,14 @@ class LabelRequirement(Read, frozen=True):
     values: tuple[str, ...] = ()
 
 
-class LabelSelector(Read, frozen=True):
+class LabelSelector(ApiStruct, frozen=True):
     """A label selector."""
 
     match_labels: dict[str, str] = field(default_factory=dict)
     match_expressions: tuple[LabelRequirement, ...] = ()
 
 
-class PodAffinityTerm(Read, frozen=True):
+class PodAffinityTerm(ApiStruct, frozen=True):
     """Which pods a pod likes to be near, or away from."""
 
     topology_key: str = ""
@@ -32,48 +32,48 @@ class PodAffinityTerm(Read, frozen=True):
     mismatch_label_keys: tuple[str, ...] = ()
 
 
-class WeightedPodAffinityTerm(Read, frozen=True):
+class WeightedPodAffinityTerm(ApiStruct, frozen=True):
     """A preference; it excludes no node."""
 
     weight: int = 0
     pod_affinity_term: PodAffinityTerm = PodAffinityTerm()
 
 
-class PodAffinity(Read, frozen=True):
+class PodAffinity(ApiStruct, frozen=True):
     """Pod affinity or anti-affinity."""
 
     required_during_scheduling_ignored_during_execution: tuple[PodAffinityTerm, ...] = ()
     preferred_during_scheduling_ignored_during_execution: tuple[WeightedPodAffinityTerm, ...] = ()
 
 
-class NodeTerm(Read, frozen=True):
+class NodeTerm(ApiStruct, frozen=True):
     """A node selector term."""
 
     match_expressions: tuple[NodeSelectorRequirement, ...] = ()
     match_fields: tuple[NodeSelectorRequirement, ...] = ()
 
 
-class RequiredNodeAffinity(Read, frozen=True):
+class RequiredNodeAffinity(ApiStruct, frozen=True):
     """Required node affinity: at least one term must match."""
 
     node_selector_terms: tuple[NodeTerm, ...] = ()
 
 
-class PreferredNodeTerm(Read, frozen=True):
+class PreferredNodeTerm(ApiStruct, frozen=True):
     """A preference; it excludes no node."""
 
     weight: int = 0
     preference: NodeTerm = NodeTerm()
 
 
-class NodeAffinity(Read, frozen=True):
+class NodeAffinity(ApiStruct, frozen=True):
     """Node affinity."""
 
     required_during_scheduling_ignored_during_execution: RequiredNodeAffinity | None = None
     preferred_during_scheduling_ignored_during_execution: tuple[PreferredNodeTerm, ...] = ()
 
 
-class Affinity(Read, frozen=True):
+class Affinity(ApiStruct, frozen=True):
     """All that a pod says about where it likes to be."""
 
     node_affinity: NodeAffinity = NodeAffinity()
@@ -81,7 +81,7 @@ class Affinity(Read, frozen=True):
     pod_anti_affinity: PodAffinity = PodAffinity()
 
 
-class TopologySpreadConstraint(Read, frozen=True):
+class TopologySpreadConstraint(ApiStruct, frozen=True):
     """A topology spread constraint."""
 
     max_skew: int = 0

@@ -3,10 +3,10 @@
 from msgspec import Raw, field
 
 from springtide.base.taints import Toleration
-from springtide.wire.k8s.schema.shared import ABSENT, Metadata, Read
+from springtide.wire.k8s.schema.meta import ABSENT, ApiStruct, Metadata
 
 
-class PriorityClass(Read, frozen=True, tag="PriorityClass", tag_field="kind"):
+class PriorityClass(ApiStruct, frozen=True, tag="PriorityClass", tag_field="kind"):
     """A priority by name."""
 
     api_version: str = ""
@@ -16,20 +16,20 @@ class PriorityClass(Read, frozen=True, tag="PriorityClass", tag_field="kind"):
     preemption_policy: str = ""
 
 
-class Overhead(Read, frozen=True):
+class Overhead(ApiStruct, frozen=True):
     """What a runtime needs beside the containers."""
 
     pod_fixed: Raw = ABSENT
 
 
-class RuntimeScheduling(Read, frozen=True):
+class RuntimeScheduling(ApiStruct, frozen=True):
     """Which nodes support a runtime."""
 
     node_selector: dict[str, str] = field(default_factory=dict)
     tolerations: tuple[Toleration, ...] = ()
 
 
-class RuntimeClass(Read, frozen=True, tag="RuntimeClass", tag_field="kind"):
+class RuntimeClass(ApiStruct, frozen=True, tag="RuntimeClass", tag_field="kind"):
     """A container runtime by name."""
 
     api_version: str = ""

@@ -3,10 +3,10 @@
 from msgspec import Raw
 
 from springtide.base.taints import Taint
-from springtide.wire.k8s.schema.shared import ABSENT, Metadata, Read
+from springtide.wire.k8s.schema.meta import ABSENT, ApiStruct, Metadata
 
 
-class NodeCondition(Read, frozen=True):
+class NodeCondition(ApiStruct, frozen=True):
     """One condition of a node; its reason and message decide nothing."""
 
     type: str = ""
@@ -14,7 +14,7 @@ class NodeCondition(Read, frozen=True):
     last_transition_time: str | None = None
 
 
-class NodeSpec(Read, frozen=True, rename={"provider_id": "providerID"}):
+class NodeSpec(ApiStruct, frozen=True, rename={"provider_id": "providerID"}):
     """What is set about a node."""
 
     provider_id: str = ""
@@ -22,7 +22,7 @@ class NodeSpec(Read, frozen=True, rename={"provider_id": "providerID"}):
     taints: tuple[Taint, ...] = ()
 
 
-class NodeStatus(Read, frozen=True):
+class NodeStatus(ApiStruct, frozen=True):
     """What the kubelet reports."""
 
     capacity: Raw = ABSENT
@@ -32,14 +32,14 @@ class NodeStatus(Read, frozen=True):
     images: Raw = ABSENT
 
 
-class ContainerImage(Read, frozen=True):
+class ContainerImage(ApiStruct, frozen=True):
     """An image that a node has."""
 
     names: tuple[str, ...] = ()
     size_bytes: int = 0
 
 
-class Node(Read, frozen=True, tag="Node", tag_field="kind"):
+class Node(ApiStruct, frozen=True, tag="Node", tag_field="kind"):
     """A node."""
 
     api_version: str = ""
@@ -48,7 +48,7 @@ class Node(Read, frozen=True, tag="Node", tag_field="kind"):
     status: NodeStatus = NodeStatus()
 
 
-class Namespace(Read, frozen=True, tag="Namespace", tag_field="kind"):
+class Namespace(ApiStruct, frozen=True, tag="Namespace", tag_field="kind"):
     """A namespace, of which only the labels count."""
 
     api_version: str = ""

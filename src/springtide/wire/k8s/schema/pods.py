@@ -2,11 +2,92 @@
 
 from msgspec import Raw
 
-from springtide.wire.k8s.schema.shared import ABSENT, Condition, Metadata, Quantities, Read
-from springtide.wire.k8s.schema.volumes import Volume
+from springtide.wire.k8s.schema.meta import (
+    ABSENT,
+    ApiStruct,
+    Condition,
+    Metadata,
+    Present,
+    Quantities,
+)
 
 
-class ContainerPort(Read, frozen=True, rename={"container_port": "containerPort", "host_port": "hostPort",
+class ClaimSource(ApiStruct, frozen=True):
+    """A claim in the pod's namespace."""
+
+    claim_name: str = ""
+
+
+class GceDisk(ApiStruct, frozen=True):
+    """A disk of Google's cloud."""
+
+    pd_name: str = ""
+    read_only: bool = False
+
+
+class AwsDisk(ApiStruct, frozen=True, rename={"volume_id": "volumeID", "read_only": "readOnly"}):
+    """A disk of Amazon's cloud."""
+
+    volume_id: str = ""
+    read_only: bool = False
+
+
+class AzureDisk(ApiStruct, frozen=True):
+    """A disk of Microsoft's cloud."""
+
+    disk_name: str = ""
+
+
+class IscsiDisk(ApiStruct, frozen=True):
+    """A disk behind iSCSI."""
+
+    iqn: str = ""
+    read_only: bool = False
+
+
+class RbdImage(ApiStruct, frozen=True):
+    """A block device of Ceph."""
+
+    monitors: tuple[str, ...] = ()
+    image: str = ""
+    pool: str = ""
+    read_only: bool = False
+
+
+class ImageVolume(ApiStruct, frozen=True):
+    """A volume that is an image."""
+
+    reference: str = ""
+
+
+class Volume(ApiStruct, frozen=True):
+    """A volume, as far as its kind can decide about nodes; an image has a say in scores only."""
+
+    name: str = ""
+    persistent_volume_claim: ClaimSource | None = None
+    ephemeral: Present | None = None
+    gce_persistent_disk: GceDisk | None = None
+    aws_elastic_block_store: AwsDisk | None = None
+    rbd: RbdImage | None = None
+    iscsi: IscsiDisk | None = None
+    azure_disk: AzureDisk | None = None
+    image: ImageVolume | None = None
+
+    @property
+    def decides(self) -> bool:
+        """Return whether the volume is of a kind that can decide about nodes."""
+        return (
+            self.persistent_volume_claim is not None
+            or self.ephemeral is not None
+            or self.gce_persistent_disk is not None
+            or self.aws_elastic_block_store is not None
+            or self.rbd is not None
+            or self.iscsi is not None
+            or self.azure_disk is not None
+        )
+
+
+class ContainerPort(ApiStruct, frozen=True, rename={"container_port": "containerPort", "host_port": "hostPort",
                                   "host_ip": "hostIP"}):  # fmt: skip
     """A port that a container names."""
 
@@ -16,20 +97,20 @@ class ContainerPort(Read, frozen=True, rename={"container_port": "containerPort"
     protocol: str = ""
 
 
-class ResourceRequirements(Read, frozen=True):
+class ResourceRequirements(ApiStruct, frozen=True):
     """Requests and limits as written; a number counts as its text."""
 
     requests: Quantities | None = None
     limits: Quantities | None = None
 
 
-class RestartRule(Read, frozen=True):
+class RestartRule(ApiStruct, frozen=True):
     """What to do when a container exits."""
 
     action: str = ""
 
 
-class Container(Read, frozen=True):
+class Container(ApiStruct, frozen=True):
     """A container of a pod."""
 
     name: str = ""
@@ -40,13 +121,13 @@ class Container(Read, frozen=True):
     restart_policy_rules: tuple[RestartRule, ...] = ()
 
 
-class SchedulingGate(Read, frozen=True):
+class SchedulingGate(ApiStruct, frozen=True):
     """A gate that keeps a pod away from the scheduler."""
 
     name: str = ""
 
 
-class PodClaim(Read, frozen=True):
+class PodClaim(ApiStruct, frozen=True):
     """Devices that a pod claims."""
 
     name: str = ""
@@ -54,7 +135,7 @@ class PodClaim(Read, frozen=True):
     resource_claim_template_name: str | None = None
 
 
-class WorkloadRef(Read, frozen=True):
+class WorkloadRef(ApiStruct, frozen=True):
     """The group of a workload that a pod belongs to (Kubernetes 1.35)."""
 
     name: str = ""
@@ -62,13 +143,13 @@ class WorkloadRef(Read, frozen=True):
     pod_group_replica_key: str = ""
 
 
-class SchedulingGroup(Read, frozen=True):
+class SchedulingGroup(ApiStruct, frozen=True):
     """The pod group that a pod belongs to (Kubernetes 1.36 and later)."""
 
     pod_group_name: str = ""
 
 
-class PodSpec(Read, frozen=True):
+class PodSpec(ApiStruct, frozen=True):
     """What a pod wants."""
 
     containers: tuple[Container, ...] = ()
@@ -95,19 +176,19 @@ class PodSpec(Read, frozen=True):
     active_deadline_seconds: int | None = None
 
 
-class Terminated(Read, frozen=True):
+class Terminated(ApiStruct, frozen=True):
     """The end of a container."""
 
     exit_code: int = 0
 
 
-class ContainerState(Read, frozen=True):
+class ContainerState(ApiStruct, frozen=True):
     """What a container is doing, as far as it has ended."""
 
     terminated: Terminated | None = None
 
 
-class ContainerStatus(Read, frozen=True):
+class ContainerStatus(ApiStruct, frozen=True):
     """What the kubelet reports of one container."""
 
     name: str = ""
@@ -116,14 +197,14 @@ class ContainerStatus(Read, frozen=True):
     resources: Raw = ABSENT
 
 
-class MadeClaim(Read, frozen=True):
+class PodClaimStatus(ApiStruct, frozen=True):
     """A claim that was made for a pod."""
 
     name: str = ""
     resource_claim_name: str | None = None
 
 
-class PodStatus(Read, frozen=True):
+class PodStatus(ApiStruct, frozen=True):
     """What is known of a pod's life."""
 
     phase: str = ""
@@ -134,10 +215,10 @@ class PodStatus(Read, frozen=True):
     init_container_statuses: tuple[ContainerStatus, ...] = ()
     allocated_resources: Raw = ABSENT
     resources: Raw = ABSENT
-    resource_claim_statuses: tuple[MadeClaim, ...] = ()
+    resource_claim_statuses: tuple[PodClaimStatus, ...] = ()
 
 
-class Pod(Read, frozen=True, tag="Pod", tag_field="kind"):
+class Pod(ApiStruct, frozen=True, tag="Pod", tag_field="kind"):
     """A pod."""
 
     api_version: str = ""

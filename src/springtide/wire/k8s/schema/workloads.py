@@ -5,18 +5,18 @@ from typing import TypeAlias
 from msgspec import Raw, field
 
 from springtide.wire.k8s.schema.affinity import LabelSelector
+from springtide.wire.k8s.schema.meta import ABSENT, ApiStruct, Condition, Metadata, Present
 from springtide.wire.k8s.schema.pods import PodSpec
-from springtide.wire.k8s.schema.shared import ABSENT, Condition, Metadata, Present, Read
 
 
-class PodTemplate(Read, frozen=True):
+class PodTemplate(ApiStruct, frozen=True):
     """The pod that a workload makes."""
 
     metadata: Metadata = Metadata()
     spec: PodSpec = PodSpec()
 
 
-class ReplicaSpec(Read, frozen=True):
+class ReplicaSpec(ApiStruct, frozen=True):
     """What a workload with a number of replicas wants."""
 
     replicas: int = 1
@@ -24,7 +24,7 @@ class ReplicaSpec(Read, frozen=True):
     template: PodTemplate = PodTemplate()
 
 
-class Deployment(Read, frozen=True, tag="Deployment", tag_field="kind"):
+class Deployment(ApiStruct, frozen=True, tag="Deployment", tag_field="kind"):
     """A deployment."""
 
     api_version: str = ""
@@ -32,7 +32,7 @@ class Deployment(Read, frozen=True, tag="Deployment", tag_field="kind"):
     spec: ReplicaSpec = ReplicaSpec()
 
 
-class ReplicaSet(Read, frozen=True, tag="ReplicaSet", tag_field="kind"):
+class ReplicaSet(ApiStruct, frozen=True, tag="ReplicaSet", tag_field="kind"):
     """A replica set."""
 
     api_version: str = ""
@@ -46,7 +46,7 @@ class StatefulSetSpec(ReplicaSpec, frozen=True):
     volume_claim_templates: tuple[Present, ...] = ()
 
 
-class StatefulSet(Read, frozen=True, tag="StatefulSet", tag_field="kind"):
+class StatefulSet(ApiStruct, frozen=True, tag="StatefulSet", tag_field="kind"):
     """A stateful set."""
 
     api_version: str = ""
@@ -54,7 +54,7 @@ class StatefulSet(Read, frozen=True, tag="StatefulSet", tag_field="kind"):
     spec: StatefulSetSpec = StatefulSetSpec()
 
 
-class SelectorSpec(Read, frozen=True):
+class SelectorSpec(ApiStruct, frozen=True):
     """What selects pods by plain labels."""
 
     selector: dict[str, str] = field(default_factory=dict)
@@ -67,7 +67,7 @@ class ReplicationControllerSpec(SelectorSpec, frozen=True):
     template: PodTemplate = PodTemplate()
 
 
-class ReplicationController(Read, frozen=True, tag="ReplicationController", tag_field="kind"):
+class ReplicationController(ApiStruct, frozen=True, tag="ReplicationController", tag_field="kind"):
     """A replication controller."""
 
     api_version: str = ""
@@ -75,7 +75,7 @@ class ReplicationController(Read, frozen=True, tag="ReplicationController", tag_
     spec: ReplicationControllerSpec = ReplicationControllerSpec()
 
 
-class Service(Read, frozen=True, tag="Service", tag_field="kind"):
+class Service(ApiStruct, frozen=True, tag="Service", tag_field="kind"):
     """A service, of which only the selector counts."""
 
     api_version: str = ""
@@ -83,7 +83,7 @@ class Service(Read, frozen=True, tag="Service", tag_field="kind"):
     spec: SelectorSpec = SelectorSpec()
 
 
-class JobSpec(Read, frozen=True):
+class JobSpec(ApiStruct, frozen=True):
     """What a job wants."""
 
     parallelism: int = 1
@@ -92,7 +92,7 @@ class JobSpec(Read, frozen=True):
     template: PodTemplate = PodTemplate()
 
 
-class JobStatus(Read, frozen=True):
+class JobStatus(ApiStruct, frozen=True):
     """How far a job is."""
 
     active: int = 0
@@ -100,7 +100,7 @@ class JobStatus(Read, frozen=True):
     conditions: tuple[Condition, ...] = ()
 
 
-class Job(Read, frozen=True, tag="Job", tag_field="kind"):
+class Job(ApiStruct, frozen=True, tag="Job", tag_field="kind"):
     """A job."""
 
     api_version: str = ""
@@ -109,13 +109,13 @@ class Job(Read, frozen=True, tag="Job", tag_field="kind"):
     status: JobStatus = JobStatus()
 
 
-class DaemonSetSpec(Read, frozen=True):
+class DaemonSetSpec(ApiStruct, frozen=True):
     """What a daemon set wants."""
 
     template: PodTemplate = PodTemplate()
 
 
-class DaemonSet(Read, frozen=True, tag="DaemonSet", tag_field="kind"):
+class DaemonSet(ApiStruct, frozen=True, tag="DaemonSet", tag_field="kind"):
     """A daemon set."""
 
     api_version: str = ""
@@ -123,7 +123,7 @@ class DaemonSet(Read, frozen=True, tag="DaemonSet", tag_field="kind"):
     spec: DaemonSetSpec = DaemonSetSpec()
 
 
-class CustomResource(Read, frozen=True):
+class CustomResource(ApiStruct, frozen=True):
     """An object whose spec and status are interpreted by `controllers.table`."""
 
     api_version: str = ""

@@ -1,0 +1,340 @@
+"""Performs what the live scheduler wants done in the cluster, and tells it what came of it.
+
+Commands about one pod or node are performed in the order in which they were asked for, but those about the
+node of a bind, which has one command under way at a time, beside others. There are only so many at once,
+and each has a deadline. Events are for people, and wait a little while anything else is to be done. A fault
+is an outcome; nothing that goes wrong here ends the process.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Coroutine
+from types import TracebackType
+from typing import Final, Self, TypeVar, assert_never
+
+import msgspec
+
+from springtide.base.clock import WallClock
+from springtide.edge.cluster import (
+    NODES,
+    PODS,
+    Cluster,
+    ClusterError,
+    ClusterTimeoutError,
+    ConflictError,
+    EvictionBlockedError,
+    InvalidObjectError,
+    MetadataPatch,
+    NotFoundError,
+    ThrottledError,
+    TypedResource,
+    node_ref,
+    pod_ref,
+)
+from springtide.edge.json_log import Log, log_exception
+from springtide.engine.extender import (
+    AnswerBind,
+    Command,
+    CommandFailed,
+    CommandResult,
+    Commands,
+    CommandSucceeded,
+    CreateBinding,
+    EvictPod,
+    FailureKind,
+    NodeRead,
+    PatchNode,
+    PatchPod,
+    PodRead,
+    ReadNode,
+    ReadPod,
+)
+from springtide.model.event import RecordEvent
+from springtide.runtime.events import WAITING_MAX, EventRecorder
+
+T = TypeVar("T")
+
+RETRIES_MAX: Final = 10
+RETRY_AFTER_S: Final = 1.0
+_TERMINAL_PHASES: Final = ("Succeeded", "Failed")
+
+OutcomeCallback = Callable[[str, CommandResult], None]
+"""Takes the outcome of a command of a bind."""
+BindCallback = Callable[[AnswerBind], None]
+
+
+class WriterLimits(msgspec.Struct, frozen=True, kw_only=True):
+    """How long one request may take, how many are under way, and how many commands may wait."""
+
+    request_s: float
+    requests_max: int
+    commands_max: int
+
+
+class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
+    annotations: dict[str, str] = {}
+    resource_version: str = ""
+    uid: str = ""
+
+
+class _Status(msgspec.Struct, frozen=True):
+    phase: str = ""
+
+
+class _Spec(msgspec.Struct, frozen=True, rename="camel"):
+    node_name: str = ""
+
+
+class _PartialObject(msgspec.Struct, frozen=True):
+    metadata: _Metadata = _Metadata()
+    spec: _Spec = _Spec()
+    status: _Status = _Status()
+
+
+_DECODER: Final = msgspec.json.Decoder(_PartialObject)
+_NODE: Final = TypedResource(NODES, _DECODER.decode)
+_POD: Final = TypedResource(PODS, _DECODER.decode)
+
+
+class ApiWriter:
+    """Performs commands while its block is entered."""
+
+    def __init__(
+        self, cluster: Cluster, calendar: WallClock, *, pace: WriterLimits, component: str, log: Log
+    ) -> None:
+        self._cluster = cluster
+        self._pace = pace
+        self._log = log
+        self._announcer = EventRecorder(cluster, calendar, component=component)
+        self._lanes: dict[str, deque[Command]] = {}
+        self._waiting = 0
+        self._pressing = 0
+        self._room = asyncio.Semaphore(pace.requests_max)
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        self.tell: OutcomeCallback = _unexpected_outcome
+        self.answer: BindCallback = _unexpected_bind
+        self.dropped = 0
+        self.failed = 0
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        fault: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        for task in self._tasks.values():
+            task.cancel()
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        self._tasks.clear()
+
+    @property
+    def waiting(self) -> int:
+        """Return how many commands are not done yet."""
+        return self._waiting
+
+    async def idle(self) -> None:
+        """Wait until everything that was asked for is done."""
+        while self._tasks:
+            await asyncio.wait(set(self._tasks.values()))
+
+    def ask(self, commands: Commands) -> None:
+        """Have commands performed."""
+        for command in commands:
+            if isinstance(command, AnswerBind):
+                self.answer(command)
+            elif self._has_room(command):
+                self._queue(command)
+            else:
+                self._drop(command)
+
+    async def patch(self, command: PatchPod) -> None:
+        """Perform one patch after those already queued for the pod, or raise ClusterFault."""
+        earlier = self._tasks.get(_queue_key(command))
+        if earlier is not None:
+            await asyncio.wait({earlier})
+        await self._with_retries(command)
+
+    def _has_room(self, command: Command) -> bool:
+        if isinstance(command, RecordEvent) and self._waiting - self._pressing >= WAITING_MAX:
+            return False
+        return self._waiting < self._pace.commands_max
+
+    def _queue(self, command: Command) -> None:
+        self._wait(command, 1)
+        key = _queue_key(command)
+        lane = self._lanes.get(key)
+        if lane is not None:
+            lane.append(command)
+            return
+        self._lanes[key] = deque([command])
+        self._tasks[key] = asyncio.get_running_loop().create_task(self._drive(key))
+
+    def _drop(self, command: Command) -> None:
+        self.dropped += 1
+        bind = getattr(command, "bind", "")
+        if bind:
+            message = "too many changes are waiting for the API server; try again later"
+            self.tell(bind, CommandFailed(fault=FailureKind.OTHER, message=message))
+
+    async def _drive(self, key: str) -> None:
+        lane = self._lanes[key]
+        try:
+            while lane:
+                command = lane[0]
+                await self._perform(command)
+                self._wait(lane.popleft(), -1)
+        finally:
+            for command in lane:
+                self._wait(command, -1)
+            del self._lanes[key], self._tasks[key]
+
+    def _wait(self, command: Command, count: int) -> None:
+        """Count what waits, and what events wait for."""
+        self._waiting += count
+        if isinstance(command, RecordEvent):
+            return
+        self._pressing += count
+        if self._pressing:
+            self._announcer.quiet.clear()
+        else:
+            self._announcer.quiet.set()
+
+    async def _perform(self, command: Command) -> None:
+        outcome = await self._outcome(command)
+        if isinstance(outcome, CommandFailed):
+            self.failed += 1
+            self._log(
+                "command_failed",
+                is_fault=outcome.fault is FailureKind.OTHER,
+                command=type(command).__name__,
+                fault=outcome.fault.value,
+                message=outcome.message,
+            )
+        bind = getattr(command, "bind", "")
+        if bind:
+            self.tell(bind, outcome)
+
+    async def _outcome(self, command: Command) -> CommandResult:
+        try:
+            return await self._with_retries(command)
+        except NotFoundError as fault:
+            return CommandFailed(fault=FailureKind.NOT_FOUND, message=str(fault))
+        except ConflictError as fault:
+            return CommandFailed(fault=FailureKind.CONFLICT, message=str(fault))
+        except (ClusterError, msgspec.MsgspecError) as fault:
+            return CommandFailed(fault=FailureKind.OTHER, message=str(fault))
+        except Exception as bug:  # noqa: BLE001 - the top of a command's task
+            log_exception(self._log, type(command).__name__, bug)
+            return CommandFailed(fault=FailureKind.OTHER, message="an internal error; see the log")
+
+    async def _with_retries(self, command: Command) -> CommandResult:
+        """Retry after 429 as `Retry-After` specifies, waiting at most one request timeout in total."""
+        remaining_s = self._pace.request_s
+        for _ in range(0 if isinstance(command, RecordEvent) else RETRIES_MAX):
+            try:
+                return await self._done(command)
+            except ThrottledError as error:
+                delay_s = RETRY_AFTER_S if error.retry_after_s is None else error.retry_after_s
+                remaining_s -= delay_s
+                if isinstance(error, EvictionBlockedError) or remaining_s < 0:
+                    raise
+                await asyncio.sleep(delay_s)
+        return await self._done(command)
+
+    async def _done(self, command: Command) -> CommandResult:
+        match command:
+            case PatchNode():
+                return CommandSucceeded(version=await self._patch_node(command))
+            case PatchPod():
+                return CommandSucceeded(version=await self._patch_pod(command))
+            case ReadNode():
+                return await self._read_node(command)
+            case ReadPod():
+                return await self._read_pod(command)
+            case CreateBinding():
+                target = pod_ref(command.namespace, command.name, uid=command.uid)
+                await self._in_time(self._cluster.bind(target, command.node))
+            case EvictPod():
+                target = pod_ref(command.namespace, command.name, uid=command.uid)
+                await self._in_time(self._cluster.evict(target))
+            case RecordEvent():
+                await self._announcer.announce(command, self._in_time)
+            case AnswerBind():
+                self.answer(command)
+            case _:
+                assert_never(command)
+        return CommandSucceeded()
+
+    async def _read_node(self, command: ReadNode) -> NodeRead:
+        await asyncio.sleep(command.after_s)
+        found = (await self._in_time(self._cluster.read(_NODE, command.name))).metadata
+        return NodeRead(annotations=found.annotations, version=found.resource_version)
+
+    async def _read_pod(self, command: ReadPod) -> PodRead:
+        await asyncio.sleep(command.after_s)
+        reading = self._cluster.read(_POD, command.name, namespace=command.namespace)
+        try:
+            found = await self._in_time(reading)
+        except InvalidObjectError as error:
+            raise NotFoundError(f"No pod can be named {command.name!r}.") from error
+        if command.uid not in {"", found.metadata.uid}:
+            raise NotFoundError(f"Pod {command.namespace}/{command.name} has another UID.")
+        return PodRead(
+            is_finished=found.status.phase in _TERMINAL_PHASES, node=found.spec.node_name
+        )
+
+    async def _patch_node(self, command: PatchNode) -> str:
+        target = node_ref(command.name, version=command.version)
+        change = MetadataPatch(annotations=command.annotations)
+        return await self._in_time(self._cluster.patch(target, change))
+
+    async def _patch_pod(self, command: PatchPod) -> str:
+        target = pod_ref(command.namespace, command.name, uid=command.uid)
+        change = MetadataPatch(annotations=command.annotations, labels=command.labels)
+        return await self._in_time(self._cluster.patch(target, change))
+
+    async def _in_time(self, work: Coroutine[object, object, T]) -> T:
+        async with self._room:
+            try:
+                async with asyncio.timeout(self._pace.request_s):
+                    return await work
+            except TimeoutError as fault:
+                raise ClusterTimeoutError(
+                    f"The API server gave no answer within {self._pace.request_s:g} s. "
+                    "Check that it is up and can be reached from here."
+                ) from fault
+
+
+def _queue_key(command: Command) -> str:
+    """Return what must be done one after the other."""
+    match command:
+        case RecordEvent(uid=uid):
+            return f"event/{uid}"
+        case AnswerBind(uid=uid):
+            return f"answer/{uid}"
+        case PatchPod(namespace=namespace, name=name):
+            # Also those of binds: what takes a reservation off a pod must not come after a new one.
+            return f"pod/{namespace}/{name}"
+        case _ if command.bind:
+            return f"bind/{command.bind}"
+        case PatchNode(name=name) | ReadNode(name=name):
+            return f"node/{name}"
+        case (
+            ReadPod(namespace=namespace, name=name)
+            | CreateBinding(namespace=namespace, name=name)
+            | EvictPod(namespace=namespace, name=name)
+        ):
+            return f"pod/{namespace}/{name}"
+        case _:
+            assert_never(command)
+
+
+def _unexpected_outcome(bind: str, outcome: CommandResult) -> None:
+    raise AssertionError(f"nobody asked for the outcome of {bind}: {outcome}")
+
+
+def _unexpected_bind(answer: AnswerBind) -> None:
+    raise AssertionError(f"nobody asked for a bind of {answer.uid}")

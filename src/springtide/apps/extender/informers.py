@@ -1,0 +1,243 @@
+"""Follows the cluster: nodes, pods and quotas as they change, told to the live scheduler.
+
+The process is ready once each kind was told whole. A kind that cannot be heard of for long makes it no
+less ready: what is known still counts, and how old it is can be seen.
+"""
+
+import asyncio
+from collections.abc import Callable
+from typing import Final, Never, Protocol, TypeVar, assert_never
+
+import msgspec
+
+from springtide.apps.extender.driver import SchedulerDriver
+from springtide.base.clock import Clock
+from springtide.edge.cluster import (
+    BUDGETS,
+    NODES,
+    PODS,
+    QUOTAS,
+    Added,
+    Cluster,
+    Deleted,
+    InformerEvent,
+    Interrupted,
+    NotServedError,
+    Resumed,
+    Skipped,
+    Synced,
+    TypedResource,
+    Updated,
+)
+from springtide.edge.json_log import Log, log_exception
+from springtide.engine.extender import Commands, DeviceScheduler
+from springtide.model.disruption import DisruptionBudget
+from springtide.model.node import Node
+from springtide.model.pod import Pod
+from springtide.model.quotas import NamespaceQuota
+from springtide.model.unsupported_vendors import HAMI_VENDORS
+from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
+from springtide.wire.k8s.decode_cache import decode_typed
+from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
+from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
+
+T = TypeVar("T")
+
+TICK_S: Final = 1.0
+_BUDGET: Final = msgspec.json.Decoder(PodDisruptionBudget)
+_QUOTA: Final = msgspec.json.Decoder(ResourceQuota)
+
+
+class NodeWarnings:
+    """Checks each node after the scheduler has read it."""
+
+    def __init__(self, live: DeviceScheduler, log: Log) -> None:
+        self._stock = live.stock
+        self._log = log
+        families = live.families.values()
+        self._supported = {each.annotations[0] for f in families for each in f.registrations()}
+        self._logged: dict[str, set[tuple[str, str]]] = {}
+
+    def node_seen(self, node: Node) -> None:
+        """Log the problems that the node did not have before."""
+        problems = {("registration_unreadable", each) for each in self._stock.errors(node.name)}
+        problems |= {
+            ("unsupported_devices", f"{key}: Springtide cannot allocate {vendor.name} devices")
+            for vendor in HAMI_VENDORS
+            for key in vendor.registrations
+            if key in node.annotations and key not in self._supported
+        }
+        for event, message in sorted(problems - self._logged.pop(node.name, set())):
+            self._log(event, is_fault=True, node=node.name, message=message)
+        if problems:
+            self._logged[node.name] = problems
+
+    def node_gone(self, name: str) -> None:
+        """Forget a deleted node."""
+        self._logged.pop(name, None)
+
+
+class NodeListener(Protocol):
+    """Somebody else who is told of nodes."""
+
+    def node_seen(self, node: Node) -> None:
+        """Take in a node as it is now."""
+        ...
+
+    def node_gone(self, name: str) -> None:
+        """Forget a node that is gone."""
+        ...
+
+
+class InformerStatus:
+    """How it stands with one kind."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.is_whole = False
+        self.skipped = 0
+        self.last_s: float | None = None
+        self.fault = ""
+
+
+class ExtenderInformers:
+    """What is followed for one live scheduler; `pods` are all there are, by uid.
+
+    `onlookers` are told of nodes as well, so that they are followed and read only once.
+    """
+
+    def __init__(
+        self, cluster: Cluster, scheduling: SchedulerDriver, *, clock: Clock, log: Log
+    ) -> None:
+        self._cluster = cluster
+        self._scheduling = scheduling
+        self._clock = clock
+        self._log = log
+        self.heard = {name: InformerStatus(name) for name in ("nodes", "pods", "quotas")}
+        if scheduling.live.settings.evicts:
+            self.heard["budgets"] = InformerStatus("budgets")
+        self.pods: dict[str, Pod] = {}
+        self.onlookers: list[NodeListener] = [NodeWarnings(scheduling.live, log)]
+
+    async def run(self) -> Never:
+        """Follow everything, until cancelled."""
+        live, parts = self._scheduling.live, DecodeCache()
+        now_s = self._scheduling.now_s
+        nodes = TypedResource(NODES, lambda raw: decode_node(raw, parts))
+        pods = TypedResource(PODS, lambda raw: decode_pod(raw, parts))
+        quotas = TypedResource(QUOTAS, lambda raw: to_quota(decode_typed(raw, _QUOTA), parts))
+
+        def node_seen(change: Added[Node] | Updated[Node]) -> Commands:
+            commands = live.node_seen(change.record, now_s=now_s(), version=change.version)
+            for each in self.onlookers:
+                each.node_seen(change.record)
+            return commands
+
+        def pod_seen(change: Added[Pod] | Updated[Pod]) -> Commands:
+            self.pods[change.uid] = change.record
+            return live.pod_seen(change.record, now_s=now_s())
+
+        def quota_seen(change: Added[NamespaceQuota] | Updated[NamespaceQuota]) -> Commands:
+            live.quota_seen(change.record)
+            return ()
+
+        def node_gone(change: Deleted) -> Commands:
+            for each in self.onlookers:
+                each.node_gone(change.key)
+            return live.node_gone(change.key, now_s=now_s())
+
+        def pod_gone(change: Deleted) -> Commands:
+            self.pods.pop(change.uid, None)
+            return live.pod_gone(change.uid, now_s=now_s())
+
+        def quota_gone(change: Deleted) -> Commands:
+            namespace, _, name = change.key.partition("/")
+            live.quota_gone(namespace, name)
+            return ()
+
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._follow("nodes", nodes, node_seen, node_gone))
+            group.create_task(self._follow("pods", pods, pod_seen, pod_gone))
+            group.create_task(self._follow("quotas", quotas, quota_seen, quota_gone))
+            if "budgets" in self.heard:
+                group.create_task(self._follow_budgets())
+            group.create_task(self._tick())
+        raise AssertionError("what is followed never ends")
+
+    async def _follow_budgets(self) -> Never:
+        budgets = self._scheduling.live.eviction_policy.budgets
+
+        def seen(change: Added[DisruptionBudget] | Updated[DisruptionBudget]) -> Commands:
+            budgets.update(change.record)
+            return ()
+
+        def gone(change: Deleted) -> Commands:
+            budgets.remove(*change.key.split("/"))
+            return ()
+
+        kind = TypedResource(BUDGETS, lambda raw: to_budget(decode_typed(raw, _BUDGET)))
+        await self._follow("budgets", kind, seen, gone)
+
+    async def _follow(
+        self,
+        name: str,
+        kind: TypedResource[T],
+        seen: Callable[[Added[T] | Updated[T]], Commands],
+        gone: Callable[[Deleted], Commands],
+    ) -> Never:
+        heard = self.heard[name]
+
+        async def deliver(change: InformerEvent[T]) -> None:
+            self._hear(heard, change)
+            try:
+                match change:
+                    case Added() | Updated():
+                        self._scheduling.ask(seen(change))
+                    case Deleted():
+                        self._scheduling.ask(gone(change))
+                    case Skipped() | Synced() | Interrupted() | Resumed():
+                        pass
+                    case _:
+                        assert_never(change)
+            except Exception as bug:  # noqa: BLE001 - one object is no reason to stop
+                log_exception(self._log, name, bug, change=repr(change)[:256])
+
+        await self._cluster.follow(kind, deliver)
+
+    def _hear(self, heard: InformerStatus, change: InformerEvent[T]) -> None:
+        match change:
+            case Interrupted(fault=fault, failures=failures):
+                if not heard.fault:
+                    self._log(
+                        "interrupted",
+                        is_fault=True,
+                        kind=heard.name,
+                        failures=failures,
+                        message=str(fault),
+                    )
+                heard.fault = str(fault)
+                # A cluster without quotas for devices has none to keep to.
+                heard.is_whole |= isinstance(fault, NotServedError)
+            case Skipped(key=key, why=why):
+                heard.skipped += 1
+                self._log("skipped", is_fault=True, kind=heard.name, object=key, message=why)
+            case Synced():
+                heard.is_whole, heard.fault = True, ""
+            case Resumed():
+                self._log("resumed", kind=heard.name)
+                heard.fault = ""
+            case _:
+                pass
+        if not isinstance(change, Interrupted):
+            heard.last_s = self._clock.monotonic_s()
+        if (
+            all(each.is_whole for each in self.heard.values())
+            and not self._scheduling.ready.is_set()
+        ):
+            self._log("rebuilt", skipped={name: each.skipped for name, each in self.heard.items()})
+            self._scheduling.ready.set()
+
+    async def _tick(self) -> Never:
+        while True:
+            await asyncio.sleep(TICK_S)
+            self._scheduling.tick()

@@ -1,0 +1,177 @@
+"""The process: what follows the cluster, who leads, who is answered, and how it all ends.
+
+It begins to listen at once, and answers once the cluster is known. At the end it takes no new questions,
+finishes those it has, has everything written that was decided, and lets another one lead.
+"""
+
+import asyncio
+from contextlib import suppress
+
+import msgspec
+from prometheus_client import CollectorRegistry
+
+from springtide.apps.extender.api_writer import ApiWriter, WriterLimits
+from springtide.apps.extender.driver import DriverTimeouts, SchedulerDriver
+from springtide.apps.extender.handlers import ExtenderHandlers
+from springtide.apps.extender.informers import ExtenderInformers
+from springtide.apps.extender.metrics import ExtenderMetrics
+from springtide.apps.extender.role_labels import RoleLabeler
+from springtide.apps.extender.settings import ExtenderSettings
+from springtide.apps.extender.status_metrics import ExtenderStatusCollector
+from springtide.apps.extender.why_handler import WhyHandler
+from springtide.apps.profiles.controller import ProfileController
+from springtide.apps.profiles.metrics import ProfileCollector as ProfileFigures
+from springtide.base.clock import Clock, WallClock
+from springtide.edge.cluster import Cluster, WatchScope
+from springtide.edge.json_log import Log
+from springtide.edge.serving import RequestGuard, allow_all, require_client_cert
+from springtide.engine.extender import DeviceScheduler
+from springtide.runtime.leader_election import LeaderElectionConfig, Watchdog, create_elector
+from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
+
+
+class ExtenderClocks(msgspec.Struct, frozen=True):
+    """What tells the time."""
+
+    clock: Clock
+    calendar: WallClock
+
+
+class ExtenderServer:
+    """One extender."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        live: DeviceScheduler,
+        *,
+        settings: ExtenderSettings,
+        times: ExtenderClocks,
+        log: Log,
+        candidacy: LeaderElectionConfig | None = None,
+        watchdog: Watchdog | None = None,
+        guard: RequestGuard | None = None,
+    ) -> None:
+        self._settings = settings
+        self._log = log
+        self._cluster = cluster
+        self.registry = CollectorRegistry()
+        deadlines, sizes = settings.deadlines, settings.sizes
+        self.performer = ApiWriter(
+            cluster,
+            times.calendar,
+            pace=WriterLimits(
+                request_s=deadlines.request_s,
+                requests_max=sizes.requests,
+                commands_max=sizes.commands,
+            ),
+            component=settings.component,
+            log=log,
+        )
+        self.scheduling = SchedulerDriver(
+            live,
+            self.performer,
+            clock=times.clock,
+            calendar=times.calendar,
+            waits=DriverTimeouts(ready_s=deadlines.ready_s, bind_s=deadlines.bind_s),
+            figures=ExtenderMetrics(self.registry),
+            log=log,
+        )
+        self.following = ExtenderInformers(cluster, self.scheduling, clock=times.clock, log=log)
+        self._leading = create_elector(
+            cluster,
+            candidacy,
+            on_change=self.scheduling.lead,
+            clock=times.clock,
+            calendar=times.calendar,
+            watchdog=watchdog,
+            log=log,
+        )
+        self.scheduling.holds = self._leading.is_leader
+        self.registry.register(
+            ExtenderStatusCollector(self.scheduling, self.performer, self.following, times.clock)
+        )
+        self.surface = ExtenderHandlers(
+            self.scheduling,
+            self.following,
+            explaining=WhyHandler(
+                self.scheduling, self.following, choosing=settings.choosing, log=log
+            ),
+            settings=settings,
+            registry=self.registry,
+            log=log,
+        )
+        self._guard = guard or (
+            require_client_cert if settings.needs_client_certificate else allow_all
+        )
+        self.profiles = self._profiles(times) if settings.keeps_profiles else None
+
+    def _profiles(self, times: ExtenderClocks) -> ProfileController:
+        """Return what holds nodes against their device profiles while this process leads."""
+        scheduling, settings = self.scheduling, self._settings
+        controller = ProfileController(
+            self._cluster,
+            scheduling.live.families,
+            calendar=times.calendar,
+            component=settings.component,
+            request_s=settings.deadlines.request_s,
+            log=self._log,
+        )
+        controller.may_act = lambda: (
+            scheduling.ready.is_set()
+            and scheduling.is_leading
+            and scheduling.holds()
+            and not scheduling.is_stopping
+        )
+        self.following.onlookers.append(controller)
+        self.registry.register(ProfileFigures(controller))
+        return controller
+
+    async def run(self, endpoints: Listeners, stop: asyncio.Event) -> None:
+        """Serve until told to stop."""
+        settings = self._settings
+        service = Service(
+            routes=self.surface.calls(),
+            metrics_routes=self.surface.pages(),
+            guard=self._guard,
+            bodies_bytes_max=settings.sizes.bodies_bytes,
+            tasks=self._tasks(),
+            readiness=self.surface.readiness,
+            shutdown_delay_s=settings.deadlines.leave_s,
+            drain_s=settings.deadlines.drain_s,
+            before_drain=self._stop_scheduling,
+            on_drained=self._flush_and_release,
+            stop_log_fields=lambda: {
+                "binds": self.scheduling.binds,
+                "commands": self.performer.waiting,
+            },
+        )
+        async with self.performer:
+            await serve(service, endpoints, stop, log=self._log)
+
+    def _tasks(self) -> list[AsyncCallback]:
+        work: list[AsyncCallback] = [self.following.run, self._leading.run]
+        if self.profiles is not None:
+            work.append(self.profiles.run)
+        settings = self._settings
+        if settings.pod_name and settings.pod_namespace:
+            scope = WatchScope(namespace=settings.pod_namespace, labels=settings.replica_labels)
+            roles = RoleLabeler(
+                self._cluster,
+                self.scheduling,
+                self.performer,
+                own=settings.pod_name,
+                scope=scope,
+                log=self._log,
+            )
+            work.append(roles.run)
+        return work
+
+    async def _stop_scheduling(self) -> None:
+        self.scheduling.is_stopping = True
+
+    async def _flush_and_release(self) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._settings.deadlines.drain_s):
+                await self.performer.idle()
+        await self._leading.release()

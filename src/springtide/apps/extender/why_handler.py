@@ -1,0 +1,144 @@
+"""Answers why a pod has no node, from what this process knows, without keeping anybody waiting.
+
+The search for what would help takes a processor for long, so that it is done in a process beside this one,
+for one question at a time; so many more may wait, and others are told to come back.
+"""
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.extender.driver import NOT_READY, STOPPING, SchedulerDriver
+from springtide.apps.extender.informers import ExtenderInformers
+from springtide.apps.extender.settings import PlacementSettings
+from springtide.apps.why.pod_selection import PodSelection, candidate_keys
+from springtide.apps.why.worker_protocol import (
+    RECORDS_PER_CHUNK,
+    WhyWorkerRequest,
+    WhyWorkerResult,
+    encode_chunk,
+)
+from springtide.edge.json_log import Log
+from springtide.edge.serving import HttpRequest, HttpResponse
+from springtide.edge.worker import WorkerError, run_worker
+from springtide.engine.extender import DeviceScheduler, effective_node, effective_pods
+from springtide.model.pod import Pod
+
+TIME_S_MAX: Final = 60.0
+WAITING_MAX: Final = 8
+PODS_MAX: Final = 16
+"""Pods that one question may name."""
+POD_REQUIRED: Final = "Name the pod: /v1/why?pod=NAMESPACE/NAME."
+BUSY: Final = "Too many questions are waiting for an answer. Ask again in a while."
+_WORKER_MODULE: Final = "springtide.apps.why.worker"
+_RESULT_DECODER: Final = msgspec.json.Decoder(WhyWorkerResult)
+
+
+class WhyWorkerInput:
+    """All records at the moment at which this is made."""
+
+    def __init__(
+        self, live: DeviceScheduler, pods: Mapping[str, Pod], question: WhyWorkerRequest
+    ) -> None:
+        self._families = live.families
+        self._nodes = live.stock.all()
+        self._held = effective_pods(live, apart_from=_uids(live, question.names))
+        # A pod that a caller has asked about a moment ago may not have been heard of yet.
+        unheard = (pod for uid, pod in live.tracking.waiting.items() if uid not in pods)
+        self._pods = (*pods.values(), *unheard)
+        self._question = replace(question, quotas=live.quotas())
+
+    def pieces(self) -> Iterator[bytes]:
+        """Yield the question and all that is known, in pieces that may be written one at a time."""
+        yield encode_chunk(self._question)
+        for first in range(0, len(self._nodes), RECORDS_PER_CHUNK):
+            nodes = self._nodes[first : first + RECORDS_PER_CHUNK]
+            yield encode_chunk([effective_node(each, self._families) for each in nodes])
+        yield encode_chunk(())
+        for first in range(0, len(self._pods), RECORDS_PER_CHUNK):
+            pods = self._pods[first : first + RECORDS_PER_CHUNK]
+            yield encode_chunk([self._held.get(each.uid, each) for each in pods])
+        yield encode_chunk(())
+
+
+def _uids(live: DeviceScheduler, names: PodSelection) -> Iterator[str]:
+    """Yield the uids of waiting pods that the names may mean."""
+    meant = {key for name in names.pods for key in candidate_keys(name, names.namespace)}
+    return (uid for uid, pod in live.tracking.waiting.items() if pod.key in meant)
+
+
+class WhyFault(msgspec.Struct, frozen=True):
+    """Why there is no answer, in a sentence."""
+
+    error: str
+
+
+class WhyHandler:
+    """The questions that are asked of one process."""
+
+    def __init__(
+        self,
+        scheduling: SchedulerDriver,
+        following: ExtenderInformers,
+        *,
+        choosing: PlacementSettings,
+        log: Log,
+    ) -> None:
+        self._scheduling = scheduling
+        self._following = following
+        self._choosing = choosing
+        self._log = log
+        self._turn = asyncio.Semaphore(1)
+        self._waiting = 0
+
+    async def why(self, asked: HttpRequest) -> HttpResponse:
+        """Return the answer, or why there is none."""
+        query = asked.query
+        pods = tuple(filter(None, query.get("pod", ())))
+        if not pods:
+            return _error_response(400, POD_REQUIRED)
+        if len(pods) > PODS_MAX:
+            return _error_response(
+                400, f"{len(pods)} pods are named; ask about up to {PODS_MAX} at once."
+            )
+        if self._scheduling.is_stopping:
+            return _error_response(503, STOPPING)
+        if not self._scheduling.ready.is_set():
+            return _error_response(503, NOT_READY)
+        if self._waiting > WAITING_MAX:
+            return _error_response(503, BUSY)
+        question = WhyWorkerRequest(
+            names=PodSelection(pods=pods, namespace=next(iter(query.get("namespace", ())), "")),
+            tells_all_nodes="allNodes" in query,
+            policies=self._choosing.policies,
+            device_config=self._choosing.device_config,
+        )
+        self._waiting += 1
+        try:
+            async with self._turn:
+                return await self._answered(question)
+        finally:
+            self._waiting -= 1
+
+    async def _answered(self, question: WhyWorkerRequest) -> HttpResponse:
+        pods = list(question.names.pods)
+        known = WhyWorkerInput(self._scheduling.live, self._following.pods, question)
+        try:
+            answer = await run_worker(_WORKER_MODULE, known.pieces(), time_s_max=TIME_S_MAX)
+        except WorkerError as fault:
+            self._log("unexplained", is_fault=True, pods=pods, message=str(fault))
+            return _error_response(
+                504, f"{fault} Ask again, or read the cluster with 'springtide why -A'."
+            )
+        told = _RESULT_DECODER.decode(answer)
+        self._log("explained", pods=pods, unknown=told.unknown)
+        if told.unknown:
+            return _error_response(404, told.unknown)
+        return HttpResponse(body=bytes(told.report))
+
+
+def _error_response(status: int, why: str) -> HttpResponse:
+    return HttpResponse(body=msgspec.json.encode(WhyFault(why)), status=status)

@@ -1,0 +1,117 @@
+"""Which asks are answered for: those that are given, those of pods, the ladder."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, Literal
+
+import msgspec
+
+from springtide.apps.headroom import ladder, queries, synthetic_pods
+from springtide.apps.headroom.plain_devices import PlainDevices
+from springtide.apps.headroom.queries import HeadroomQuery
+from springtide.apps.headroom.synthetic_pods import SyntheticPodContext
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.classes import PodClassifier
+from springtide.model.pod import Pod
+from springtide.state.device_models import DeviceModelSelector
+from springtide.state.registry import PlacementPolicies
+from springtide.state.snapshot import ClusterSnapshot
+
+QueryKind = Literal["given", "pods", "ladder"]
+CLAIMS: Final = "it claims devices (resourceClaims), and claims are not asked about"
+DEFAULT_SCHEDULER: Final = "default-scheduler"
+
+
+class HeadroomRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What the caller may choose.
+
+    `about` says which asks to answer for; without it the given ones, or if there are none, those of
+    pods and the ladder. `asks_max` bounds those of pods. `by` is a label, `group` or `devices`.
+    """
+
+    asks: tuple[str, ...] = ()
+    about: tuple[QueryKind, ...] = ()
+    asks_max: int = 10
+    by: str = ""
+    policies: PlacementPolicies = PlacementPolicies()
+
+
+class QuerySources(msgspec.Struct, frozen=True, kw_only=True):
+    """Whom asks may come from: pods of the input, and `given` manifests by the uids they have there.
+
+    `claiming` are given ones that claim devices.
+    """
+
+    picture: ClusterSnapshot
+    pods: Sequence[Pod]
+    device_models: DeviceModelSelector | None = None
+    plain: PlainDevices = PlainDevices()
+    given: frozenset[str] = frozenset()
+    claiming: tuple[Pod, ...] = ()
+
+
+class SelectedQueries(msgspec.Struct, frozen=True, kw_only=True):
+    """The asks to answer for, and how many of pods are left out."""
+
+    asks: tuple[HeadroomQuery, ...]
+    left_out: int
+
+
+def select_queries(
+    request: HeadroomRequest,
+    subjects: QuerySources,
+    families: Mapping[str, DeviceFamily],
+    classifier: PodClassifier,
+) -> SelectedQueries:
+    """Return the asks in the order in which they are asked about."""
+    has_given = bool(request.asks or subjects.given or subjects.claiming)
+    about = request.about or (("given",) if has_given else ("pods", "ladder"))
+    ledger = subjects.picture.ledger
+    pods = {pod.key: pod for pod in subjects.pods if queries.is_queryable(pod)}.values()
+    # Without a configuration, the name of HAMi's scheduler would only exclude the plain nodes.
+    is_configured = subjects.device_models is None or bool(subjects.device_models.profiles)
+    making = SyntheticPodContext(
+        families=families,
+        types=ladder.device_types(ledger),
+        tolerations=synthetic_pods.tolerations(ledger, subjects.plain.rows),
+        device_models=subjects.device_models,
+        plain=subjects.plain,
+        scheduler=_scheduler(pods, families) if is_configured else DEFAULT_SCHEDULER,
+    )
+    of_pods = queries.from_pods(pods, classifier) if "pods" in about else []
+    found: Mapping[QueryKind, Sequence[HeadroomQuery]] = {
+        # Whoever gives an ask that makes no sense is told so, whatever is answered for.
+        "given": [
+            *(synthetic_pods.parse_query(text, making) for text in request.asks),
+            *_manifest_queries(subjects, classifier),
+        ],
+        "pods": of_pods[: request.asks_max],
+        "ladder": ladder.ladder(ledger, making) if "ladder" in about else (),
+    }
+    return SelectedQueries(
+        asks=tuple(each for name in dict.fromkeys(about) for each in found[name]),
+        left_out=max(0, len(of_pods) - request.asks_max),
+    )
+
+
+def _manifest_queries(subjects: QuerySources, classifier: PodClassifier) -> Iterator[HeadroomQuery]:
+    picture, given = subjects.picture, subjects.given
+    yield from queries.from_manifests(
+        (pod for pod in picture.waiting if pod.uid in given), classifier
+    )
+    claiming = [(pod, CLAIMS) for pod in subjects.claiming]
+    denied = [each for each in (*picture.denied, *picture.apart) if each[0].uid in given]
+    for pod, why in (*claiming, *denied):
+        yield HeadroomQuery(name=pod.key, source="Given", text=pod.name, pod=pod, denied=why)
+
+
+def _scheduler(pods: Iterable[Pod], families: Mapping[str, DeviceFamily]) -> str:
+    """Return the scheduler that pods with devices name most."""
+    managed = frozenset(name for each in families.values() for name in each.resource_names())
+    counts = Counter(pod.spec for pod in pods)
+    names: Counter[str] = Counter()
+    for spec, count in counts.items():
+        stated = (pair for each in spec.containers for pair in (*each.limits, *each.requests))
+        if any(name in managed for name, _ in stated):
+            names[spec.scheduler_name] += count
+    return names.most_common(1)[0][0] if names else DEFAULT_SCHEDULER

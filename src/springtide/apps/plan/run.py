@@ -1,0 +1,185 @@
+"""One run of the planner: decoded input in, report out."""
+
+from collections.abc import Iterator, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.plan.compose import compose
+from springtide.apps.plan.report import PlanReport
+from springtide.base.clock import Clock, Rng
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.base.suggestions import closest_match
+from springtide.base.verbosity import LogLevel, VerboseLogger
+from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
+from springtide.engine.scaleup.plan_types import PlanInput, PlanStep, ScaleUpPlan
+from springtide.engine.scaleup.planner import plan
+from springtide.engine.scaleup.quotas import (
+    NODES,
+    CapacityQuota,
+    ResourceCounts,
+    node_counts,
+    node_inventories,
+)
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.policies.expanders import PriceModel, build_expanders
+from springtide.state.cluster_state import ClusterState, open_cluster_state
+from springtide.state.completeness import missing_objects, scope_problems, unplanned_pods
+from springtide.state.device_problems import device_problems, webhook_remedies
+from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.inputs import InvalidInputError, input_report
+from springtide.state.namespace_quotas import exceeded_quota_notes
+from springtide.state.registry import PlacementPolicies
+from springtide.state.remedies import remedies
+from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.state.schedulers import scheduler_notes
+from springtide.state.snapshot import ClusterSnapshot
+from springtide.wire.documents import DecodedInput
+
+BUILTIN_LIMITS = frozenset({CPU, MEMORY, NODES})
+
+
+__all__ = ["InvalidInputError", "PlanRequest", "run"]
+
+
+class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What the caller may choose; without `calls` scheduler extenders are taken to agree.
+
+    With a `namespace` only its pods are planned for.
+
+    Whoever has them called keeps objects as they were written when the input is decoded.
+    """
+
+    expanders: tuple[str, ...] = ("least-waste",)
+    policies: PlacementPolicies = PlacementPolicies()
+    bounds: ScaleUpLimits = ScaleUpLimits()
+    manner: ScaleUpOptions = ScaleUpOptions()
+    calls: ExtenderCallOptions | None = None
+    namespace: str = ""
+
+
+def run(
+    found: DecodedInput,
+    request: PlanRequest,
+    *,
+    clock: Clock,
+    rng: Rng,
+    onlooker: Reporter = NULL_REPORTER,
+) -> PlanReport:
+    """Return the report for the input.
+
+    Raises `UnknownExpander` for a chain that makes no sense, and what `staged` raises.
+    """
+    with open_cluster_state(
+        found,
+        policies=request.policies,
+        calls=request.calls,
+        clock=clock,
+        namespace=request.namespace,
+        onlooker=onlooker,
+    ) as stage:
+        onlooker.progress.begin("Planning: the nodes that are there")
+        prices = PriceModel(cluster_size=stage.picture.ledger.count)
+        answer = plan(
+            replace(_plan_input(stage, request, clock), progress=onlooker.progress),
+            build_expanders(request.expanders, prices=prices, rng=rng),
+        )
+    log_plan(answer, stage.picture, onlooker.tell)
+    picture, judges, account = stage.picture, stage.judges, stage.heard.account()
+    notes = (
+        *stage.notes,
+        *picture.device_notes,
+        *scheduler_notes(judges, picture.waiting, found.selecting),
+        *unused_limit_notes(request.bounds.quotas, picture),
+        *exceeded_quota_notes(picture.ledger.quotas),
+        *account.notes,
+    )
+    return compose(
+        answer,
+        picture,
+        read=input_report(found, notes),
+        problems=(
+            *scope_problems(stage.problems, lambda each: request.namespace in {"", each}),
+            *unplanned_pods(picture.apart),
+            *missing_objects(found, picture.waiting),
+            *device_problems(picture.waiting, found, stage.device_models),
+        ),
+        extenders=account.reports,
+        remedies=remedies(answer.obstacles, judges, stage.families, picture)
+        | webhook_remedies(answer.obstacles, stage.device_models),
+    )
+
+
+def _plan_input(stage: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:
+    return PlanInput(
+        tables=stage.tables,
+        classifier=stage.classifier,
+        pending=stage.picture.waiting,
+        gangs=stage.picture.gangs,
+        groups=stage.picture.groups,
+        clock=clock,
+        bounds=request.bounds,
+        manner=request.manner,
+        evictable=stage.picture.evictable,
+    )
+
+
+def log_plan(plan: ScaleUpPlan, picture: ClusterSnapshot, tell: VerboseLogger) -> None:
+    """Tell every decision of the plan, and in more detail what led to it."""
+    if not tell.hears(LogLevel.DECISION):
+        return
+    tell(LogLevel.DECISION, "nodes_filled", pods=len(plan.fitting), pending=len(picture.waiting))
+    for pod, node in plan.fitting:
+        tell(LogLevel.DEBUG, "pod_fits", pod=pod.key, node=node)
+    for number, step in enumerate(plan.steps, start=1):
+        _log_step(number, step, tell)
+    for item in plan.stuck:
+        tell(
+            LogLevel.DECISION,
+            "pods_stuck",
+            pods=len(item.pods),
+            first=item.pods[0].key,
+            why=item.message,
+        )
+
+
+def _log_step(number: int, step: PlanStep, tell: VerboseLogger) -> None:
+    tell(
+        LogLevel.DECISION,
+        "group_raised" if step.is_raise else "group_grown",
+        step=number,
+        group=step.group.name,
+        nodes=f"{step.size_before}->{step.size_after}",
+        pods=sum(len(node.pods) for node in step.nodes),
+        why=step.why,
+    )
+    for group, why in step.rejected:
+        tell(LogLevel.DEBUG, "group_rejected", step=number, group=group, why=why)
+    for node in step.nodes:
+        for pod in node.pods:
+            tell(LogLevel.DEBUG, "pod_placed", step=number, pod=pod.key, node=node.name)
+
+
+def unused_limit_notes(
+    quotas: Sequence[CapacityQuota], picture: ClusterSnapshot
+) -> tuple[str, ...]:
+    """Return a sentence for every limit of something that no node has and no new one would have."""
+    names = {name for quota in quotas for name, _ in quota.limits} - BUILTIN_LIMITS
+    if not names:
+        return ()
+    known = {name for node in _node_resources(picture) for name in node}
+    return tuple(_unused_limit_note(name, sorted(known)) for name in sorted(names - known))
+
+
+def _node_resources(picture: ClusterSnapshot) -> Iterator[ResourceCounts]:
+    for row, node in enumerate(picture.ledger.nodes):
+        yield node_counts(node, node_inventories(picture.ledger, row))
+    for item in picture.groups:
+        if isinstance(item.template, NodeTemplate):
+            yield node_counts(item.template.node, item.template.inventories)
+
+
+def _unused_limit_note(name: str, known: Sequence[str]) -> str:
+    close = closest_match(name, known)
+    offer = "" if close is None else f" Did you mean {close}?"
+    return f"The limit of {name} limits nothing: no node has it, and no new one would.{offer}"

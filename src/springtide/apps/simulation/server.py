@@ -1,0 +1,130 @@
+"""The server of the simulation: what it learns, whom it lets in, and how it ends.
+
+It is ready once its caches are synced; there is no leader, and every replica answers. It has no client that
+could write to a cluster: it only watches objects and reviews tokens.
+"""
+
+import asyncio
+from functools import partial
+from typing import Final, Never
+
+from prometheus_client import CollectorRegistry
+
+from springtide.apps.simulation.access import AccessControl, ReviewToken, SimulationClocks
+from springtide.apps.simulation.dispatch import ContextFactory, SimulationQueues
+from springtide.apps.simulation.handlers import SessionIdFactory, SimulationHandlers
+from springtide.apps.simulation.live_nodes import LiveNodeCache
+from springtide.apps.simulation.metrics import SimulationStatusCollector
+from springtide.apps.simulation.middleware import SimulationReadiness
+from springtide.apps.simulation.profile_informer import ProfileInformer, WatchProfiles
+from springtide.apps.simulation.settings import SimulationSettings
+from springtide.edge.json_log import Log
+from springtide.edge.serving.probes import HealthCheck
+from springtide.model.device_profile import DeviceProfile
+from springtide.runtime.health import ReadinessChecks
+from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
+
+EXPIRY_S: Final = 10.0
+"""So often sessions are ended that nobody uses."""
+
+
+class SimulationServer:
+    """One server."""
+
+    def __init__(
+        self,
+        make: ContextFactory,
+        *,
+        settings: SimulationSettings,
+        times: SimulationClocks,
+        make_name: SessionIdFactory,
+        log: Log,
+        review: ReviewToken | None = None,
+        live_nodes: LiveNodeCache | None = None,
+    ) -> None:
+        self._live_nodes = live_nodes
+        self._settings = settings
+        self._times = times
+        self._log = log
+        self.registry = CollectorRegistry()
+        self.ready = asyncio.Event()
+        self._readiness = ReadinessChecks(self._checks)
+        self._has_profiles = False
+        self.lanes = SimulationQueues(
+            make,
+            times.clock,
+            waiting_max=settings.limits.waiting,
+            live=None if live_nodes is None else live_nodes.usage,
+        )
+        self.learning = ProfileInformer(self._learn, log=log)
+        self.surface = SimulationHandlers(
+            self.lanes,
+            limits=settings.limits,
+            times=times,
+            make_name=make_name,
+            readiness=SimulationReadiness(whole=self.ready, checks=self._readiness),
+            registry=self.registry,
+            log=log,
+        )
+        self.registry.register(
+            SimulationStatusCollector(
+                self.lanes.sessions,
+                waiting=self.lanes.waiting,
+                profiles=lambda: len(self.lanes.profiles),
+            )
+        )
+        self._guard = AccessControl(settings.access, times, review=review)
+
+    async def run(
+        self,
+        where: Listeners,
+        stop: asyncio.Event,
+        *,
+        profiles: tuple[DeviceProfile, ...] = (),
+        follow: WatchProfiles | None = None,
+    ) -> None:
+        """Serve until told to stop; profiles are those given, or those that are followed."""
+        learn = (
+            partial(self._learn, profiles) if follow is None else partial(self.learning.run, follow)
+        )
+        tasks: list[AsyncCallback] = [learn, self._expire]
+        if self._live_nodes is not None:
+            tasks.append(self._live_nodes.run)
+        limits = self._settings.limits
+        service = Service(
+            routes=self.surface.calls(),
+            metrics_routes=self.surface.pages(),
+            guard=self._guard,
+            bodies_bytes_max=limits.bodies_bytes,
+            tasks=tasks,
+            readiness=self._readiness,
+            shutdown_delay_s=limits.leave_s,
+            drain_s=limits.drain_s,
+            start_log_event="simulating",
+        )
+        try:
+            await serve(service, where, stop, log=self._log)
+        finally:
+            self.lanes.end()
+
+    async def _learn(self, profiles: tuple[DeviceProfile, ...]) -> None:
+        await self.lanes.learn(profiles)
+        used = self.lanes.profiles
+        left_out = sorted(each.name for each in profiles if each not in used)
+        self._log("profiles", count=len(used), left_out=left_out)
+        self._has_profiles = True
+        if self._live_nodes is not None:
+            await self._live_nodes.synced.wait()
+        self.ready.set()
+
+    def _checks(self) -> tuple[HealthCheck, ...]:
+        unknown = self.learning.fault or "the device profiles have not been read yet"
+        return (
+            HealthCheck(name="profiles", why="" if self._has_profiles else unknown),
+            *(() if self._live_nodes is None else self._live_nodes.checks()),
+        )
+
+    async def _expire(self) -> Never:
+        while True:
+            await asyncio.sleep(EXPIRY_S)
+            await self.lanes.expire(self._times.clock.monotonic_s())

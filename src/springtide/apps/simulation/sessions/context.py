@@ -1,0 +1,81 @@
+"""What simulations decide by: device families, profiles, policies, and how much may be asked at once.
+
+It is set up from the same device configuration as the live scheduler, and holds nothing that could change
+a cluster.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.simulation.bounds import SimulationBounds
+from springtide.engine.simulation.evaluator import DeviceEvaluator, DeviceOnlyPolicies
+from springtide.engine.simulation.inventory import InventoryResolver
+from springtide.engine.simulation.stateless import NodeInspector
+from springtide.model.device_profile import DeviceProfile, unknown_vendor_error
+from springtide.state.registry import POLICIES, DeviceConfig, PlacementPolicies, build_families
+from springtide.wire.hami import register
+from springtide.wire.k8s import DecodeCache
+from springtide.wire.simulation import read_simulated_pods
+
+DEFAULT_BOUNDS: Final = SimulationBounds()
+HAMI: Final = PlacementPolicies()
+"""The policies of HAMi's scheduler, where nothing else is set."""
+
+
+class SimulationContext(msgspec.Struct, frozen=True, kw_only=True):
+    """What every simulation of one process goes by. `resets` takes copied registrations as new ones.
+
+    `left_out` are the profiles that name a vendor whom nobody here knows: none of them is used in part.
+    """
+
+    families: Mapping[str, DeviceFamily]
+    profiles: tuple[DeviceProfile, ...]
+    left_out: tuple[DeviceProfile, ...]
+    judge: DeviceEvaluator
+    resets: NodeInspector
+    keeps: NodeInspector
+    bounds: SimulationBounds
+
+    def sight(self, *, keeps_dynamic: bool) -> NodeInspector:
+        """Return who looks at nodes; with `keeps_dynamic` registrations are trusted as they stand."""
+        return self.keeps if keeps_dynamic else self.resets
+
+
+def build_context(
+    config: DeviceConfig | None = None,
+    policies: PlacementPolicies = HAMI,
+    *,
+    profiles: Sequence[DeviceProfile] = (),
+    node_selector: Mapping[str, str] | None = None,
+    bounds: SimulationBounds = DEFAULT_BOUNDS,
+) -> SimulationContext:
+    """Return the rules of a process; a vendor's configuration that cannot be raises InvalidConfig."""
+    kinds = build_families(config, policies)
+    # Policies that learn from pods would make answers depend on what was asked before: these see none.
+    judge = DeviceEvaluator(
+        kinds, DeviceOnlyPolicies({name: make(kinds) for name, make in POLICIES.items()})
+    )
+    usable = tuple(each for each in profiles if not unknown_vendor_error(each, kinds))
+
+    def sight(*, keeps_dynamic: bool) -> NodeInspector:
+        supplier = InventoryResolver(
+            kinds,
+            usable,
+            node_selector=node_selector,
+            keeps_dynamic=keeps_dynamic,
+            part=register.split_ids,
+        )
+        return NodeInspector(supplier, judge, lambda text: read_simulated_pods(text, DecodeCache()))
+
+    return SimulationContext(
+        families=kinds,
+        profiles=usable,
+        left_out=tuple(each for each in profiles if each not in usable),
+        judge=judge,
+        resets=sight(keeps_dynamic=False),
+        keeps=sight(keeps_dynamic=True),
+        bounds=bounds,
+    )

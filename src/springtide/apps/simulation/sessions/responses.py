@@ -1,0 +1,126 @@
+"""What goes back to a caller: a status and a body; and how faults become problem bodies (RFC 9457)."""
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from springtide.engine.simulation import errors
+from springtide.wire.errors import DocumentError
+from springtide.wire.simulation import InvalidBodyError
+from springtide.wire.simulation.responses import Problem
+
+JSON: Final = "application/json"
+PROBLEM_JSON: Final = "application/problem+json"
+PROBLEMS: Final = "https://springtide.io/problems/"
+"""What a problem's type begins with; it names the problem and need not lead anywhere."""
+
+
+ANSWERED: Final = "answered"
+
+
+class RequestStats(msgspec.Struct, frozen=True, kw_only=True):
+    """What is worth counting about an answer.
+
+    `pod` is the one that was asked about, if it was one; `pods` is how many were, of so many `nodes` each.
+    Of the nodes that were looked at, `anew` were not remembered, and `replays` carried pods that were placed
+    again. `reasons` are the texts of refusals with the nodes that they stand for.
+    """
+
+    pod: str = ""
+    pods: int = 0
+    nodes: int = 0
+    anew: int = 0
+    replays: int = 0
+    reasons: Mapping[str, int] = {}
+
+
+NO_STATS: Final = RequestStats()
+
+
+class ServiceResponse(msgspec.Struct, frozen=True, kw_only=True):
+    """One answer; `outcome` is what is counted: `answered`, or the name of the problem."""
+
+    body: bytes
+    status: int = 200
+    content_type: str = JSON
+    outcome: str = ANSWERED
+    tally: RequestStats = NO_STATS
+
+
+class ProblemType(msgspec.Struct, frozen=True):
+    """A kind of problem: its name, its status, and what it is in a few words."""
+
+    name: str
+    status: int
+    title: str
+
+
+INVALID: Final = ProblemType(
+    "invalid-request", 400, "The call cannot be read or contradicts itself."
+)
+OVERLOADED: Final = ProblemType("overloaded", 429, "Too much is asked at once.")
+DEADLINE: Final = ProblemType("deadline-exceeded", 504, "The call took longer than it may.")
+DENIED: Final = ProblemType("denied", 403, "The client may not call.")
+BODY_TOO_LARGE: Final = ProblemType("body-too-large", 413, "The body is larger than it may be.")
+BODY_TOO_SLOW: Final = ProblemType("body-too-slow", 408, "The body took longer than it may.")
+ENCODED: Final = ProblemType("encoded", 415, "The body is encoded in a way that is not read.")
+UNAUTHENTICATED: Final = ProblemType("unknown-client", 401, "The client does not show who it is.")
+INTERNAL: Final = ProblemType("internal", 500, "Something is wrong here.")
+AUTH_UNAVAILABLE: Final = ProblemType(
+    "unsure", 503, "It cannot be found out now who the client is."
+)
+
+KINDS: Final[Mapping[type[Exception], ProblemType]] = {
+    errors.UnknownSessionError: ProblemType("no-such-session", 404, "There is no such session."),
+    errors.SessionEndedError: ProblemType("session-ended", 410, "The session is gone."),
+    errors.RevisionMismatchError: ProblemType(
+        "revision-moved", 409, "The session is at another revision."
+    ),
+    errors.OperationReusedError: ProblemType(
+        "operation-reused", 409, "The id of the operation is taken."
+    ),
+    errors.InvalidOperationError: ProblemType(
+        "contradiction", 422, "The call says what cannot be."
+    ),
+    errors.SimulationTooLargeError: ProblemType(
+        "too-large", 413, "A bound of a call or a session is reached."
+    ),
+    errors.SessionCapacityError: ProblemType(
+        "too-many", 429, "There are as many sessions as there may be."
+    ),
+}
+"""How faults of the engine are told."""
+
+
+def json_response(answer: msgspec.Struct, *, tally: RequestStats = NO_STATS) -> ServiceResponse:
+    """Return the reply with this answer."""
+    return ServiceResponse(body=msgspec.json.encode(answer), tally=tally)
+
+
+def problem_response(
+    kind: ProblemType, detail: str, *, field: str = "", revision: int | None = None
+) -> ServiceResponse:
+    """Return the reply that says why there is no answer."""
+    said = Problem(
+        type=PROBLEMS + kind.name,
+        title=kind.title,
+        status=kind.status,
+        detail=detail,
+        field=field,
+        revision=revision,
+    )
+    return ServiceResponse(
+        body=msgspec.json.encode(said),
+        status=kind.status,
+        content_type=PROBLEM_JSON,
+        outcome=kind.name,
+    )
+
+
+def error_response(fault: errors.SimulationStateError | DocumentError) -> ServiceResponse:
+    """Return the reply to a call that raised this fault."""
+    kind = KINDS.get(type(fault), INVALID)
+    field = fault.field if isinstance(fault, InvalidBodyError) else ""
+    revision = fault.revision if isinstance(fault, errors.RevisionMismatchError) else None
+    return problem_response(kind, str(fault), field=field, revision=revision)

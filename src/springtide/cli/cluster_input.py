@@ -1,0 +1,77 @@
+"""A live cluster as input of a command: its faults as endings, and what is missing as sentences."""
+
+from collections.abc import Sequence
+
+from springtide.base.progress import ProgressReporter
+from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
+from springtide.cli.options import ClusterOptions
+from springtide.edge import kube
+from springtide.edge.machine import SeededRng, random_seed
+from springtide.model.problem import InputProblem
+from springtide.state.reporter import Reporter
+from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource
+
+
+def read(
+    cluster: ClusterOptions, resources: Sequence[ApiResource], *, onlooker: Reporter
+) -> kube.ClusterDump:
+    """Return what the cluster has of these resources, or end the command."""
+    access = kube.ConnectionOptions(
+        kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
+    )
+    onlooker.progress.begin("Reading the cluster")
+    progress = _KindProgress(len(resources), onlooker.progress)
+    patience = kube.ApiBackoff(rng=SeededRng(random_seed()))
+    try:
+        return kube.dump_cluster(
+            access, resources, patience=patience, progress=progress, tell=onlooker.tell
+        )
+    except kube.KubeconfigError as fault:
+        raise CommandError(str(fault), USAGE) from fault
+    except kube.ForbiddenError as fault:
+        raise CommandError(str(fault), DENIED) from fault
+    except kube.ClusterError as fault:
+        raise CommandError(str(fault), UNREACHABLE) from fault
+
+
+def notes(harvest: kube.ClusterDump) -> tuple[str, ...]:
+    """Return what the cluster did not give, and what to do about it."""
+    found = []
+    if harvest.denied:
+        names = ", ".join(dict.fromkeys(each.name for each in harvest.denied))
+        found.append(
+            f"Not read, because the right to list them in the whole cluster is missing: {names}. "
+            "Have it granted to have them looked at."
+        )
+    if harvest.unserved:
+        names = ", ".join(each.name for each in harvest.unserved)
+        found.append(f"Not read, because this cluster does not serve them: {names}.")
+    return tuple(found)
+
+
+def problems(harvest: kube.ClusterDump) -> tuple[InputProblem, ...]:
+    """Return a blocking problem if workloads that may be waiting could not be listed."""
+    names = ", ".join(each.name for each in harvest.denied if each in QUEUED_WORKLOADS)
+    message = (
+        "listing is forbidden, so workloads that have no pods yet are missing. "
+        "Grant the list permission for all namespaces."
+    )
+    problem = InputProblem(
+        source=f"cluster {harvest.name}", object=names, message=message, is_blocking=True
+    )
+    return (problem,) if names else ()
+
+
+class _KindProgress:
+    """Counts the kinds that are read, and notes it."""
+
+    def __init__(self, total: int, progress: ProgressReporter) -> None:
+        self._total = total
+        self._done = 0
+        self._progress = progress
+
+    def __call__(self, name: str) -> None:
+        """Note that one more kind is read."""
+        self._done += 1
+        far = f"{self._done} of {self._total} kinds, {name} last"
+        self._progress.begin(f"Reading the cluster: {far}")

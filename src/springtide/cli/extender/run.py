@@ -1,0 +1,246 @@
+"""What `springtide extender` does: reads its configuration, connects, and serves until told to stop."""
+
+import asyncio
+import os
+import socket
+import sys
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final, NamedTuple, TypeVar
+
+import msgspec
+
+from springtide.apps import simulation
+from springtide.apps.extender import ExtenderClocks, ExtenderServer, ExtenderSettings, setup
+from springtide.apps.extender.setup import startup_warnings
+from springtide.apps.extender_access import RestrictedAccess
+from springtide.cli.exit_codes import USAGE, CommandError
+from springtide.cli.extender import simulation as simulation_server
+from springtide.cli.serving import load_certificates, read_config_document, run_server
+from springtide.edge import files, kube
+from springtide.edge.json_log import Log
+from springtide.edge.machine import (
+    MachineClock,
+    MachineWallClock,
+    SeededRng,
+    random_bytes,
+    random_seed,
+    utc_offset_s,
+)
+from springtide.edge.serving import ServerCertificates
+from springtide.engine.extender import DeviceScheduler
+from springtide.runtime.leader_election import LeaderElectionConfig
+from springtide.runtime.service import freeze_heap_after, open_listeners, shutdown_event
+from springtide.wire.config.extender import (
+    WHY_ACCOUNT,
+    ExtenderDocument,
+    TlsEntry,
+    check_access,
+    parse_timeouts,
+    read_extender,
+)
+from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.origin import Origin
+
+PartT = TypeVar("PartT", bound=msgspec.Struct)
+
+COMMAND_LINE: Final = "the command line"
+_FIELDS: Final = {
+    "http_bind": "bind_address",
+    "metrics_bind_address": "metrics_bind_address",
+    "scheduler_name": "scheduler_name",
+    "node_scheduler_policy": "node_scheduler_policy",
+    "gpu_scheduler_policy": "gpu_scheduler_policy",
+    "node_lock_timeout": "node_lock_timeout",
+    "node_lock_retry_timeout": "node_lock_retry_timeout",
+    "force_overwrite_default_scheduler": "force_overwrite_default_scheduler",
+    "enable_ascend": "enable_ascend",
+    "legacy_metrics": "legacy_metrics",
+    "device_config_file": "device_config_file",
+}
+"""The options that are a field of the document by another name at most."""
+
+
+class ExtenderSetup(NamedTuple):
+    """Everything that is needed to serve."""
+
+    live: DeviceScheduler
+    settings: ExtenderSettings
+    candidacy: LeaderElectionConfig | None
+    access: kube.ConnectionOptions
+
+
+def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
+    """Serve until told to stop, or end the command."""
+    del verbosity  # Every decision is told in any case.
+    origin, document = _document(path, options)
+    if document.simulation is not None:
+        # It is checked also where another process serves it.
+        config = _device_config(document, origin)
+        plan = simulation_server.prepare(document, origin=origin, config=config, options=options)
+        if options.get("simulation_only"):
+            simulation_server.serve(plan, parent=options.get("simulation_parent"))
+            return
+    run_server(partial(_serve, document, _prepare(document, origin, options), options))
+
+
+async def _serve(
+    document: ExtenderDocument, plan: ExtenderSetup, options: Mapping[str, Any], log: Log
+) -> None:
+    calendar = MachineWallClock()
+    clock = MachineClock()
+    waiting = kube.InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
+    with open_listeners(
+        document.bind_address, document.metrics_bind_address, _certificates(document.tls)
+    ) as listeners:
+        async with (
+            await kube.connect(plan.access) as connection,
+            simulation_server.run_subprocess(document, options, log),
+        ):
+            for field, message in startup_warnings(
+                document, plan.settings, host=listeners.calls.host
+            ):
+                log("configuration", level="warning", field=field, message=message)
+            guard = None
+            if document.access.mode == "restricted":
+                review = kube.TokenReviews(connection, audiences=(WHY_ACCOUNT,)).user
+                guard = RestrictedAccess(
+                    document.access, simulation.SimulationClocks(clock, calendar), review=review
+                )
+            process = ExtenderServer(
+                kube.KubeCluster(connection, waiting=waiting),
+                plan.live,
+                settings=plan.settings,
+                times=ExtenderClocks(clock, calendar),
+                log=log,
+                candidacy=plan.candidacy,
+                guard=guard,
+                watchdog=kube.LeaseWatchdog(connection, waiting=waiting, log=log),
+            )
+            freezing = asyncio.create_task(freeze_heap_after(process.scheduling.ready))
+            await process.run(listeners, shutdown_event())
+            freezing.cancel()
+
+
+# ---------------------------------------------------------------------------- configuration
+
+
+def _document(config: str, options: Mapping[str, Any]) -> tuple[Origin, ExtenderDocument]:
+    """Return what the file says, with what the options say in its place."""
+    origin, document = (
+        _file(config) if config else (Origin(source=COMMAND_LINE), ExtenderDocument())
+    )
+    said = {field: options[name] for name, field in _FIELDS.items() if name in options}
+    if "node_label_selector" in options:
+        said["node_selector"] = _labels(options["node_label_selector"])
+    if options.get("kube_timeout", "0") != "0":
+        timeout = str(options["kube_timeout"])
+        said["request_timeout"] = f"{timeout}s" if timeout.isdecimal() else timeout
+    if "device_config_file" in said:
+        said["device_config"] = None
+    # Faults of options are told as theirs, not as those of the file.
+    parse_timeouts(
+        msgspec.structs.replace(ExtenderDocument(), **said), origin=Origin(source=COMMAND_LINE)
+    )
+    merged = msgspec.structs.replace(
+        document,
+        **said,
+        tls=_tls(document.tls, options),
+        access=_override(document.access, options, {"access_mode": "mode"}),
+        simulation=simulation_server.merge_options(
+            document.simulation, options, is_alone=bool(options.get("simulation_only"))
+        ),
+        leader_election=_override(
+            document.leader_election,
+            options,
+            {
+                "leader_elect": "enabled",
+                "leader_elect_resource_name": "name",
+                "leader_elect_resource_namespace": "namespace",
+            },
+        ),
+    )
+    check_access(merged, origin=origin)
+    return origin, merged
+
+
+def _file(config: str) -> tuple[Origin, ExtenderDocument]:
+    origin, value = read_config_document(config)
+    return origin, read_extender(value, origin=origin)
+
+
+def _tls(tls: TlsEntry, options: Mapping[str, Any]) -> TlsEntry:
+    names = {"cert_file": "cert_file", "key_file": "key_file", "client_ca_file": "client_ca_file"}
+    return _override(tls, options, names)
+
+
+def _override(part: PartT, options: Mapping[str, Any], names: Mapping[str, str]) -> PartT:
+    said = {field: options[name] for name, field in names.items() if name in options}
+    return msgspec.structs.replace(part, **said)
+
+
+def _labels(text: str) -> dict[str, str]:
+    labels = {}
+    for pair in filter(None, (each.strip() for each in text.split(","))):
+        key, equals, value = pair.partition("=")
+        if not equals or not key:
+            raise CommandError(
+                f'--node-label-selector: "{pair}" is no label; write it as k=v.', USAGE
+            )
+        labels[key] = value
+    return labels
+
+
+def _prepare(
+    document: ExtenderDocument, origin: Origin, options: Mapping[str, Any]
+) -> ExtenderSetup:
+    whereabouts = setup.HostEnvironment(
+        pod_name=os.environ.get("POD_NAME", ""),
+        pod_namespace=os.environ.get("POD_NAMESPACE", ""),
+        host=socket.gethostname(),
+        run=random_bytes(8).hex(),
+        utc_offset_s=utc_offset_s(),
+    )
+    config, config_source = _device_config(document, origin)
+    try:
+        settings = setup.build_settings(document, config, origin=origin, whereabouts=whereabouts)
+        live = setup.build_scheduler(
+            document,
+            config,
+            origin=origin,
+            config_source=config_source,
+            whereabouts=whereabouts,
+        )
+        candidacy = setup.leader_election_config(document, origin=origin, whereabouts=whereabouts)
+    except (InvalidDocumentError, setup.InvalidSetupError) as fault:
+        raise CommandError(str(fault), USAGE) from fault
+    access = kube.ConnectionOptions(
+        kubeconfig=options.get("kubeconfig", ""),
+        context=options.get("context", ""),
+        timeout_s=settings.deadlines.request_s,
+    )
+    return ExtenderSetup(live, settings, candidacy, access)
+
+
+def _device_config(
+    document: ExtenderDocument, origin: Origin
+) -> tuple[Mapping[str, object] | None, str]:
+    config: Mapping[str, object] | None = document.device_config
+    name = f"{origin.label}: deviceConfig"
+    if document.device_config_file:
+        source = files.read((document.device_config_file,), sys.stdin.buffer)[0]
+        config, name = setup.parse_device_config(source.data, source.name), source.name
+    if document.enable_ascend is False:
+        config = {**(config or {}), "vnpus": []}
+    return config, name
+
+
+def _certificates(tls: TlsEntry) -> ServerCertificates | None:
+    if tls.cert_file and tls.key_file:
+        return load_certificates(tls.cert_file, tls.key_file, tls.client_ca_file)
+    if tls.client_ca_file:
+        raise CommandError(
+            "clientCAFile needs TLS; give --cert_file and --key_file as well, or leave it out.",
+            USAGE,
+        )
+    return None

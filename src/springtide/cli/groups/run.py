@@ -1,0 +1,45 @@
+"""Reads the input of `springtide groups` and prints the result."""
+
+import textwrap
+from typing import Final, Literal
+
+import click
+
+from springtide.apps.groups.discovery import discover
+from springtide.base.escaping import escape_controls
+from springtide.cli.exit_codes import USAGE, CommandError
+from springtide.cli.input import read_input
+from springtide.cli.options import ClusterOptions
+from springtide.cli.output import formats
+from springtide.cli.output.progress import open_reporter
+from springtide.cli.output.warning import warn
+from springtide.edge.machine import MachineClock
+from springtide.state.report import problem_reports
+
+_COMMENT_WIDTH: Final = 98
+
+
+def print_groups(
+    paths: tuple[str, ...],
+    cluster: ClusterOptions | None,
+    *,
+    label: str,
+    output: Literal["yaml", "json"],
+    verbosity: int,
+) -> None:
+    """Print the document, or raise `Ended` if there is no group or a pool definition is invalid."""
+    with open_reporter(verbosity) as onlooker:
+        found = read_input(paths, cluster, clock=MachineClock(), onlooker=onlooker)
+        discovery = discover(found, label=label)
+    warn(problem_reports((*found.problems, *discovery.problems)))
+    if discovery.problems:
+        raise CommandError(
+            "A pool definition is invalid. Correct it or remove it from the input.", USAGE
+        )
+    has_groups = bool(discovery.groups())
+    for note in (*found.notes, *discovery.notes):
+        for line in textwrap.wrap(escape_controls(note), _COMMENT_WIDTH, break_on_hyphens=False):
+            click.echo(f"# {line}", err=output == "json" or not has_groups)
+    if not has_groups:
+        raise CommandError("No node group was found. Name the pool label with --group-by-label.", 1)
+    click.echo(formats.as_documents([discovery.document], output))

@@ -1,0 +1,127 @@
+"""What `springtide headroom` does once its options are read: read, answer, print."""
+
+import sys
+from typing import Literal, assert_never
+
+import msgspec
+
+from springtide.apps.groups import resolve_groups
+from springtide.apps.headroom import HeadroomReport, HeadroomRequest, QueryKind, run
+from springtide.cli.headroom import chart as headroom_chart
+from springtide.cli.headroom import rows, svg, table
+from springtide.cli.input import read_input
+from springtide.cli.options import ClusterOptions
+from springtide.cli.output import formats
+from springtide.cli.output.progress import open_reporter
+from springtide.cli.output.terminal import Terminal, standard_output
+from springtide.cli.output.warning import print_problems
+from springtide.edge.files import read, write
+from springtide.edge.machine import MachineClock
+from springtide.model.device_model import DeviceModelOption
+from springtide.state.registry import PlacementPolicies
+from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.wire.documents import decode
+
+__all__ = ["HeadroomArgs", "HeadroomOutput", "QueryKind", "build_report", "execute"]
+
+
+class HeadroomArgs(msgspec.Struct, frozen=True, kw_only=True):
+    """What to read, and what to answer for."""
+
+    paths: tuple[str, ...]
+    asks: tuple[str, ...] = ()
+    manifests: tuple[str, ...] = ()
+    about: tuple[QueryKind, ...] = ()
+    asks_max: int
+    by: str = ""
+    node_policy: str
+    device_policy: str
+    is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
+    cluster: ClusterOptions | None = None
+    group_by_label: str = ""
+
+
+class HeadroomOutput(msgspec.Struct, frozen=True, kw_only=True):
+    """How to print the answer."""
+
+    output: Literal["table", "wide", "json", "yaml", "csv", "name"]
+    has_headers: bool
+    has_warnings: bool
+    has_chart: bool = False
+    svg: str | None = None
+    verbosity: int = 0
+
+
+def execute(question: HeadroomArgs, view: HeadroomOutput) -> HeadroomReport:
+    """Print the answer and return it."""
+    with open_reporter(view.verbosity) as onlooker:
+        report, times = build_report(question, onlooker)
+    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
+    if view.svg is not None:
+        write(view.svg, svg.render(report).encode())
+    terminal = standard_output()
+    text = _render(report, times, view, terminal)
+    if text:
+        terminal.write(text)
+    return report
+
+
+def build_report(
+    question: HeadroomArgs, onlooker: Reporter = NULL_REPORTER
+) -> tuple[HeadroomReport, table.HeadroomTimings]:
+    """Return the answer, and how long it took."""
+    clock = MachineClock()
+    started_s = clock.monotonic_s()
+    given = decode(read(question.manifests, sys.stdin.buffer))
+    found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
+    found = msgspec.structs.replace(found, problems=(*given.problems, *found.problems))
+    # Headroom counts existing nodes only, so assumptions about new ones do not apply.
+    found = msgspec.structs.replace(
+        resolve_groups(found, label=question.group_by_label), notes=found.notes
+    )
+    read_s = clock.monotonic_s()
+    request = HeadroomRequest(
+        asks=question.asks,
+        about=question.about,
+        asks_max=question.asks_max,
+        by=question.by,
+        policies=PlacementPolicies(
+            node=question.node_policy,
+            device=question.device_policy,
+            is_strict=question.is_strict,
+            device_model=question.device_model,
+        ),
+    )
+    report = run(
+        found, request, clock=clock, manifests=(*given.manifests, *given.pods), onlooker=onlooker
+    )
+    times = table.HeadroomTimings(
+        reading_s=read_s - started_s, answering_s=clock.monotonic_s() - read_s
+    )
+    return report, times
+
+
+def _render(
+    report: HeadroomReport, times: table.HeadroomTimings, view: HeadroomOutput, terminal: Terminal
+) -> str:
+    match view.output:
+        case "json":
+            return formats.as_json(report)
+        case "yaml":
+            return formats.as_yaml(report)
+        case "csv":
+            return rows.as_csv(report, has_headers=view.has_headers)
+        case "name":
+            return rows.as_names(report)
+        case "table" | "wide":
+            style = table.HeadroomStyle(
+                is_wide=view.output == "wide",
+                has_headers=view.has_headers,
+                has_warnings=view.has_warnings,
+                width=terminal.width,
+            )
+            chart = headroom_chart.render(report, width=terminal.width) if view.has_chart else ()
+            return table.render(report, times, style, chart=chart)
+        case _:
+            assert_never(view.output)

@@ -1,0 +1,1 @@
+"""Terminal output shared by the commands: tables, formats, progress and verbose logs."""

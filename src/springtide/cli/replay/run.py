@@ -1,0 +1,118 @@
+"""What `springtide replay` does once its options are read: read, replay, print."""
+
+import sys
+from collections.abc import Mapping
+from typing import Literal, assert_never
+
+import msgspec
+
+from springtide.apps.replay import PodLifetime, ReplayReport, ReplayRequest, run, trace
+from springtide.base.clock import Clock
+from springtide.cli.input import read_input
+from springtide.cli.options import ClusterOptions
+from springtide.cli.output import formats
+from springtide.cli.output.progress import READING, open_reporter
+from springtide.cli.output.terminal import Terminal, standard_output
+from springtide.cli.output.warning import warn
+from springtide.cli.replay import rows, table
+from springtide.edge.files import read
+from springtide.edge.machine import MachineClock
+from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.wire.documents import DecodedInput
+from springtide.wire.trace import read_nodes, read_pods
+
+
+class ReplayArgs(msgspec.Struct, frozen=True, kw_only=True):
+    """What to read, and what to compare; `trace` are the files of nodes and pods."""
+
+    paths: tuple[str, ...] = ()
+    cluster: ClusterOptions | None = None
+    trace: tuple[str, str] | None = None
+    has_departures: bool = False
+    policy: str
+    against: str
+    is_devices_only: bool = False
+
+
+class ReplayOutput(msgspec.Struct, frozen=True, kw_only=True):
+    """How to print the answer."""
+
+    output: Literal["table", "wide", "json", "yaml", "csv", "name"]
+    limit: int | None = None
+    has_headers: bool = True
+    has_warnings: bool = False
+    verbosity: int = 0
+
+
+def execute(question: ReplayArgs, view: ReplayOutput) -> ReplayReport:
+    """Print the answer and return it."""
+    with open_reporter(view.verbosity) as onlooker:
+        report, times = build_report(question, onlooker)
+    if view.has_warnings:
+        warn(report.problems)
+    terminal = standard_output()
+    text = _render(report, times, view, terminal)
+    if text:
+        terminal.write(text)
+    return report
+
+
+def build_report(
+    question: ReplayArgs, onlooker: Reporter = NULL_REPORTER
+) -> tuple[ReplayReport, table.ReplayTimings]:
+    """Return the answer, and how long it took."""
+    clock = MachineClock()
+    started_s = clock.monotonic_s()
+    found, stays = _read(question, clock, onlooker)
+    read_s = clock.monotonic_s()
+    request = ReplayRequest(
+        policy=question.policy,
+        against=question.against,
+        is_devices_only=question.is_devices_only,
+        stays=stays,
+    )
+    report = run(found, request, clock=clock, onlooker=onlooker)
+    times = table.ReplayTimings(
+        reading_s=read_s - started_s, replaying_s=clock.monotonic_s() - read_s
+    )
+    return report, times
+
+
+def _read(
+    question: ReplayArgs, clock: Clock, onlooker: Reporter
+) -> tuple[DecodedInput, Mapping[str, PodLifetime]]:
+    if question.trace is None:
+        found = read_input(
+            question.paths, question.cluster, clock=clock, onlooker=onlooker, keeps_order=True
+        )
+        return found, {}
+    onlooker.progress.begin(READING)
+    nodes, pods = (read((path,), sys.stdin.buffer)[0] for path in question.trace)
+    came = read_pods(pods.data, source=pods.name)
+    found = trace.as_input(read_nodes(nodes.data, source=nodes.name), came)
+    return found, trace.pod_lifetimes(came, source=pods.name) if question.has_departures else {}
+
+
+def _render(
+    report: ReplayReport, times: table.ReplayTimings, view: ReplayOutput, terminal: Terminal
+) -> str:
+    match view.output:
+        case "json":
+            return formats.as_json(report)
+        case "yaml":
+            return formats.as_yaml(report)
+        case "csv":
+            return rows.as_csv(report, has_headers=view.has_headers)
+        case "name":
+            return rows.as_names(report)
+        case "table" | "wide":
+            style = table.ReplayStyle(
+                is_wide=view.output == "wide",
+                limit=view.limit,
+                has_headers=view.has_headers,
+                has_warnings=view.has_warnings,
+                width=terminal.width,
+            )
+            return table.render(report, times, style)
+        case _:
+            assert_never(view.output)

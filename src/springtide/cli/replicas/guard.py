@@ -1,0 +1,55 @@
+"""What `springtide replicas guard` does: reads its configuration, connects, and serves until told to stop."""
+
+from contextlib import AsyncExitStack
+from functools import partial
+
+from springtide.cli.exit_codes import USAGE, CommandError
+from springtide.cli.serving import load_certificates, read_config_document, run_server
+from springtide.edge import kube
+from springtide.edge.json_log import Log
+from springtide.edge.machine import MachineClock, MachineWallClock
+from springtide.replicas.apps.adapter import AdapterClocks
+from springtide.replicas.apps.guard import GuardServer, GuardSettings, guard_settings
+from springtide.replicas.prometheus import PrometheusClient, PrometheusConfig
+from springtide.replicas.prometheus.client import prometheus_config
+from springtide.replicas.wire.config.guard import GuardDocument, read_guard
+from springtide.runtime.service import open_listeners, shutdown_event
+from springtide.wire.errors import InvalidDocumentError
+
+
+def serve(config: str, *, kubeconfig: str, context: str) -> None:
+    """Serve until told to stop, or end the command."""
+    origin, value = read_config_document(config)
+    try:
+        document = read_guard(value, origin=origin)
+        chosen = guard_settings(document, origin=origin)
+        access = prometheus_config(document.prometheus, origin=origin)
+    except InvalidDocumentError as fault:
+        raise CommandError(str(fault), USAGE) from fault
+    cluster = kube.ConnectionOptions(
+        kubeconfig=kubeconfig, context=context, timeout_s=chosen.deadlines.request_s
+    )
+    run_server(partial(_serve, document, chosen, cluster=cluster, access=access))
+
+
+async def _serve(
+    document: GuardDocument,
+    chosen: GuardSettings,
+    log: Log,
+    *,
+    cluster: kube.ConnectionOptions,
+    access: PrometheusConfig,
+) -> None:
+    certificates = load_certificates(document.tls.cert_file, document.tls.key_file)
+    async with AsyncExitStack() as stack:
+        listeners = stack.enter_context(
+            open_listeners(document.bind_address, document.metrics_bind_address, certificates)
+        )
+        process = GuardServer(
+            await stack.enter_async_context(await kube.connect(cluster)),
+            await stack.enter_async_context(PrometheusClient(access)),
+            settings=chosen,
+            times=AdapterClocks(MachineClock(), MachineWallClock()),
+            log=log,
+        )
+        await process.run(listeners, shutdown_event())

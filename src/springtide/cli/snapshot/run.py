@@ -1,0 +1,92 @@
+"""What `springtide snapshot` does once its options are read: read, take out, write."""
+
+import gzip
+import os
+import sys
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from springtide.apps.snapshot import SnapshotOptions, SnapshotResult, run
+from springtide.base.escaping import escape_lines
+from springtide.cli.options import STDIN, ClusterOptions
+from springtide.cli.output.progress import open_reporter
+from springtide.cli.output.stderr import write_error
+from springtide.edge.files import read, write
+from springtide.edge.machine import random_bytes
+from springtide.wire.k8s.api_resources import RESOURCES
+from springtide.wire.source import InputSource
+
+KEY_VARIABLE: Final = "SPRINGTIDE_ANONYMISE_KEY"
+"""Whoever sets it gets the same made-up names again, in later snapshots too."""
+
+KEY_BYTES: Final = 32
+
+
+class SnapshotArgs(msgspec.Struct, frozen=True, kw_only=True):
+    """What to read, what to keep of it and where to put it."""
+
+    paths: tuple[str, ...]
+    cluster: ClusterOptions | None
+    output: str
+    is_anonymised: bool
+    keeps_arguments: bool
+    verbosity: int = 0
+
+
+def save(order: SnapshotArgs) -> None:
+    """Write the snapshot, and say on standard error what it holds and what it does not."""
+    snapshot = run(
+        _sources(order),
+        SnapshotOptions(
+            keeps_arguments=order.keeps_arguments,
+            key=_key() if order.is_anonymised else None,
+            # A fixed key promises the same names in later snapshots, which ranks would break.
+            keeps_order=not os.environ.get(KEY_VARIABLE),
+        ),
+    )
+    if order.output == STDIN:
+        sys.stdout.buffer.write(escape_lines(snapshot.data.decode()).encode())
+    else:
+        is_packed = order.output.endswith(".gz")
+        # Without the time of day, the same cluster gives the same file.
+        write(order.output, gzip.compress(snapshot.data, mtime=0) if is_packed else snapshot.data)
+    for note in snapshot.notes:
+        write_error(note)
+    write_error(_summary(snapshot, order.output))
+
+
+def _sources(order: SnapshotArgs) -> list[InputSource]:
+    files = read(order.paths, sys.stdin.buffer)
+    if order.cluster is None:
+        return files
+    # Only what talks to a cluster loads what it takes to do so.
+    from springtide.cli import cluster_input  # noqa: PLC0415
+
+    with open_reporter(order.verbosity) as onlooker:
+        harvest = cluster_input.read(order.cluster, RESOURCES, onlooker=onlooker)
+    for note in cluster_input.notes(harvest):
+        write_error(f"Warning: {note}")
+    return [*files, *harvest.sources]
+
+
+def _key() -> bytes:
+    given = os.environ.get(KEY_VARIABLE, "")
+    return given.encode() or random_bytes(KEY_BYTES)
+
+
+def _summary(snapshot: SnapshotResult, output: str) -> str:
+    where = "" if output == STDIN else f" to {output}"
+    saved = f"Saved {_pluralize(snapshot.objects, 'object')}{where}."
+    if not snapshot.left_out:
+        return saved
+    return f"{saved} Left out, because it decides nothing: {_kinds(snapshot.left_out)}."
+
+
+def _pluralize(count: int, what: str) -> str:
+    return f"{count} {what}" if count == 1 else f"{count} {what}s"
+
+
+def _kinds(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{count} {kind}" for kind, count in counts.items())

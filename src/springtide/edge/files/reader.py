@@ -1,0 +1,187 @@
+"""Reading documents into memory, named as the person named them.
+
+A folder stands for all documents below it, in the order of their paths; hidden files and folders
+are skipped. So are files of other types, which are reported if they look like manifests.
+Gzip data is decompressed, also from standard input.
+Paths are texts: loading `pathlib` costs a short command 10 ms.
+"""
+
+import io
+import os
+import re
+import stat
+import zlib
+from collections.abc import Iterator, Sequence
+from typing import BinaryIO, Final
+
+from springtide.edge.files.errors import (
+    FileEmptyError,
+    FileError,
+    FileMissingError,
+    FilePermissionError,
+    FileTooLargeError,
+    FileUnreadableError,
+)
+from springtide.wire.source import InputSource, to_utf8
+
+SOURCE_BYTES_MAX: Final = 2 << 30
+"""The limit on one regular file, whose size is known before it is read."""
+STREAM_BYTES_MAX: Final = 1 << 30
+"""The limit on all piped and decompressed data together, whose size is not."""
+STDIN: Final = "-"
+STDIN_NAME: Final = "standard input"
+SUFFIXES: Final = (".json", ".yaml", ".yml", ".json.gz", ".yaml.gz", ".yml.gz")
+
+_GZIP_MARK: Final = b"\x1f\x8b"
+_CHUNK_BYTES: Final = 1 << 20
+_HEAD_BYTES: Final = 4096
+_NEVER_INPUT: Final = (".md", ".rst", ".sh", ".log", "logs.txt", ".bak", ".orig", ".disabled", "~")
+_MANIFEST: Final = rb'(?m)^(?:(?:- )?apiVersion: |[\[{]\s*(?:\{\s*)?"(?:apiVersion|kind)":)'
+_ARCHIVE: Final = rb"(?s)PK\x03\x04|\xfd7zXZ\x00|\x28\xb5\x2f\xfd|BZh\d1AY|.{256}\x00ustar"
+
+
+def read(paths: Sequence[str], stdin: BinaryIO) -> list[InputSource]:
+    """Return the content of every file named, or raise FileFault; `-` is standard input."""
+    reader = _FileReader(stdin, named=paths)
+    return [source for path in paths for source in reader.read(path)]
+
+
+class _FileReader:
+    """Reads the paths of one command within one budget of streamed bytes."""
+
+    def __init__(self, stdin: BinaryIO, *, named: Sequence[str]) -> None:
+        self._named = {os.path.realpath(path) for path in named}
+        self._stdin = stdin
+        self._bytes_left = STREAM_BYTES_MAX
+
+    def read(self, path: str) -> list[InputSource]:
+        """Return the sources that one path stands for."""
+        if path == STDIN:
+            source = InputSource(STDIN_NAME, self._content(STDIN, STDIN_NAME))
+            return [
+                _require_content(source, "the command before it printed nothing; run it alone.")
+            ]
+        if not os.path.isdir(path):
+            source = InputSource(path, self._content(path, path))
+            return [
+                _require_content(source, "the file is empty; look at the command that wrote it.")
+            ]
+        sources = list(self._walk(path, root=os.path.realpath(path)))
+        if all(_is_blank(each) and not each.unread_reason for each in sources):
+            known = ", ".join(SUFFIXES)
+            raise FileEmptyError(path, f"the folder holds no documents; put files there ({known}).")
+        return sources
+
+    def _walk(self, folder: str, *, root: str) -> Iterator[InputSource]:
+        try:
+            with os.scandir(folder) as found:
+                entries = sorted(found, key=lambda entry: entry.name)
+        except OSError as fault:
+            raise _file_error(folder, fault) from fault
+        for entry in entries:
+            if entry.name.startswith("."):
+                continue
+            # A link to a folder may lead back up.
+            if entry.is_dir(follow_symlinks=False):
+                yield from self._walk(entry.path, root=root)
+            elif entry.name.lower().endswith(SUFFIXES):
+                yield InputSource(
+                    entry.path, self._content(entry.path, entry.path), is_discovered=True
+                )
+            elif not self._is_named(entry.path) and (reason := _unread_reason(entry.path, root)):
+                yield InputSource(entry.path, b"", is_discovered=True, unread_reason=reason)
+
+    def _is_named(self, path: str) -> bool:
+        return os.path.realpath(path) in self._named
+
+    def _content(self, path: str, name: str) -> bytes:
+        try:
+            data = self._drain(self._stdin, name) if path == STDIN else self._file(path)
+            if data.startswith(_GZIP_MARK):
+                data = self._decompress(data, name)
+        except OSError as fault:
+            raise _file_error(name, fault) from fault
+        except MemoryError:
+            message = "it does not fit in memory. Raise the memory limit, or dump fewer kinds."
+            raise FileTooLargeError(name, message) from None
+        if re.match(_ARCHIVE, data):
+            message = "it is an archive or a workbook. Extract it, or save it as text."
+            raise FileUnreadableError(name, message)
+        return data
+
+    def _file(self, path: str) -> bytes:
+        with open(path, "rb") as file:
+            status = os.fstat(file.fileno())
+            if not stat.S_ISREG(status.st_mode):
+                return self._drain(file, path)
+            if status.st_size > SOURCE_BYTES_MAX:
+                limit = f"{SOURCE_BYTES_MAX >> 30} GiB"
+                raise FileTooLargeError(
+                    path, f"it holds more than {limit}; split it into several files."
+                )
+            return file.read()
+
+    def _decompress(self, data: bytes, name: str) -> bytes:
+        # Only packed input needs it, and every start would pay for loading it.
+        import gzip  # noqa: PLC0415
+
+        try:
+            with gzip.open(io.BytesIO(data)) as file:
+                return self._drain(file, name)
+        except (OSError, EOFError, zlib.error) as fault:
+            message = f"it is packed with gzip and cannot be unpacked: {fault}. Pack it again."
+            raise FileUnreadableError(name, message) from fault
+
+    def _drain(self, stream: BinaryIO | io.BufferedIOBase, name: str) -> bytes:
+        # In chunks, because read(n) reserves n bytes however few there are.
+        with io.BytesIO() as buffer:
+            while chunk := stream.read(_CHUNK_BYTES):
+                self._bytes_left -= len(chunk)
+                if self._bytes_left < 0:
+                    message = (
+                        f"piped and decompressed input exceeds {STREAM_BYTES_MAX >> 30} GiB. "
+                        "Save it as uncompressed files."
+                    )
+                    raise FileTooLargeError(name, message)
+                buffer.write(chunk)
+            return buffer.getvalue()
+
+
+def _unread_reason(path: str, root: str) -> str:
+    """Return why an entry without a known suffix may hold objects, or an empty string."""
+    remedy = "Name it on the command line, or move it out of the directory."
+    if os.path.isdir(path):
+        is_inside = os.path.commonpath([root, os.path.realpath(path)]) == root
+        return "" if is_inside else f"links to directories are not followed. {remedy}"
+    if path.lower().endswith(_NEVER_INPUT) or not os.path.isfile(path):
+        return ""
+    try:
+        with open(path, "rb") as file:
+            head = file.read(_HEAD_BYTES)
+        if head.startswith(_GZIP_MARK):
+            head = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS).decompress(head, _HEAD_BYTES)
+    except (OSError, zlib.error):
+        return f"its content cannot be inspected. {remedy}"
+    if re.search(_MANIFEST, to_utf8(head)):
+        return f"it looks like a manifest, but its name does not end in .json or .yaml. {remedy}"
+    return ""
+
+
+def _is_blank(source: InputSource) -> bool:
+    return not source.data or source.data.isspace()
+
+
+def _require_content(source: InputSource, remedy: str) -> InputSource:
+    if _is_blank(source):
+        raise FileEmptyError(source.name, remedy)
+    return source
+
+
+def _file_error(name: str, fault: OSError) -> FileError:
+    match fault:
+        case FileNotFoundError() | NotADirectoryError():
+            return FileMissingError(name, "there is no such file or folder; check the path.")
+        case PermissionError():
+            return FilePermissionError(name, "it may not be read; change its permissions.")
+        case _:
+            return FileUnreadableError(name, f"it cannot be read: {fault.strerror or fault}.")

@@ -1,0 +1,80 @@
+"""Log lines as JSON, one event each, for programs that collect what processes write."""
+
+import logging
+import sys
+import traceback
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Final, Protocol, TextIO
+
+import msgspec
+
+from springtide.base.clock import WallClock
+from springtide.base.escaping import escape_controls
+
+_ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
+
+
+class Log(Protocol):
+    """Takes one event of a process; who writes it down adds the time."""
+
+    def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
+        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets.
+
+        A fact named `level` overrides the level, as in `level="warning"`.
+        """
+        ...
+
+
+def log_exception(log: Log, where: str, error: BaseException, /, **facts: object) -> None:
+    """Log an unexpected exception with its traceback."""
+    log("bug", is_fault=True, where=where, **facts, message=repr(error), **_traceback(error))
+
+
+def _traceback(error: BaseException | None) -> dict[str, str]:
+    return {} if error is None else {"traceback": "".join(traceback.format_exception(error))}
+
+
+class JsonLogger:
+    """Writes to a stream; a stream that is gone ends nothing."""
+
+    def __init__(self, calendar: WallClock, stream: TextIO | None = None) -> None:
+        self._calendar = calendar
+        self._stream = stream
+
+    def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
+        """Write one event."""
+        stream = sys.stderr if self._stream is None else self._stream
+        if stream is None:
+            return
+        line = {
+            "time": self._now(),
+            "level": "error" if is_fault else "info",
+            "event": event,
+            **facts,
+        }
+        with suppress(OSError, ValueError):
+            stream.write(f"{escape_controls(_ENCODER.encode(line).decode())}\n")
+            stream.flush()
+
+    def _now(self) -> str:
+        now = datetime.fromtimestamp(self._calendar.unix_s(), UTC)
+        return now.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+class JsonLogHandler(logging.Handler):
+    """Writes what libraries log as lines of ours."""
+
+    def __init__(self, lines: JsonLogger) -> None:
+        super().__init__(logging.WARNING)
+        self._lines = lines
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """Write one record."""
+        self._lines(
+            "library",
+            is_fault=record.levelno >= logging.ERROR,
+            logger=record.name,
+            message=record.getMessage(),
+            **_traceback(record.exc_info[1] if record.exc_info else None),
+        )

@@ -1,0 +1,113 @@
+"""All objects of one kind, page by page, as the bytes that the server sent.
+
+A list that can no longer be continued is started again, and after RESTARTS_MAX times asked for in one
+piece, as kubectl does. A page is cut off from its neighbours only by what it says of itself: no object
+is decoded here.
+"""
+
+from collections.abc import AsyncGenerator
+from typing import Final
+
+import msgspec
+
+from springtide.edge.cluster.errors import GoneError, MalformedApiResponseError, NotServedError
+from springtide.edge.kube.retry import ApiBackoff, get_with_retry
+from springtide.edge.kube.transport import ApiGet, Query
+from springtide.wire.k8s.api_resources import ApiResource
+
+PAGE_OBJECTS: Final = 500
+RESTARTS_MAX: Final = 2
+
+
+class _Metadata(
+    msgspec.Struct,
+    frozen=True,
+    rename={"continuation": "continue", "resource_version": "resourceVersion"},
+):
+    continuation: str = ""
+    resource_version: str = ""
+
+
+class ListPage(msgspec.Struct, frozen=True):
+    """What every list has; the objects stay as they are."""
+
+    kind: str
+    items: msgspec.Raw = msgspec.Raw(b"[]")
+    metadata: _Metadata = _Metadata()
+
+    @property
+    def version(self) -> str:
+        """Return the version of the whole list."""
+        return self.metadata.resource_version
+
+
+_PAGE: Final = msgspec.json.Decoder(ListPage)
+
+
+async def list_pages(get: ApiGet, resource: ApiResource, *, patience: ApiBackoff) -> list[bytes]:
+    """Return the pages of a list in the first version that is served, or raise ClusterFault."""
+    for version in resource.versions[:-1]:
+        try:
+            return await _list_with_restarts(get, resource, version, patience)
+        except NotServedError:
+            continue
+    return await _list_with_restarts(get, resource, resource.versions[-1], patience)
+
+
+async def _list_with_restarts(
+    get: ApiGet, resource: ApiResource, version: str, patience: ApiBackoff
+) -> list[bytes]:
+    for _ in range(1 + RESTARTS_MAX):
+        try:
+            return await _list_once(get, resource, version, patience, page_objects=PAGE_OBJECTS)
+        except GoneError:
+            continue
+    return await _list_once(get, resource, version, patience, page_objects=0)
+
+
+async def _list_once(
+    get: ApiGet, resource: ApiResource, version: str, patience: ApiBackoff, *, page_objects: int
+) -> list[bytes]:
+    path = resource.path(version)
+    selectors = {"labelSelector": resource.selector, "fieldSelector": resource.field_selector}
+    fixed = [(key, value) for key, value in selectors.items() if value]
+    listing = iter_pages(get, path, fixed, patience=patience, page_objects=page_objects)
+    return [body async for _, body in listing]
+
+
+async def iter_pages(
+    get: ApiGet, path: str, query: Query, *, patience: ApiBackoff, page_objects: int = PAGE_OBJECTS
+) -> AsyncGenerator[tuple[ListPage, bytes], None]:
+    """Yield each page with its bytes, or raise ClusterFault; 0 objects asks for all in one piece."""
+    fixed = [*query, ("limit", str(page_objects))] if page_objects else [*query]
+    token, seen = "", {""}
+    while True:
+        asked = [*fixed, ("continue", token)] if token else fixed
+        body = await get_with_retry(get, path, asked, patience=patience)
+        page = _page(body, path)
+        yield page, body
+        token = page.metadata.continuation
+        if not token:
+            return
+        if token in seen:
+            raise MalformedApiResponseError(
+                f"The list of {path} leads back to a page that was read already."
+            )
+        seen.add(token)
+
+
+def _page(body: bytes, path: str) -> ListPage:
+    try:
+        page = _PAGE.decode(body)
+    except msgspec.DecodeError as fault:
+        raise _malformed(path, str(fault)) from fault
+    if not page.kind.endswith("List"):
+        raise _malformed(path, f"its kind is {page.kind}")
+    return page
+
+
+def _malformed(path: str, why: str) -> MalformedApiResponseError:
+    return MalformedApiResponseError(
+        f"What came for {path} is no list of objects ({why}). "
+        "Check that the kubeconfig names an API server."
+    )

@@ -1,0 +1,136 @@
+"""Looks at a page of a program behind a Service, by way of the API server's proxy.
+
+Whoever may do that needs no way to the network of the cluster. The program is found by a label of its
+Service; of several Services the first counts whose answer is one that the caller knows.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+from urllib.parse import quote
+
+import msgspec
+
+from springtide.edge.kube.connection import ConnectionOptions, KubeConnection, connect
+from springtide.edge.kube.status_errors import list_error, object_error
+from springtide.edge.kube.transport import ApiRequest, ApiResponse, Query
+
+SERVICES: Final = "/api/v1/services"
+SERVICES_MAX: Final = 8
+"""So many Services are asked at the most."""
+TOKEN_HEADER: Final = "x-springtide-authorization"  # noqa: S105 - a header name
+"""Replaces `Authorization`, which the API server's proxy removes."""
+TOKEN_LIFETIME_S: Final = 600
+"""The shortest lifetime that the API server grants."""
+_OK: Final = 200
+_CREATED: Final = 201
+_UNAUTHORIZED: Final = 401
+_HTTPS: Final = "https"
+_HTTPS_PORT: Final = 443
+
+
+class ServiceProxyRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What is looked at: a path with its query, of Services with these labels.
+
+    After a 401 the request is retried with a token of the ServiceAccount `account`, for the audience of the
+    same name. It comes from the Service's own namespace, so a look-alike Service elsewhere gains nothing.
+    """
+
+    selector: str
+    path: str
+    query: Query = ()
+    account: str = ""
+
+
+class _Metadata(msgspec.Struct, frozen=True):
+    name: str
+    namespace: str
+
+
+class _Port(msgspec.Struct, frozen=True, rename="camel"):
+    port: int
+    name: str = ""
+    app_protocol: str | None = None
+
+    @property
+    def is_tls(self) -> bool:
+        """Return whether TLS is spoken there, as far as the Service tells."""
+        return self.port == _HTTPS_PORT or _HTTPS in (self.name, self.app_protocol)
+
+
+class _Spec(msgspec.Struct, frozen=True):
+    ports: Sequence[_Port] = ()
+
+
+class _Service(msgspec.Struct, frozen=True):
+    metadata: _Metadata
+    spec: _Spec = _Spec()
+
+
+class _Services(msgspec.Struct, frozen=True):
+    items: Sequence[_Service] = ()
+
+
+class _TokenStatus(msgspec.Struct, frozen=True):
+    token: str
+
+
+class _TokenRequest(msgspec.Struct, frozen=True):
+    status: _TokenStatus
+
+
+_DECODER: Final = msgspec.json.Decoder(_Services)
+
+
+def get_via_proxy(
+    access: ConnectionOptions, page: ServiceProxyRequest, *, accepts: Callable[[ApiResponse], bool]
+) -> ApiResponse | None:
+    """Return the first answer that is accepted, None if there is none; or raise ClusterFault."""
+    return asyncio.run(_get_via_proxy(access, page, accepts))
+
+
+async def _get_via_proxy(
+    access: ConnectionOptions, page: ServiceProxyRequest, accepts: Callable[[ApiResponse], bool]
+) -> ApiResponse | None:
+    async with await connect(access) as connection:
+        for namespace, prefix in await _prefixes(connection, page.selector):
+            request = ApiRequest(method="GET", path=f"{prefix}{page.path}", query=page.query)
+            answer = await connection.send(request)
+            if answer.status == _UNAUTHORIZED and page.account:
+                token = await _request_token(connection, namespace, page.account)
+                headers = {TOKEN_HEADER: f"Bearer {token}"}
+                answer = await connection.send(msgspec.structs.replace(request, headers=headers))
+            if accepts(answer):
+                return answer
+    return None
+
+
+async def _request_token(connection: KubeConnection, namespace: str, account: str) -> str:
+    path = f"/api/v1/namespaces/{quote(namespace)}/serviceaccounts/{account}/token"
+    body = {"spec": {"audiences": [account], "expirationSeconds": TOKEN_LIFETIME_S}}
+    answer = await connection.send(ApiRequest(method="POST", path=path, body=body))
+    if answer.status != _CREATED:
+        raise object_error(answer, f"a token of ServiceAccount {namespace}/{account}")
+    return msgspec.json.decode(answer.body, type=_TokenRequest).status.token
+
+
+async def _prefixes(connection: KubeConnection, selector: str) -> list[tuple[str, str]]:
+    query = (("labelSelector", selector), ("limit", str(SERVICES_MAX)))
+    answer = await connection.get(SERVICES, query)
+    if answer.status != _OK:
+        raise list_error(answer, SERVICES)
+    return [
+        (each.metadata.namespace, prefix)
+        for each in _DECODER.decode(answer.body).items
+        for prefix in _proxy_paths(each)
+    ]
+
+
+def _proxy_paths(service: _Service) -> Iterator[str]:
+    """Yield where the API server lets the Service be spoken to: where TLS is spoken, or else anywhere."""
+    ports = service.spec.ports
+    secure = [each for each in ports if each.is_tls]
+    for each in secure or ports:
+        scheme = _HTTPS if each.is_tls else "http"
+        name = f"{scheme}:{quote(service.metadata.name)}:{each.port}"
+        yield f"/api/v1/namespaces/{quote(service.metadata.namespace)}/services/{name}/proxy"

@@ -1,0 +1,120 @@
+"""One watch: what a server tells line by line, each line one object that is still text.
+
+A connection is taken for dead when nothing comes for longer than the watch was meant to last.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, Iterator
+from typing import Final
+
+import msgspec
+
+from springtide.edge.cluster.errors import (
+    ClusterError,
+    ConnectionLostError,
+    MalformedApiResponseError,
+    WatchStalledError,
+)
+from springtide.edge.kube.status_errors import ApiStatus, list_error, watch_error
+from springtide.edge.kube.transport import ApiResponse, ApiStream, ApiTransport, Query
+
+LINE_BYTES_MAX: Final = 32 << 20
+ERROR_BYTES_MAX: Final = 1 << 20
+_OK: Final = 200
+_ERROR: Final = "ERROR"
+
+
+class WatchEvent(msgspec.Struct, frozen=True):
+    """One line: what happened, and to what."""
+
+    type: str
+    object: msgspec.Raw
+
+
+_EVENT: Final = msgspec.json.Decoder(WatchEvent)
+_STATUS: Final = msgspec.json.Decoder(ApiStatus)
+
+
+async def watch_events(
+    transport: ApiTransport, path: str, query: Query, *, silence_s_max: float
+) -> AsyncGenerator[list[WatchEvent], None]:
+    """Yield what is told, as it comes in; first an empty list, when the server has begun.
+
+    Ends when the server ends it, and raises ClusterFault: Gone if it must be listed again.
+    """
+    async with transport.stream(path, query) as stream:
+        if stream.status != _OK:
+            raise await _read_error(stream, path, silence_s_max)
+        yield []
+        lines = LineSplitter(path)
+        while chunk := await _chunk(stream, path, silence_s_max):
+            told = [_decode_event(line, path) for line in lines.feed(chunk)]
+            if told:
+                yield told
+        if lines.is_inside:
+            raise ConnectionLostError(
+                f"The watch of {path} was cut inside an object. Nothing is lost by it."
+            )
+
+
+class LineSplitter:
+    """Cuts bytes into lines."""
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+        self._parts: list[bytes] = []
+        self._size = 0
+
+    @property
+    def is_inside(self) -> bool:
+        """Return whether a line has begun that has not ended."""
+        return bool(self._parts)
+
+    def feed(self, chunk: bytes) -> Iterator[bytes]:
+        """Yield the lines that these bytes end, empty ones not."""
+        *ended, rest = chunk.split(b"\n")
+        for line in ended:
+            whole = b"".join((*self._parts, line)) if self._parts else line
+            self._parts, self._size = [], 0
+            if whole:
+                yield whole
+        if rest:
+            self._parts.append(rest)
+            self._size += len(rest)
+            if self._size > LINE_BYTES_MAX:
+                raise MalformedApiResponseError(
+                    f"The watch of {self._path} sent more than {LINE_BYTES_MAX >> 20} MiB for one "
+                    "object. Check that the kubeconfig names an API server."
+                )
+
+
+async def _chunk(stream: ApiStream, path: str, silence_s_max: float) -> bytes:
+    try:
+        async with asyncio.timeout(silence_s_max):
+            return await stream.chunk()
+    except TimeoutError as fault:
+        raise WatchStalledError(
+            f"The watch of {path} was silent for {silence_s_max:g} s, so it is taken for dead. "
+            "Check the network on the way to the API server."
+        ) from fault
+
+
+async def _read_error(stream: ApiStream, path: str, silence_s_max: float) -> ClusterError:
+    body = b""
+    while len(body) < ERROR_BYTES_MAX and (part := await _chunk(stream, path, silence_s_max)):
+        body += part
+    answer = ApiResponse(status=stream.status, body=body, retry_after=stream.retry_after)
+    return list_error(answer, path)
+
+
+def _decode_event(line: bytes, path: str) -> WatchEvent:
+    try:
+        told = _EVENT.decode(line)
+        if told.type == _ERROR:
+            raise watch_error(_STATUS.decode(told.object), path)
+    except msgspec.DecodeError as fault:
+        raise MalformedApiResponseError(
+            f"What came from the watch of {path} is no event ({fault}). "
+            "Check that the kubeconfig names an API server."
+        ) from fault
+    return told

@@ -1,0 +1,46 @@
+"""The rule for a stopped device plugin, shared by the live extender and the offline commands."""
+
+from datetime import UTC, datetime
+from typing import Final
+
+from springtide.engine.devices.family import DeviceRegistration
+from springtide.model.node import Node
+from springtide.model.resources import lookup
+
+REQUESTING: Final = "Requesting"
+TIME_FORMAT: Final = "%Y-%m-%d %H:%M:%S"
+TIMEOUT_S: Final = 60.0
+
+
+def kubelet_count(kind: DeviceRegistration, node: Node) -> int:
+    """Return the allocatable amount of the resource that counts these devices."""
+    quantity = lookup(node.allocatable, kind.count)
+    return 0 if quantity is None else quantity.value()
+
+
+def down_since(kind: DeviceRegistration, node: Node, *, offset_s: int = 0) -> float | None:
+    """Return the time of the unanswered handshake if the kubelet counts no devices either.
+
+    None means that the plugin counts as alive, as it also does when the time cannot be parsed.
+    `offset_s` is the UTC offset of the time zone in which handshakes are written.
+    """
+    handshake = node.annotations.get(kind.handshake, "")
+    if REQUESTING not in handshake or kubelet_count(kind, node) > 0:
+        return None
+    try:
+        moment = datetime.strptime(handshake.partition("_")[2], TIME_FORMAT).replace(tzinfo=UTC)
+    except ValueError:
+        return None
+    return moment.timestamp() - offset_s
+
+
+def is_down(kind: DeviceRegistration, node: Node, *, now_s: float) -> bool:
+    """Return whether the plugin has stopped, from one observation made no earlier than `now_s`.
+
+    The kubelet lists 0 only for devices that it once counted. Like the live extender, this does not
+    wait for the timeout when devices have vanished.
+    """
+    since_s = down_since(kind, node)
+    if since_s is None:
+        return False
+    return lookup(node.allocatable, kind.count) is not None or now_s >= since_s + TIMEOUT_S

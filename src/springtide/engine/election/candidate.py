@@ -1,0 +1,225 @@
+"""Standing for election: take the lease when it is free, renew it, and give it back in the end.
+
+At most one request is on its way. We lead from the moment at which the latest renewal was asked for
+that came through, for at most `renewal_s_max`: others begin to wait no sooner than that, and they wait
+longer. A clock that stands still while we do breaks this, so whoever acts asks `is_leading` first.
+"""
+
+from typing import assert_never
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.engine.election.messages import (
+    ElectionCommand,
+    ElectionConfig,
+    ElectionEvent,
+    ElectionFinished,
+    ElectionStopped,
+    ElectionTick,
+    LeaseRead,
+    LeaseRequestFailed,
+    LeaseSeen,
+    LeaseWritten,
+    ReadLease,
+    ScheduleTick,
+    StartedLeading,
+    StoppedLeading,
+    WriteLease,
+)
+from springtide.model.lease import Lease
+
+RELEASED_S = 1
+"""A lease that nobody holds is given no long life."""
+
+Commands = tuple[ElectionCommand, ...]
+
+
+class CandidateState(msgspec.Struct, frozen=True, kw_only=True):
+    """What a candidate knows: the lease as last seen, and since when nobody changed it.
+
+    `renewed_s` is when the renewal was asked for by which we lead, `asked_s` when that was asked for that
+    is on its way. Nothing is done before `next_s`, and then it is read if it `is_doubtful` what the
+    server has.
+    """
+
+    seen: Lease | None = None
+    seen_s: float = 0.0
+    renewed_s: float | None = None
+    asked_s: float | None = None
+    next_s: float = 0.0
+    is_doubtful: bool = True
+    is_stopping: bool = False
+    is_finished: bool = False
+
+    def is_leading(self, election: ElectionConfig, now_s: float) -> bool:
+        """Return whether what only a leader does may be done now."""
+        return self.renewed_s is not None and now_s < self.renewed_s + election.renewal_s_max
+
+
+def step(
+    election: ElectionConfig, state: CandidateState, event: ElectionEvent
+) -> tuple[CandidateState, Commands]:
+    """Fold one event into the state; say what to do about it."""
+    if state.is_finished:
+        return state, ()
+    state, lost = _check_deadline(election, state, event.now_s)
+    state, commands = _handle(election, state, event)
+    return state, (*lost, *commands)
+
+
+def _handle(
+    election: ElectionConfig, state: CandidateState, event: ElectionEvent
+) -> tuple[CandidateState, Commands]:
+    match event:
+        case ElectionTick(now_s):
+            return _on_tick(election, state, now_s)
+        case LeaseRead(lease, now_s):
+            state = _observe(replace(state, asked_s=None, is_doubtful=False), lease, now_s)
+            return _acquire_or_renew(election, state, now_s)
+        case LeaseWritten(lease, now_s):
+            return _on_written(election, state, lease, now_s)
+        case LeaseRequestFailed(now_s):
+            state = replace(state, asked_s=None, is_doubtful=True)
+            return _finish(state) if state.is_stopping else _retry_later(election, state, now_s)
+        case LeaseSeen(lease, now_s):
+            return _on_watch_event(election, state, lease, now_s)
+        case ElectionStopped(now_s):
+            state, lost = _step_down(replace(state, is_stopping=True), "the process ends")
+            state, commands = (
+                (state, ()) if state.asked_s is not None else _release(election, state, now_s)
+            )
+            return state, (*lost, *commands)
+        case _:
+            assert_never(event)
+
+
+def _on_tick(
+    election: ElectionConfig, state: CandidateState, now_s: float
+) -> tuple[CandidateState, Commands]:
+    if state.asked_s is not None or state.is_stopping:
+        return state, _wake(election, state)
+    if now_s < state.next_s:
+        return state, _wake(election, state)
+    if state.is_doubtful or state.renewed_s is None:
+        return replace(state, asked_s=now_s), (ReadLease(election.answer_s_max),)
+    return _acquire_or_renew(election, state, now_s)
+
+
+def _acquire_or_renew(
+    election: ElectionConfig, state: CandidateState, now_s: float
+) -> tuple[CandidateState, Commands]:
+    """Write the lease if it is ours or free, now that it is known."""
+    lease = state.seen
+    if state.is_stopping:
+        return _release(election, state, now_s)
+    if lease is not None and lease.holder == election.identity:
+        return _write_lease(election, state, lease, now_s)
+    state, lost = _step_down(
+        state, f"{lease.holder or 'nobody'} holds the lease" if lease else "it is gone"
+    )
+    if lease is None or _is_free(election, state, lease, now_s):
+        state, commands = _write_lease(election, state, lease, now_s)
+    else:
+        state, commands = _retry_later(election, state, now_s)
+    return state, (*lost, *commands)
+
+
+def _write_lease(
+    election: ElectionConfig, state: CandidateState, lease: Lease | None, now_s: float
+) -> tuple[CandidateState, Commands]:
+    before = lease or Lease(namespace=election.namespace, name=election.name, transitions=-1)
+    takes = before.holder != election.identity
+    ours = replace(
+        before,
+        holder=election.identity,
+        duration_s=election.duration_s,
+        transitions=before.transitions + takes,
+    )
+    write = WriteLease(lease=ours, takes=takes, within_s=election.answer_s_max)
+    state = replace(state, asked_s=now_s)
+    return state, (write, *_wake(election, state))
+
+
+def _on_written(
+    election: ElectionConfig, state: CandidateState, lease: Lease, now_s: float
+) -> tuple[CandidateState, Commands]:
+    asked_s = state.asked_s
+    assert asked_s is not None, "only what was asked for is written"
+    state = _observe(replace(state, asked_s=None, is_doubtful=False), lease, now_s)
+    if state.is_stopping:
+        return _release(election, state, now_s)
+    assert lease.holder == election.identity
+    was_leading = state.renewed_s is not None
+    renewed = replace(state, renewed_s=asked_s)
+    if not renewed.is_leading(election, now_s):
+        return _retry_later(election, state, now_s)
+    state, commands = _retry_later(election, renewed, now_s)
+    return state, commands if was_leading else (StartedLeading(lease.transitions), *commands)
+
+
+def _on_watch_event(
+    election: ElectionConfig, state: CandidateState, lease: Lease | None, now_s: float
+) -> tuple[CandidateState, Commands]:
+    """Take notice of what a watch shows; a seat that becomes free is taken at once."""
+    if state.asked_s is not None or state.is_stopping or state.renewed_s is not None:
+        return state, ()
+    state = _observe(state, lease, now_s)
+    is_free = lease is None or not lease.holder
+    return _on_tick(election, replace(state, next_s=now_s) if is_free else state, now_s)
+
+
+def _release(
+    election: ElectionConfig, state: CandidateState, now_s: float
+) -> tuple[CandidateState, Commands]:
+    """Give the lease back if it is ours."""
+    lease = state.seen
+    if lease is None or lease.holder != election.identity:
+        return _finish(state)
+    freed = replace(lease, holder="", duration_s=RELEASED_S)
+    write = WriteLease(lease=freed, takes=False, within_s=election.answer_s_max)
+    return replace(state, asked_s=now_s), (write,)
+
+
+def _finish(state: CandidateState) -> tuple[CandidateState, Commands]:
+    return replace(state, is_finished=True), (ElectionFinished(),)
+
+
+def _check_deadline(
+    election: ElectionConfig, state: CandidateState, now_s: float
+) -> tuple[CandidateState, Commands]:
+    if state.renewed_s is None or state.is_leading(election, now_s):
+        return state, ()
+    return _step_down(state, f"there was no renewal within {election.renewal_s_max:g} s")
+
+
+def _step_down(state: CandidateState, why: str) -> tuple[CandidateState, Commands]:
+    if state.renewed_s is None:
+        return state, ()
+    return replace(state, renewed_s=None, is_doubtful=True), (
+        StoppedLeading(f"No longer the leader: {why}."),
+    )
+
+
+def _observe(state: CandidateState, lease: Lease | None, now_s: float) -> CandidateState:
+    return state if lease == state.seen else replace(state, seen=lease, seen_s=now_s)
+
+
+def _is_free(election: ElectionConfig, state: CandidateState, lease: Lease, now_s: float) -> bool:
+    lives_s = lease.duration_s or election.duration_s
+    return not lease.holder or now_s >= state.seen_s + lives_s
+
+
+def _retry_later(
+    election: ElectionConfig, state: CandidateState, now_s: float
+) -> tuple[CandidateState, Commands]:
+    state = replace(state, next_s=now_s + election.retry_s)
+    return state, _wake(election, state)
+
+
+def _wake(election: ElectionConfig, state: CandidateState) -> Commands:
+    """Wake up for the next try, or to stop leading in time."""
+    times_s = [] if state.asked_s is not None or state.is_stopping else [state.next_s]
+    if state.renewed_s is not None:
+        times_s.append(state.renewed_s + election.renewal_s_max)
+    return (ScheduleTick(min(times_s)),) if times_s else ()

@@ -1,0 +1,68 @@
+"""The numbers and names behind the refusals of the scheduler's own rules, as sentences."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.base.resource_names import PODS
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.scaleup.causes import constraint_cause
+from springtide.engine.scaleup.shortage import format_amount
+from springtide.engine.scheduler.framework.node_resources_fit import TOO_MANY_PODS
+from springtide.model.ledger import Ledger
+from springtide.model.rejection import Rejection
+
+_SHORT: Final = "Insufficient "
+
+
+class _RejectedRows(msgspec.Struct, frozen=True):
+    """Rows that refuse a class in the same words."""
+
+    pod_class: PodClass
+    refusal: Rejection
+    ledger: Ledger
+    rows: Sequence[int]
+
+
+def describe_plugin_rejection(
+    pod_class: PodClass, refusal: Rejection, ledger: Ledger, rows: Sequence[int]
+) -> str:
+    """Return what these rows lack by the scheduler's rules, empty where the reason says it all."""
+    tell = _FORMATTERS.get(refusal.rule)
+    if tell is None:
+        return constraint_cause(pod_class.framework.spec, refusal, ledger, rows)
+    return tell(_RejectedRows(pod_class, refusal, ledger, rows))
+
+
+def _resources(case: _RejectedRows) -> str:
+    return "; ".join(_resource(reason, case) for reason in case.refusal.reasons)
+
+
+def _resource(reason: str, case: _RejectedRows) -> str:
+    resources, rows = case.ledger.resources, list(case.rows)
+    name = PODS if reason == TOO_MANY_PODS else reason.removeprefix(_SHORT)
+    index = resources.known(name)
+    if index is None:
+        return f"no node has {name}"
+    free = int((resources.allocatable[index, rows] - resources.used[index, rows]).max())
+    most = int(resources.allocatable[index, rows].max())
+    if name == PODS:
+        return f"no room for another pod: {most} may run on a node, and as many do"
+    asked = dict(case.pod_class.amounts).get(name, 0)
+    if not most:
+        return f"the node has no {name}, {format_amount(name, asked)} asked"
+    return (
+        f"{name}: largest free is {format_amount(name, max(free, 0))} of {format_amount(name, most)}, "
+        f"{format_amount(name, asked)} asked"
+    )
+
+
+def _cordoned(_case: _RejectedRows) -> str:
+    return "the node is cordoned; kubectl uncordon undoes that"
+
+
+_FORMATTERS: Final[Mapping[str, Callable[[_RejectedRows], str]]] = {
+    "NodeResourcesFit": _resources,
+    "NodeUnschedulable": _cordoned,
+}

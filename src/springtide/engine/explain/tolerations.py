@@ -1,0 +1,101 @@
+"""Tolerations that would let the pod onto nodes that keep it away, and nodes that may come back.
+
+The taints that Kubernetes puts on nodes in trouble are nothing to tolerate: there it is the node
+that has to change.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.taints import Taint, Toleration
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange
+from springtide.engine.explain.trial import PodTrial
+from springtide.engine.scaleup.causes import format_taint, untolerated
+from springtide.engine.scheduler.framework.node_unschedulable import UNSCHEDULABLE
+from springtide.model.node import Node
+from springtide.model.pod import Pod
+
+CONDITION_TAINT_PREFIX: Final = "node.kubernetes.io/"
+_ALL: Final = Toleration(operator="Exists")
+
+Missing = frozenset[Taint]
+
+
+class _TaintGroup(msgspec.Struct, frozen=True):
+    """Taints to tolerate, and the rows that may take the pod then."""
+
+    missing: Missing
+    rows: list[int]
+
+
+def suggest_tolerations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
+    """Yield the fewest tolerations that help, and the node that is nearest to being well again."""
+    ways = _taint_groups(pod, trial)
+    for is_trouble in (False, True):
+        found = (
+            _change(pod, way, trial)
+            for way in ways
+            if _has_condition_taint(way.missing) is is_trouble
+        )
+        change = next((each for each in found if each is not None), None)
+        if change is not None:
+            yield change
+
+
+def _taint_groups(pod: Pod, trial: PodTrial) -> list[_TaintGroup]:
+    """Return the sets of taints that keep the pod from a node that is well otherwise, small first."""
+    by_taints: dict[Missing, list[int]] = {}
+    for row in trial.candidates(_with_tolerations(pod, (_ALL,))).tolist():
+        missing = _missing(pod, trial.tables.ledger.nodes[row])
+        by_taints.setdefault(missing, []).append(row)
+    ways = [_TaintGroup(missing, rows) for missing, rows in by_taints.items() if missing]
+    return sorted(ways, key=lambda way: len(way.missing))
+
+
+def _missing(pod: Pod, node: Node) -> Missing:
+    cordon = replace(node, taints=(UNSCHEDULABLE,)) if node.is_unschedulable else None
+    tolerations = pod.spec.tolerations
+    missing = untolerated(node, tolerations)
+    return frozenset((*missing, *(untolerated(cordon, tolerations) if cordon else ())))
+
+
+def _has_condition_taint(missing: Missing) -> bool:
+    return any(taint.key.startswith(CONDITION_TAINT_PREFIX) for taint in missing)
+
+
+def _with_tolerations(pod: Pod, more: tuple[Toleration, ...]) -> Pod:
+    spec = replace(pod.spec, tolerations=(*pod.spec.tolerations, *more))
+    return replace(pod, spec=spec)
+
+
+def _change(pod: Pod, way: _TaintGroup, trial: PodTrial) -> SuggestedChange | None:
+    taints = sorted(way.missing, key=lambda taint: (taint.key, taint.value, taint.effect))
+    changed = _with_tolerations(pod, tuple(map(_toleration, taints)))
+    row = next((row for row in way.rows if trial.takes(changed, row)), None)
+    if row is None:
+        return None
+    names = " and ".join(map(format_taint, taints))
+    is_trouble = _has_condition_taint(way.missing)
+    node = trial.name(row)
+    return SuggestedChange(
+        kind=ChangeKind.RESTORE_NODE if is_trouble else ChangeKind.ADD_TOLERATION,
+        text=_restore_message(node, taints) if is_trouble else f"tolerate the taint {names}",
+        subject=node if is_trouble else names,
+        node=node,
+        pod=changed,
+        size=float(len(taints)),
+    )
+
+
+def _restore_message(node: str, taints: list[Taint]) -> str:
+    if all(taint.key == UNSCHEDULABLE.key for taint in taints):
+        return f"uncordon node {node}"
+    names = " and ".join(map(format_taint, taints))
+    return f"bring node {node} back, which is tainted {names}"
+
+
+def _toleration(taint: Taint) -> Toleration:
+    return Toleration(key=taint.key, operator="Equal", value=taint.value, effect=taint.effect)

@@ -1,0 +1,21 @@
+"""Amounts and lists as people write them."""
+
+from typing import Final
+
+from springtide.base.formatting import join_truncated
+
+__all__ = ["format_counted", "format_memory", "join_truncated"]
+
+_MIB_A_GIB: Final = 1024
+
+
+def format_memory(mib: int) -> str:
+    """Return device memory in GiB where that is a whole number, otherwise in MiB."""
+    if mib and not mib % _MIB_A_GIB:
+        return f"{mib // _MIB_A_GIB} GiB"
+    return f"{mib} MiB"
+
+
+def format_counted(number: int, noun: str) -> str:
+    """Return a number with its noun."""
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -1,0 +1,58 @@
+"""Why a pod with devices must not be bound after all: nobody holds them for it, or no longer rightly."""
+
+from collections.abc import Callable
+
+from springtide.engine.extender.allocations import AllocationStore
+from springtide.engine.extender.reservations import PodTracker
+from springtide.model.pod import Pod
+
+
+class BindChecks:
+    """Looks at reservations before their pods are bound; `leads` says whether this process decides."""
+
+    def __init__(
+        self, tracking: PodTracker, holders: AllocationStore, *, leads: Callable[[], bool]
+    ) -> None:
+        self._tracking = tracking
+        self._holders = holders
+        self._leads = leads
+
+    def foreign(self, pod: Pod, scheduler_name: str) -> str:
+        """Return an error if the pod belongs to a scheduler that does not use this extender.
+
+        The name alone cannot decide: all profiles of a kube-scheduler share its extenders.
+        """
+        is_filtered = pod.uid in self._tracking.filtered
+        if is_filtered or scheduler_name in {"", pod.spec.scheduler_name}:
+            return ""
+        return (
+            f"pod {pod.key} belongs to scheduler {pod.spec.scheduler_name} "
+            "and has not passed this extender's filter"
+        )
+
+    def unreserved(self, pod: Pod, node: str) -> str:
+        """Return why a bind to a node must not begin, empty if it may."""
+        reserved = self._tracking.reservations.get(pod.uid)
+        if reserved is None:
+            return f"pod {pod.key} has no devices reserved on node {node}: it is scheduled again"
+        if reserved.node != node:
+            return (
+                f"pod {pod.key} has its devices reserved on node {reserved.node}, not on {node}: "
+                "it is scheduled again"
+            )
+        return ""
+
+    def outdated(self, uid: str) -> str:
+        """Return why a reservation that only this process knows of does not count any more."""
+        reserved = self._tracking.reservations.get(uid)
+        if reserved is None or not reserved.is_unwritten:
+            return ""
+        if not self._leads():
+            return "this replica does not lead any more: the pod is scheduled again"
+        exceeded = self._holders.exceeded(uid)
+        if exceeded:
+            return (
+                f"device {exceeded} of node {reserved.node} has been given to another pod meanwhile: "
+                "the pod is scheduled again"
+            )
+        return ""

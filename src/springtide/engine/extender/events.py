@@ -1,0 +1,92 @@
+"""The events that people read on a pod, in the words that others match."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from springtide.engine.devices.reasons import parse_reasons
+from springtide.model.event import RecordEvent
+from springtide.model.pod import Pod
+
+FILTERING_FAILED: Final = "FilteringFailed"
+FILTERING_SUCCEED: Final = "FilteringSucceed"
+BINDING_FAILED: Final = "BindingFailed"
+BINDING_SUCCEED: Final = "BindingSucceed"
+
+NAMES_MAX: Final = 16
+"""Nodes that an event names; it must not be longer than a kilobyte."""
+
+
+def no_node_fits(pod: Pod, refusals: Mapping[str, str], *, asked: int) -> tuple[RecordEvent, ...]:
+    """Return what is said of a pod that no node takes: one event a reason, and the sum."""
+    by_reason: dict[str, list[str]] = {}
+    reasons = {text: tuple(parse_reasons(text)) for text in set(refusals.values())}
+    for name, text in refusals.items():
+        for reason in reasons[text]:
+            by_reason.setdefault(reason, []).append(name)
+    told = [
+        f"{len(names)} nodes {reason}({_listed(sorted(names))})"
+        for reason, names in sorted(by_reason.items())
+    ]
+    told.append(f"no available node, {asked} nodes do not meet")
+    return tuple(filtering_failed(pod, text) for text in told)
+
+
+def filtering_failed(pod: Pod, message: str) -> RecordEvent:
+    """Return what is said of a pod for which no node could be found."""
+    return _event(pod, FILTERING_FAILED, message, is_warning=True)
+
+
+def filtering_succeeded(
+    pod: Pod, node: str, scores: Sequence[tuple[str, float]], *, asked: int, fits: int
+) -> RecordEvent:
+    """Return what is said of a pod that gets a node; the scores are those of all that fit, ascending, or of the best."""
+    best = ",".join(f"{name}:{score:.2f}" for name, score in scores)
+    listed = best if len(scores) == fits else f"...,{best}"
+    text = f"find fit node({node}), {asked - fits} nodes not fit, {fits} nodes fit({listed})"
+    return _event(pod, FILTERING_SUCCEED, text)
+
+
+def binding_succeeded(pod: Pod, node: str) -> RecordEvent:
+    """Return what is said of a pod that is bound."""
+    return _event(pod, BINDING_SUCCEED, f"Successfully binding node [{node}] to {pod.key}")
+
+
+def binding_failed(pod: Pod, message: str) -> RecordEvent:
+    """Return what is said of a pod that could not be bound."""
+    return _event(pod, BINDING_FAILED, message, is_warning=True)
+
+
+def nominated(pod: Pod, node: str, victims: int) -> RecordEvent:
+    """Return the event for a pod that waits for devices to be released."""
+    return _event(
+        pod, "Preempting", f"Waiting for devices on node {node}; pods to evict: {victims}"
+    )
+
+
+def preempted(victim: Pod, preemptor: Pod) -> RecordEvent:
+    """Return the event for a victim. It gives only the UID of a pod that may be another tenant's."""
+    return _event(
+        victim, "Preempted", f"Preempted by pod {preemptor.uid} on node {victim.node_name}"
+    )
+
+
+def eviction_failed(pod: Pod, victim: Pod, error: str) -> RecordEvent:
+    """Return the event for a preemptor whose victim could not be evicted."""
+    message = f"Could not free devices on node {victim.node_name}: {error}"
+    return _event(pod, "PreemptionFailed", message, is_warning=True)
+
+
+def _event(pod: Pod, reason: str, message: str, *, is_warning: bool = False) -> RecordEvent:
+    return RecordEvent(
+        uid=pod.uid,
+        namespace=pod.namespace,
+        name=pod.name,
+        reason=reason,
+        message=message,
+        is_warning=is_warning,
+    )
+
+
+def _listed(names: Iterable[str]) -> str:
+    named = list(names)
+    return ",".join(named if len(named) <= NAMES_MAX else [*named[:NAMES_MAX], "..."])

@@ -1,0 +1,80 @@
+"""How many more pods of a class fit on every row, and why the next one does not."""
+
+from typing import Final
+
+import numpy as np
+
+from springtide.engine.headroom.exact import ExactHeadroom
+from springtide.engine.headroom.rejections import current_rejections
+from springtide.engine.headroom.result import ClassHeadroom
+from springtide.engine.headroom.vectorized import vectorized_headroom
+from springtide.engine.placement.best_fit import by_score
+from springtide.engine.placement.classes import PodClass, without_quota
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.model.overlay import Overlay
+
+PODS_MAX: Final = 1_000
+
+__all__ = ["ClassHeadroom", "compute_headroom"]
+
+
+def compute_headroom(
+    pod_class: PodClass, tables: ClassTables, overlay: Overlay, walks: ExactHeadroom
+) -> ClassHeadroom:
+    """Return the room for the class on the ledger of the tables, which the overlay lies over."""
+    if not is_node_local(pod_class, tables):
+        return sequential_headroom(pod_class, tables, overlay)
+    if not pod_class.quota:
+        return vectorized_headroom(pod_class, tables, walks)
+    found = vectorized_headroom(without_quota(pod_class), tables, walks)
+    # One more than there is room for: what refuses the next pod may be the quota.
+    is_bound = tables.quotas_bind([(pod_class, int(found.counts.sum()) + 1)])
+    return sequential_headroom(pod_class, tables, overlay) if is_bound else found
+
+
+def is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
+    """Return whether placing a pod of the class changes what its rules say of one row only.
+
+    What pods that run say about others stands; only rules of the class itself follow its own pods.
+    """
+    table = tables.table(pod_class)
+    assert table.prepared is not None
+    spec = pod_class.framework.spec
+    framework = tables.framework_of(pod_class)
+    reads_others = spec.neighbours.may_exclude or bool(framework.config.default_spread)
+    return (
+        table.prepared.lasts_by_row
+        and not (spec.volumes or spec.device_claims or tables.claims_devices(pod_class))
+        and not (pod_class.allows_plain_nodes and len(pod_class.asks) > 1)
+        and not (table.prepared.cluster_checks and reads_others)
+    )
+
+
+def sequential_headroom(
+    pod_class: PodClass, tables: ClassTables, overlay: Overlay
+) -> ClassHeadroom:
+    """Return the room for the class, at most `PODS_MAX` pods."""
+    counts = np.zeros(tables.ledger.count, np.int64)
+    last = -1
+    with overlay.trial():
+        for number in range(PODS_MAX):
+            placement = _next_placement(pod_class, tables, last)
+            if placement is None:
+                return ClassHeadroom(
+                    counts=counts, refusals=list(current_rejections(pod_class, tables))
+                )
+            overlay.hold(holding_of(f"headroom-{number}", pod_class, placement))
+            last = placement.row
+            counts[last] += 1
+        refusals = list(current_rejections(pod_class, tables))
+    return ClassHeadroom(counts=counts, refusals=refusals, is_cut=True)
+
+
+def _next_placement(pod_class: PodClass, tables: ClassTables, last: int) -> Placement | None:
+    rows = tables.candidates(pod_class)
+    if pod_class.asks:
+        scores = tables.table(pod_class).rank[rows]
+        return tables.first_fit(pod_class, by_score(rows, scores))
+    order = np.argsort((rows - last - 1) % tables.ledger.count, kind="stable")
+    return tables.first_fit(pod_class, rows[order].tolist())

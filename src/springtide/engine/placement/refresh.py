@@ -1,0 +1,254 @@
+"""How a class's table is brought up to date: the rows that have changed are judged anew, in vector calls.
+
+Framework rules come first; device families judge the rows that are left, and the rest is scored. What
+rules say that read other nodes may change anywhere, so it lies over the rest and is worked out anew.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+import numpy as np
+
+from springtide.engine.devices.family import PodDeviceRequest
+from springtide.engine.devices.fast_filter import FastFilter
+from springtide.engine.placement.context import PlacementContext
+from springtide.engine.placement.plain_nodes import has_all_families, is_plain
+from springtide.engine.placement.table import (
+    CLOSED,
+    DEVICES,
+    DEVICES_INEXACT,
+    EXACT,
+    FITS,
+    INVALID_REQUEST,
+    UNREGISTERED,
+    ClassTable,
+)
+from springtide.engine.scheduler.framework.filter_results import PASSES, FilterResults, mask_results
+from springtide.engine.scheduler.framework.framework import PreFilterState
+from springtide.model.columns import Bool, Float32, Int64, Rows
+from springtide.model.device_columns import DeviceColumns
+from springtide.model.device_load import node_load_scores
+from springtide.model.ledger import Ledger
+
+Evaluate = Callable[[PreFilterState, Ledger, Rows], FilterResults]
+
+_PLAIN_SCORE: Final = np.finfo(np.float32).max
+"""Plain nodes are preferred, which leaves HAMi's devices to the pods that can run nowhere else."""
+
+
+class TableRefresher:
+    """Judges the rows of any class's table."""
+
+    def __init__(self, grounds: PlacementContext) -> None:
+        self._grounds = grounds
+        self._ledger = grounds.ledger
+        self._families = grounds.families
+
+    def refresh(self, table: ClassTable) -> None:
+        """Bring a table up to date with the ledger."""
+        ledger = self._ledger
+        seen, table.position = table.position, ledger.changes.position
+        if seen == table.position and table.is_scored:
+            return
+        framework = self._grounds.framework_of(table.pod_class)
+        if len(table.code) < len(ledger.born):
+            table.grow(len(ledger.born))
+        ask, prepared = table.pod_class.framework, table.prepared
+        if prepared is None:
+            is_anew, prepared = True, framework.prepare(ask, ledger)
+        else:
+            before, prepared = prepared, framework.prepare_again(prepared, ask, ledger)
+            is_anew = not before.lasts_by_row or before.elsewhere != prepared.elsewhere
+        table.prepared = prepared
+        table.uncover()
+        is_anew = is_anew or seen < ledger.changes.start
+        is_whole = bool(table.pod_class.quota) and self.bind(table)
+        self._refresh_rows(table, -1 if is_anew else seen, whole=is_whole)
+        if not table.is_scored:
+            self._score_anew(table)
+        if prepared.cluster_checks:
+            self._cover(table, prepared)
+
+    def bind(self, table: ClassTable) -> bool:
+        """Let the table follow what quotas leave to its pods, and return whether that has changed."""
+        asks = self._grounds.asks_of(table.pod_class)
+        if asks == table.asks and len(table.screens) == len(asks):
+            return False
+        table.asks, table.screens = asks, tuple(map(self._screen, asks))
+        return True
+
+    def _screen(self, ask: PodDeviceRequest) -> FastFilter | None:
+        family = self._families.get(ask.family)
+        return None if family is None else family.screen(ask)
+
+    def _score_anew(self, table: ClassTable) -> None:
+        """Score all rows that fit, since the policy has changed its mind."""
+        assert table.policy is not None
+        table.scored_by = table.policy.version
+        rows = np.flatnonzero(table.code[: self._ledger.count] == FITS)
+        if len(rows):
+            table.rank[rows] = self._scores(table, rows)
+
+    def _refresh_rows(self, table: ClassTable, seen: int, *, whole: bool) -> None:
+        """Judge the rows anew that have changed, or the whole table."""
+        ledger, framework = self._ledger, self._grounds.framework_of(table.pod_class)
+        if seen < 0:
+            table.agreed[:] = False
+            self._evaluate_nodes(table, np.arange(ledger.count))
+            return
+        rows = np.arange(ledger.count) if whole else ledger.changes.since(seen).astype(np.intp)
+        if not len(rows):
+            return
+        if rows[-1] >= ledger.count:
+            rows = rows[rows < ledger.count]
+        if ledger.last_born >= seen:
+            is_known = ledger.born[rows] < seen
+            table.agreed[rows[~is_known]] = False
+            self._evaluate_nodes(table, rows[~is_known])
+            rows = rows[is_known]
+        if table.has_settled:
+            rows = rows[~table.settled.take(rows)]
+        self._evaluate(table, rows, evaluate=framework.evaluate_usage)
+
+    def _evaluate_nodes(self, table: ClassTable, rows: Rows) -> None:
+        """Judge rows that are new; what their nodes' own records decide stands from then on."""
+        framework = self._grounds.framework_of(table.pod_class)
+        self._evaluate(table, rows, evaluate=framework.evaluate_node)
+        table.settled[rows] = framework.is_settled(table.code.take(rows))
+        table.has_settled = bool(table.settled[: self._ledger.count].any())
+
+    def _cover(self, table: ClassTable, prepared: PreFilterState) -> None:
+        """Let rules over other nodes overrule what comes after them in official order."""
+        code = table.code[: self._ledger.count]
+        rows = np.flatnonzero((code == FITS) | (code > prepared.cluster_checks[0][0]))
+        if not len(rows):
+            return
+        framework = self._grounds.framework_of(table.pod_class)
+        verdicts = framework.evaluate_cluster(prepared, self._ledger, rows)
+        own = table.code[rows]
+        overruled = (verdicts.rule != PASSES) & ((own == FITS) | (own > verdicts.rule))
+        if overruled.any():
+            table.cover(rows[overruled], mask_results(verdicts, overruled))
+
+    def _evaluate(self, table: ClassTable, rows: Rows, *, evaluate: Evaluate) -> None:
+        if not len(rows):
+            return
+        assert table.prepared is not None
+        table.forget_exact(rows)
+        left = table.judge(rows, evaluate(table.prepared, self._ledger, rows))
+        if table.pod_class.refusal is not None:
+            table.code[left] = INVALID_REQUEST
+            return
+        allows_plain = table.pod_class.allows_plain_nodes
+        for index, ask in enumerate(table.asks):
+            if allows_plain:
+                self._fitting(table, index, ask, left[~is_plain(self._ledger, ask.family, left)])
+                left = left[table.code[left] == FITS]
+            elif len(left):
+                left = self._fitting(table, index, ask, left)
+        if len(left) and table.is_scored:
+            table.rank[left] = self._scores(table, left)
+
+    def _fitting(self, table: ClassTable, index: int, ask: PodDeviceRequest, rows: Rows) -> Rows:
+        """Judge by the devices of one family, and return the rows that have enough of them."""
+        if table.has_families:
+            table.family[rows] = index
+        columns = self._ledger.devices.get(ask.family)
+        if columns is None:
+            table.code[rows] = UNREGISTERED
+            return rows[:0]
+        if columns.closed:
+            is_closed = np.fromiter((row in columns.closed for row in rows), np.bool_, len(rows))
+            table.code[rows[is_closed]] = CLOSED
+            rows = rows[~is_closed]
+        kinds = columns.kind.take(rows)
+        is_registered = kinds >= 0
+        if np.count_nonzero(is_registered) < len(rows):
+            table.code[rows[~is_registered]] = UNREGISTERED
+            rows, kinds = rows[is_registered], kinds[is_registered]
+        if not len(rows):
+            return rows
+        screen = table.screens[index]
+        if screen is None:
+            fits = self._evaluate_fully(table, ask, rows)
+        else:
+            fits = screen.fits(columns, rows, kinds=kinds)
+            table.forget_told(rows)
+            if np.count_nonzero(fits) == len(rows):
+                return rows
+            table.code[rows[~fits]] = DEVICES
+        return rows[fits]
+
+    def _evaluate_fully(self, table: ClassTable, ask: PodDeviceRequest, rows: Rows) -> Bool:
+        columns = self._ledger.devices[ask.family]
+        verdicts = self._families[ask.family].evaluate(ask, columns, rows)
+        table.tell(rows, verdicts.codes)
+        refused = ~verdicts.fits
+        table.code[rows[refused & verdicts.is_exact]] = DEVICES
+        table.code[rows[refused & ~verdicts.is_exact]] = DEVICES_INEXACT
+        return verdicts.fits
+
+    def _scores(self, table: ClassTable, rows: Rows) -> Float32:
+        if not table.pod_class.allows_plain_nodes:
+            return self._device_scores(table, rows)
+        scores = np.full(len(rows), _PLAIN_SCORE, np.float32)
+        registered = has_all_families(table.pod_class, self._ledger, rows)
+        if registered.any():
+            scores[registered] = self._device_scores(table, rows[registered])
+        return scores
+
+    def _device_scores(self, table: ClassTable, rows: Rows) -> Float32:
+        """Return the scores of rows that fit: the policy's, or else the last family's."""
+        ledger, asks = self._ledger, table.asks
+        if table.policy is not None:
+            return table.policy.scores(table.pod_class, ledger, rows)
+        if not asks:
+            return np.zeros(len(rows), np.float32)
+        if self._grounds.is_strict:
+            return self._strict_scores(asks, rows)
+        columns = ledger.devices[asks[-1].family]
+        family = self._families[columns.family]
+        return family.scores(asks[-1], columns, rows, loads=columns.load.take(rows))
+
+    def _strict_scores(self, asks: Sequence[PodDeviceRequest], rows: Rows) -> Float32:
+        """Return what the last family says; each adds to the load what the ones before it have added."""
+        scores = combined_loads(self._ledger.devices.values(), rows)
+        for ask in asks:
+            columns = self._ledger.devices[ask.family]
+            loads = np.abs(scores)
+            scores = self._families[ask.family].scores(ask, columns, rows, loads=loads)
+        return scores
+
+    def tell(self, table: ClassTable) -> None:
+        """Store the codes of all devices that have been judged and not told yet."""
+        if not table.asks:
+            return
+        count = self._ledger.count
+        code = table.code[:count]
+        by_devices = (code == FITS) | (code == DEVICES) | (code == EXACT)
+        rows = np.flatnonzero(~table.told[:count] & by_devices)
+        for index, ask in enumerate(table.asks):
+            own = rows[(table.family[rows] == index) & self._ledger.is_registered(ask.family, rows)]
+            if len(own):
+                self._tell(table, ask, own)
+
+    def _tell(self, table: ClassTable, ask: PodDeviceRequest, rows: Rows) -> None:
+        columns = self._ledger.devices[ask.family]
+        verdicts = self._families[ask.family].evaluate(ask, columns, rows)
+        is_short = table.code[rows] == DEVICES
+        assert (verdicts.fits != is_short).all(), "a screen says otherwise than the verdict"
+        table.tell(rows, verdicts.codes)
+        table.code[rows[is_short & ~verdicts.is_exact]] = DEVICES_INEXACT
+
+
+def combined_loads(families: Iterable[DeviceColumns], rows: Rows) -> Float32:
+    """Return how loaded these rows are, all devices taken together; 0 where anything has none."""
+    used: Int64 = np.zeros((3, len(rows)), np.int64)
+    # Whole numbers, exact in double precision.
+    total = np.zeros((3, len(rows)))
+    for columns in families:
+        used += columns.used_sums.take(rows, axis=1)
+        cells = (columns.memory_total, columns.cores_total, columns.slots_total)
+        total += np.array([each.take(rows, axis=0).sum(axis=1) for each in cells])
+    total[:, (total == 0).any(axis=0)] = np.inf
+    return node_load_scores(used, total.astype(np.float32))

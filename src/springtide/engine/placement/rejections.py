@@ -1,0 +1,120 @@
+"""Why rows of a class's table refuse, as refusals with their reasons.
+
+What a table stores is turned into words here. Where a family's vector verdict is an upper bound, the exact
+placement is asked, and what it says is written back.
+"""
+
+from itertools import pairwise
+
+import numpy as np
+import numpy.typing as npt
+
+from springtide.engine.devices.family import PodDeviceRequest
+from springtide.engine.devices.rejections import unregistered
+from springtide.engine.placement.context import PlacementContext
+from springtide.engine.placement.exact import ExactFit
+from springtide.engine.placement.table import (
+    CLOSED,
+    DEVICES,
+    DEVICES_INEXACT,
+    EXACT,
+    FITS,
+    INVALID_REQUEST,
+    UNREGISTERED,
+    ClassTable,
+)
+from springtide.model.columns import Rows
+from springtide.model.device_columns import DeviceColumns
+from springtide.model.rejection import Rejection
+
+
+class RejectionBuilder:
+    """Words what tables say that are up to date and have all codes of devices."""
+
+    def __init__(self, grounds: PlacementContext, exact: ExactFit) -> None:
+        self._grounds = grounds
+        self._exact = exact
+
+    def of(self, table: ClassTable, row: int) -> Rejection:
+        """Return why this row refuses; the row must refuse."""
+        code = int(table.code[row])
+        assert code != FITS
+        ask = table.asks[int(table.family[row])] if table.asks else None
+        match code:
+            case _ if code == EXACT:
+                return table.exact[row]
+            case _ if code == INVALID_REQUEST:
+                assert table.pod_class.refusal is not None
+                return table.pod_class.refusal
+            case _ if ask is not None and code >= UNREGISTERED:
+                return self._by_devices(table, ask, row)
+            case _:
+                assert table.prepared is not None
+                return self._grounds.framework_of(table.pod_class).refusal(
+                    table.prepared, code, int(table.detail[row]), bool(table.unresolvable[row])
+                )
+
+    def grouped(self, table: ClassTable, *, below: int) -> dict[Rejection, list[Rows]]:
+        """Return the distinct refusals of the rows below one, each with groups of its rows."""
+        found: dict[Rejection, list[Rows]] = {}
+        for group in equal_rows(table, below):
+            found.setdefault(self.of(table, int(group[0])), []).append(group)
+        return found
+
+    def _by_devices(self, table: ClassTable, ask: PodDeviceRequest, row: int) -> Rejection:
+        code = int(table.code[row])
+        columns = self._grounds.ledger.devices.get(ask.family)
+        if code == UNREGISTERED or columns is None:
+            return unregistered(ask.family)
+        if code == CLOSED:
+            return _closed(columns, row)
+        if code == DEVICES:
+            width = columns.width
+            family = self._grounds.families[ask.family]
+            return family.refusal(ask, table.device_codes[row, :width])
+        answer = self._exact.on_row(ask, row)
+        assert isinstance(answer, Rejection), "a family's vector verdict refuses what it can place"
+        table.refuse(row, answer)
+        return answer
+
+
+def _closed(columns: DeviceColumns, row: int) -> Rejection:
+    whys = columns.closed[row]
+    return Rejection(rule=columns.family, reasons=tuple(sorted(set(whys.values()))))
+
+
+def equal_rows(table: ClassTable, below: int) -> list[Rows]:
+    """Part the rows that refuse into those with the same stored verdict, by their first rows."""
+    word = table.code[:below].astype(np.uint16)
+    word += table.lasting(below).astype(np.uint16) << np.uint16(8)
+    found: list[Rows] = []
+    for rows in _partition(np.arange(below), word) if below else ():
+        code = int(table.code[rows[0]])
+        if code in {EXACT, DEVICES_INEXACT, CLOSED}:
+            # Exact refusals and inexact ones differ from row to row.
+            found.extend(rows[:, None])
+        elif code >= UNREGISTERED:
+            found += _partition_by_devices(table, rows)
+        elif code != FITS:
+            found += _partition(rows, table.detail[rows])
+    return sorted(found, key=lambda rows: int(rows[0]))
+
+
+def _partition_by_devices(table: ClassTable, rows: Rows) -> list[Rows]:
+    groups = _partition(rows, table.family[rows])
+    if table.code[rows[0]] != DEVICES:
+        return groups
+    for position in range(table.device_codes.shape[1]):
+        codes = table.device_codes[:, position]
+        groups = [part for group in groups for part in _partition(group, codes[group])]
+    return groups
+
+
+def _partition(rows: Rows, values: npt.NDArray[np.generic]) -> list[Rows]:
+    """Part the rows by their values."""
+    if (values == values[0]).all():
+        return [rows]
+    order = np.argsort(values, kind="stable")
+    ordered, rows = values[order], rows[order]
+    starts = (np.flatnonzero(ordered[1:] != ordered[:-1]) + 1).tolist()
+    return [rows[start:end] for start, end in pairwise((0, *starts, len(rows)))]

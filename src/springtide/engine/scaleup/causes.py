@@ -1,0 +1,128 @@
+"""Names the cause of a rejection: the taint, the selector, or the pods that hold the devices."""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+from springtide.base.formatting import join_truncated
+from springtide.base.resource_names import is_extended_resource
+from springtide.base.selectors import (
+    NodeSelectorRequirement,
+    NodeSelectorTerm,
+    format_label_selector,
+)
+from springtide.base.taints import BLOCKING_EFFECTS, Taint, Toleration, tolerates
+from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
+from springtide.engine.scheduler.framework.inter_pod_affinity import (
+    AFFINITY_MISMATCH,
+    ANTI_AFFINITY_MISMATCH,
+)
+from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
+from springtide.model.ledger import Ledger
+from springtide.model.node import Node
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.rejection import Rejection
+
+_ENFORCED: Final = "node(s) didn't match scheduler-enforced node affinity"
+_NODES_MAX: Final = 256
+"""How many nodes with the same rejection are examined for their taints and labels."""
+_HOLDERS_MAX: Final = 3
+
+
+def constraint_cause(spec: PodSpec, refusal: Rejection, ledger: Ledger, rows: Sequence[int]) -> str:
+    """Return the taint or selector that keeps a pod off these rows; empty for other rejections."""
+    nodes = [ledger.nodes[row] for row in rows[:_NODES_MAX]]
+    if refusal.rule == "TaintToleration":
+        taints = {
+            format_taint(taint) for node in nodes for taint in untolerated(node, spec.tolerations)
+        }
+        return f"not tolerated: {join_truncated(sorted(taints))}"
+    if _ENFORCED in refusal.reasons:
+        return (
+            f"the profile of scheduler {spec.scheduler_name} adds an affinity that it does not meet"
+        )
+    if refusal.rule == "NodeAffinity":
+        return "; ".join(_unmet_labels(spec, nodes)) or (
+            "the labels meet no term of the required node affinity: "
+            f"{format_terms(spec.required_node_terms or ()) or 'it is empty'}"
+        )
+    return "; ".join(_pod_affinity(spec, refusal))
+
+
+def _unmet_labels(spec: PodSpec, nodes: Sequence[Node]) -> Iterator[str]:
+    for key, value in spec.node_selector:
+        present = {node.labels.get(key, "not set") for node in nodes} - {value}
+        if present:
+            yield f"the pod wants {key}={value}; here it is {join_truncated(sorted(present))}"
+
+
+def _pod_affinity(spec: PodSpec, refusal: Rejection) -> Iterator[str]:
+    for reason, verb, terms in (
+        (AFFINITY_MISMATCH, "needs a pod", spec.neighbours.affinity),
+        (ANTI_AFFINITY_MISMATCH, "avoids pods", spec.neighbours.anti_affinity),
+    ):
+        for term in terms if reason in refusal.reasons else ():
+            selector = format_label_selector(term.selector)
+            yield f"the pod {verb} matching {selector} in the same {term.topology_key}"
+
+
+def device_holders(
+    refusal: Rejection, ledger: Ledger, rows: Sequence[int], residents: PodsByNode
+) -> Iterator[tuple[int, list[Pod]]]:
+    """Yield, by node name, the rows that are short of devices with the pods that hold them."""
+    short = {reason.removeprefix("Insufficient ") for reason in refusal.reasons}
+    short = set(filter(is_extended_resource, short))
+    is_claimed = refusal.rule == DynamicResources.name
+    is_in_use = not refusal.is_unresolvable and (short or refusal.rule in ledger.devices)
+    if not is_in_use and not is_claimed:
+        return
+
+    def holds(pod: Pod) -> bool:
+        held = ledger.holdings.get(pod.uid)
+        return held is not None and (
+            any(family == refusal.rule and shares for family, shares in held.shares)
+            or any(name in short and amount for name, amount in held.amounts)
+            or (is_claimed and bool(pod.spec.device_claims))
+        )
+
+    for row in sorted(rows, key=ledger.names.__getitem__):
+        if pods := sorted(filter(holds, residents.on(row)), key=lambda pod: pod.key):
+            yield row, pods
+
+
+def holder_cause(
+    refusal: Rejection, ledger: Ledger, rows: Sequence[int], residents: PodsByNode
+) -> str:
+    """Return which pods hold the devices that these rows lack; empty if there are none."""
+    keys = (pod.key for _, pods in device_holders(refusal, ledger, rows, residents) for pod in pods)
+    names = ", ".join(islice(keys, _HOLDERS_MAX))
+    return names and f"devices held by {names}{' and others' if any(keys) else ''}"
+
+
+def untolerated(node: Node, tolerations: Sequence[Toleration]) -> list[Taint]:
+    """Return the taints of a node that repel a pod with these tolerations."""
+    return [
+        taint
+        for taint in node.taints
+        if taint.effect in BLOCKING_EFFECTS
+        and not any(tolerates(toleration, taint) for toleration in tolerations)
+    ]
+
+
+def format_taint(taint: Taint) -> str:
+    """Return a taint in kubectl's syntax."""
+    value = f"={taint.value}" if taint.value else ""
+    return f"{taint.key}{value}:{taint.effect}"
+
+
+def format_terms(terms: Sequence[NodeSelectorTerm]) -> str:
+    """Return node affinity terms as one boolean expression."""
+    return " or ".join(
+        " and ".join(map(format_requirement, (*term.expressions, *term.fields))) for term in terms
+    )
+
+
+def format_requirement(requirement: NodeSelectorRequirement) -> str:
+    """Return one requirement, such as `zone In (a, b)`."""
+    values = f" ({', '.join(requirement.values)})" if requirement.values else ""
+    return f"{requirement.key} {requirement.operator}{values}"

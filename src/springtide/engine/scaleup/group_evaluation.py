@@ -1,0 +1,229 @@
+"""What groups answer while a plan is made: whether new nodes would take a pod, how many, and why they may not grow.
+
+Answers are kept as long as nothing that is placed can change them.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.quota import QuotaShortage
+from springtide.engine.placement.quota_shortage import quota_shortages
+from springtide.engine.scaleup.batches import PodBatch
+from springtide.engine.scaleup.causes import constraint_cause, holder_cause
+from springtide.engine.scaleup.decision import skip_reason
+from springtide.engine.scaleup.estimation_context import EstimationContext, prepare_estimates
+from springtide.engine.scaleup.estimator import NodeEstimate, estimate
+from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
+from springtide.engine.scaleup.inputs import CandidateGroup, ScaleUpInput, build_limiter
+from springtide.engine.scaleup.min_size import CLUSTER_FULL
+from springtide.engine.scaleup.plan_state import PlanState
+from springtide.engine.scaleup.plan_types import PlanInput, SizedGroup
+from springtide.engine.scaleup.unschedulable import (
+    LIMIT,
+    GroupEvaluation,
+    UnschedulablePods,
+    explain_unschedulable,
+)
+from springtide.engine.scheduler.framework.pod_info import has_inter_pod_constraints
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+from springtide.model.rejection import Rejection
+
+ROUNDS_MAX: Final = 1024
+UNLIMITED: Final = Rejection(rule=LIMIT, reasons=())
+"""What keeps a group from growing as long as nobody has asked."""
+
+
+class GroupEvaluator:
+    """Asks the groups of a situation about pods, beside what a plan has placed so far."""
+
+    def __init__(self, situation: PlanInput, overlay: Overlay, course: PlanState) -> None:
+        self._situation = situation
+        self._tables = situation.tables
+        self._overlay = overlay
+        self._course = course
+        self._existing = overlay.ledger.count
+        self.starts: dict[str, EstimationContext] = {}
+        self._estimates: dict[tuple[object, ...], NodeEstimate] = {}
+        self.is_moving = _reads_others(situation) or self._share_devices()
+        """Whether what a round places may change what nodes answer to the pods that are left."""
+        self._limited = Counter(
+            each for each in map(situation.classifier.classify, situation.pending) if each.quota
+        )
+        self.is_counted = bool(self._limited)
+        """Whether what a round places may leave too little of a quota to the pods that are left."""
+
+    def _share_devices(self) -> bool:
+        """Return whether devices that one pod is given may decide about others on other nodes."""
+        tables, classify = self._tables, self._situation.classifier.classify
+        may_claim = (
+            pod
+            for pod in self._situation.pending
+            if pod.spec.device_claims or tables.has_shared_devices
+        )
+        return any(tables.reads_elsewhere(classify(pod)) for pod in may_claim)
+
+    def ask(self, pods: Iterable[Pod]) -> None:
+        """Ask new nodes about the pods, as far as the answers are not known."""
+        classes = dict.fromkeys(map(self._situation.classifier.classify, pods))
+        if self.starts and not (self.is_moving or self.is_counted):
+            known = next(iter(self.starts.values())).verdicts
+            classes = dict.fromkeys(each for each in classes if each not in known)
+            if not classes:
+                return
+        templates = [
+            item.template
+            for item in self._situation.groups
+            if isinstance(item.template, NodeTemplate)
+        ]
+        starts = prepare_estimates(templates, self._tables, self._overlay, list(classes))
+        if self.is_counted and not self.starts:
+            # Only now it is known how large the devices of new nodes are.
+            self.is_counted = self._tables.quotas_bind(self._limited.items())
+        for start in starts:
+            name = start.template.group.name
+            known_before = self.starts[name].verdicts if name in self.starts else {}
+            self.starts[name] = replace(start, verdicts={**known_before, **start.verdicts})
+
+    def _verdict(self, item: SizedGroup, pod_class: PodClass) -> Rejection | None:
+        if isinstance(item.template, Rejection):
+            return item.template
+        return self.starts[item.group.name].verdicts[pod_class]
+
+    def forget(self) -> None:
+        """Keep no estimates: they are known by their first pods, which holds within one placing."""
+        self._estimates.clear()
+
+    def scene(self, remaining: Sequence[PodBatch]) -> ScaleUpInput:
+        """Return what a decision goes by."""
+        return ScaleUpInput(
+            candidates=self._candidates(),
+            waiting=remaining,
+            tracker=self._course.tracker,
+            node_count=self._overlay.ledger.count,
+            estimator=self._estimate,
+            bounds=self._situation.bounds,
+            manner=self._situation.manner,
+        )
+
+    def _candidates(self) -> list[CandidateGroup]:
+        return [self._candidate(item) for item in self._situation.groups]
+
+    def _candidate(self, item: SizedGroup) -> CandidateGroup:
+        start = self.starts.get(item.group.name)
+        return CandidateGroup(
+            group=item.group,
+            size=self._course.sizes[item.group.name],
+            template=item.template,
+            verdicts={} if start is None else start.verdicts,
+        )
+
+    def _estimate(
+        self,
+        candidate: CandidateGroup,
+        helped: Sequence[PodBatch],
+        similar: Sequence[CandidateGroup],
+    ) -> NodeEstimate:
+        bounds = self._situation.bounds
+        # The same batches at the same sizes get the same answer, round after round.
+        key = (
+            *((each.group.name, each.size) for each in (candidate, *similar)),
+            *((batch.first.uid, len(batch.pods)) for batch in helped),
+        )
+        known = self._estimates.get(key)
+        is_lasting = not (bounds.nodes_total_max or self.is_moving or self.is_counted)
+        if known is not None and is_lasting:
+            return known
+        count = self._overlay.ledger.count
+        bounded = build_limiter(
+            candidate, similar, bounds=bounds, node_count=count, clock=self._situation.clock
+        )
+        with self._overlay.trial():
+            answer = estimate(helped, self.starts[candidate.group.name], bounded)
+        self._estimates[key] = answer
+        return answer
+
+    def answers(
+        self, pod_class: PodClass, limits: Mapping[str, Rejection]
+    ) -> list[GroupEvaluation]:
+        """Return what every group says to the class, and what keeps those that would do."""
+        return [
+            GroupEvaluation(
+                name=item.group.name,
+                template=item.template,
+                refusal=self._verdict(item, pod_class),
+                limit=limits.get(item.group.name, UNLIMITED),
+            )
+            for item in self._situation.groups
+        ]
+
+    def stuck(self, batch: PodBatch, limits: Mapping[str, Rejection]) -> UnschedulablePods:
+        """Return why pods have no place on any node, there or new."""
+        pod_class, evictable = batch.pod_class, self._situation.evictable
+        there = ExistingRows(overlay=self._overlay, below=self._existing, evictable=evictable)
+        found = explain_unschedulable(
+            batch,
+            self.answers(pod_class, limits),
+            self._tables.histogram(pod_class, below=self._existing),
+            message=failed_scheduling_message(
+                batch.first, pod_class, tables=self._tables, there=there
+            ),
+            shortages=self._shortages(pod_class),
+        )
+        return replace(found, causes=tuple(sorted(self._causes(pod_class))))
+
+    def _causes(self, pod_class: PodClass) -> Iterator[str]:
+        ledger, residents = self._overlay.ledger, self._situation.evictable.residents
+        for refusal, rows in self._tables.refusals(pod_class, below=self._existing).items():
+            cause = constraint_cause(pod_class.framework.spec, refusal, ledger, rows)
+            if cause := cause or holder_cause(refusal, ledger, rows, residents):
+                where = f"node {ledger.names[rows[0]]}" if len(rows) == 1 else f"{len(rows)} nodes"
+                yield f"On {where}: {cause}."
+
+    def _shortages(self, pod_class: PodClass) -> tuple[QuotaShortage, ...]:
+        """Return what a quota lacks for pods that would fit a node that is there or may be added."""
+        if not pod_class.quota:
+            return ()
+        growing = [each for each in self._candidates() if each.size < each.group.max_size]
+        with self._overlay.trial():
+            for each in growing:
+                if each.group.name in self.starts:
+                    start = self.starts[each.group.name]
+                    start.add(start.template.node.name)
+            return quota_shortages(pod_class, self._tables)
+
+    def limits(self, remaining: Sequence[PodBatch]) -> dict[str, Rejection]:
+        """Return what keeps each group from growing now."""
+        scene = self.scene(remaining)
+        return {each.group.name: self._limit(scene, each) for each in scene.candidates}
+
+    def _limit(self, scene: ScaleUpInput, candidate: CandidateGroup) -> Rejection:
+        """Return what keeps the group from growing at the end."""
+        skipped = skip_reason(scene, candidate)
+        if skipped is not None:
+            return skipped
+        total_max = self._situation.bounds.nodes_total_max
+        if 0 < total_max <= self._overlay.ledger.count:
+            return CLUSTER_FULL
+        reason = "time limit of the estimate reached"
+        if self._course.is_cut_off:
+            reason = f"a plan takes at most {ROUNDS_MAX} steps"
+        elif candidate.group.name in self._course.rejected:
+            reason = self._course.rejected[candidate.group.name]
+        return Rejection(rule=LIMIT, reasons=(reason,))
+
+
+def _reads_others(situation: PlanInput) -> bool:
+    """Return whether a rule of any pod reads others that the plan may add, new nodes' own included."""
+    templates = [
+        item.template for item in situation.groups if isinstance(item.template, NodeTemplate)
+    ]
+    classes = map(situation.classifier.classify, situation.pending)
+    return any(each.framework.reads_others for each in classes) or has_inter_pod_constraints(
+        pod.spec for template in templates for pod in template.pods
+    )

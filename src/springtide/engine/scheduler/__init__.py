@@ -1,0 +1,1 @@
+"""A vectorized port of kube-scheduler: filters, scores, preemption and DRA."""

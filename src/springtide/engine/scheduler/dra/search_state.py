@@ -1,0 +1,204 @@
+"""The devices that a search has chosen so far, and whether one more may be.
+
+A device is free unless it is in use, or chosen for another request. Several may share one that allows
+it, as long as its capacities last; a request for several devices never gets the same one twice. With
+admin access it is no matter whether others use a device.
+"""
+
+from collections.abc import Callable, Sequence
+
+import msgspec
+
+from springtide.base.taints import first_untolerated
+from springtide.engine.scheduler.dra import capacity
+from springtide.engine.scheduler.dra.errors import ClaimAllocationError
+from springtide.engine.scheduler.dra.pools import PoolDevice, PoolView, ResourcePool
+from springtide.engine.scheduler.dra.requests import PreparedClaim, RequestAlternative
+from springtide.model.claim_usage import DeviceId, DevicePoolUsage
+from springtide.model.resource_claims import DeviceConstraint
+from springtide.model.resource_slices import AttributeValue, PoolName
+
+TypedValue = tuple[type, AttributeValue]
+
+
+class PoolCounters:
+    """What is left of one pool's counters while devices are chosen, in nano units."""
+
+    __slots__ = ("_is_overdrawn", "_left")
+
+    def __init__(self, pool: ResourcePool, use: DevicePoolUsage) -> None:
+        self._left = {name: dict(counters) for name, counters in pool.counters.items()}
+        in_use = use.in_use
+        for candidate in pool.candidates:
+            if candidate.device.name in in_use:
+                self.take(candidate)
+        self._is_overdrawn = any(
+            amount < 0 for counters in self._left.values() for amount in counters.values()
+        )
+
+    def allow(self, candidate: PoolDevice) -> bool:
+        """Return whether enough is left for a device; nothing is if more is taken than there was."""
+        return not self._is_overdrawn and all(
+            self._left[use.name].get(counter, 0) >= amount.nano
+            for use in candidate.device.consumes
+            for counter, amount in use.counters
+        )
+
+    def take(self, candidate: PoolDevice, *, sign: int = 1) -> None:
+        """Count what a device takes (sign 1), or take it off (sign -1)."""
+        for use in candidate.device.consumes:
+            left = self._left.setdefault(use.name, {})
+            for counter, amount in use.counters:
+                left[counter] = left.get(counter, 0) - sign * amount.nano
+
+
+class ConstraintTracker:
+    """One constraint, and the values of the devices that it has let in so far."""
+
+    __slots__ = ("_constraint", "_values")
+
+    def __init__(self, constraint: DeviceConstraint) -> None:
+        self._constraint = constraint
+        self._values: list[TypedValue] = []
+
+    def add(self, request: str, candidate: PoolDevice) -> bool:
+        """Let a device in for a request (`name` or `name/alternative`), and return whether it may."""
+        if not self._concerns(request):
+            return True
+        value = candidate.facts.attributes.get(self._constraint.attribute)
+        if value is None:
+            return False
+        typed = (type(value), value)
+        if self._values and self._constraint.is_distinct == (typed in self._values):
+            return False
+        self._values.append(typed)
+        return True
+
+    def remove(self, request: str) -> None:
+        """Take back the device that was let in last."""
+        if self._concerns(request):
+            self._values.pop()
+
+    def _concerns(self, request: str) -> bool:
+        names = self._constraint.requests
+        return not names or request in names or request.partition("/")[0] in names
+
+
+def add_to_constraints(
+    watches: Sequence[ConstraintTracker], request: str, candidate: PoolDevice
+) -> bool:
+    """Let a device in everywhere, or nowhere if one constraint is against it."""
+    for index, watch in enumerate(watches):
+        if not watch.add(request, candidate):
+            for earlier in watches[:index]:
+                earlier.remove(request)
+            return False
+    return True
+
+
+class ChosenDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
+    """A device that was chosen for a form of a request; `consumed` is None if it is not shared."""
+
+    wanted: RequestAlternative
+    candidate: PoolDevice
+    consumed: capacity.CapacityAmounts | None = None
+
+
+class SearchState:
+    """What is chosen, claim by claim, beside what is in use anyway."""
+
+    def __init__(
+        self,
+        claims: Sequence[PreparedClaim],
+        views: Sequence[PoolView],
+        usage: Callable[[PoolName], DevicePoolUsage],
+    ) -> None:
+        self._claims = claims
+        self._pools = {view.pool.name: view.pool for view in views}
+        self._use = {name: usage(name) for name in self._pools}
+        self._in_use = {name: use.in_use for name, use in self._use.items()}
+        self._counters: dict[PoolName, PoolCounters] = {}
+        self._watches = [
+            [ConstraintTracker(each) for each in claim.constraints] for claim in claims
+        ]
+        self._users: dict[DeviceId, list[int]] = {}
+        self.by_claim: list[list[ChosenDevice]] = [[] for _ in claims]
+
+    def is_free(self, claim: int, wanted: RequestAlternative, candidate: PoolDevice) -> bool:
+        """Return whether the device can be had for this request at all."""
+        users = self._users.get(candidate.id, ())
+        if wanted.request.admin_access:
+            return claim not in users
+        if candidate.device.allows_multiple:
+            return not any(
+                each.candidate is candidate and each.wanted is wanted
+                for each in self.by_claim[claim]
+            )
+        return not users and self.is_open_to(wanted, candidate)
+
+    def is_open_to(self, wanted: RequestAlternative, candidate: PoolDevice) -> bool:
+        """Return whether the request might have the device if nothing else were chosen."""
+        may_share = wanted.request.admin_access or candidate.device.allows_multiple
+        return may_share or candidate.device.name not in self._in_use[candidate.pool]
+
+    def take(
+        self, claim: int, wanted: RequestAlternative, candidate: PoolDevice, *, must: bool
+    ) -> bool:
+        """Choose a device if nothing is against it.
+
+        Where a request must have it, a constraint that is against it is a fault.
+        """
+        amounts = self._amounts(wanted, candidate)
+        if amounts is None or not self._counters_of(candidate).allow(candidate):
+            return False
+        if first_untolerated(candidate.device.taints, wanted.request.tolerations) is not None:
+            return False
+        if not add_to_constraints(self._watches[claim], wanted.name, candidate):
+            if must:
+                raise _constraint_error(self._claims[claim], wanted, candidate)
+            return False
+        self._counters_of(candidate).take(candidate)
+        self._users.setdefault(candidate.id, []).append(claim)
+        is_shared = candidate.device.allows_multiple
+        consumed = amounts if is_shared else None
+        self.by_claim[claim].append(
+            ChosenDevice(wanted=wanted, candidate=candidate, consumed=consumed)
+        )
+        return True
+
+    def give_back(self, claim: int) -> None:
+        """Take back the last choice for a claim."""
+        chosen = self.by_claim[claim].pop()
+        self._users[chosen.candidate.id].pop()
+        self._counters_of(chosen.candidate).take(chosen.candidate, sign=-1)
+        for watch in self._watches[claim]:
+            watch.remove(chosen.wanted.name)
+
+    def _amounts(
+        self, wanted: RequestAlternative, candidate: PoolDevice
+    ) -> capacity.CapacityAmounts | None:
+        """Return what the request consumes, None if there is not enough."""
+        amounts = capacity.consumption(candidate.device, wanted.capacity)
+        if amounts is None or not candidate.device.allows_multiple:
+            return amounts
+        used = dict(self._use[candidate.pool].consumed_of(candidate.device.name))
+        for chosen in (each for claim in self.by_claim for each in claim):
+            if chosen.candidate is candidate and chosen.consumed is not None:
+                for name, amount in chosen.consumed.items():
+                    used[name] = used.get(name, 0) + amount
+        return amounts if capacity.has_capacity(candidate.device, amounts, used) else None
+
+    def _counters_of(self, candidate: PoolDevice) -> PoolCounters:
+        known = self._counters.get(candidate.pool)
+        if known is None:
+            pool, use = self._pools[candidate.pool], self._use[candidate.pool]
+            known = self._counters[candidate.pool] = PoolCounters(pool, use)
+        return known
+
+
+def _constraint_error(
+    claim: PreparedClaim, wanted: RequestAlternative, candidate: PoolDevice
+) -> ClaimAllocationError:
+    where = f"claim {claim.text}, request {wanted.last_name}"
+    why = "because a claim constraint would not be satisfied"
+    return ClaimAllocationError(f"{where}: cannot add device {candidate.text} {why}")

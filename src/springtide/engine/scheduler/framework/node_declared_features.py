@@ -1,0 +1,47 @@
+"""NodeDeclaredFeatures: a pod that needs a kubelet to know something goes where it does."""
+
+from typing import Final
+
+import numpy as np
+
+from springtide.engine.scheduler.framework.interface import (
+    SKIPPED,
+    PluginResult,
+    PluginScope,
+    PreFilterResult,
+    PreFilterSuccess,
+    RowSelection,
+)
+from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.model.ledger import Ledger
+
+UNDECLARED: Final = "node(s) didn't match Pod's required features"
+
+
+class NodeDeclaredFeatures:
+    """The NodeDeclaredFeatures plugin of kube-scheduler."""
+
+    name = "NodeDeclaredFeatures"
+    reads = PluginScope.NODE
+
+    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+        """Note what the pod requires of the kubelet, if anything."""
+        required = frozenset(ask.spec.required_features)
+        return PreFilterSuccess(_FeaturesCheck(required)) if required else SKIPPED
+
+
+class _FeaturesCheck:
+    def __init__(self, required: frozenset[str]) -> None:
+        self._required = required
+
+    def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
+        nodes = ledger.nodes
+        lacking = [
+            not self._required <= nodes[row].declared_features for row in selected.rows.tolist()
+        ]
+        refused = np.array(lacking, np.bool_)
+        return PluginResult(refused=refused, unresolvable=refused)
+
+    def reasons(self, detail: int) -> tuple[str, ...]:
+        assert detail
+        return (UNDECLARED,)

@@ -1,0 +1,45 @@
+"""NodeUnschedulable: a cordoned node takes only pods that tolerate being there."""
+
+from typing import Final
+
+from springtide.base.taints import NO_SCHEDULE, Taint, tolerates
+from springtide.engine.scheduler.framework.interface import (
+    PluginResult,
+    PluginScope,
+    PreFilterResult,
+    PreFilterSuccess,
+    RowSelection,
+)
+from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.model.ledger import Ledger
+
+UNSCHEDULABLE: Final = Taint(key="node.kubernetes.io/unschedulable", effect=NO_SCHEDULE)
+
+
+class NodeUnschedulable:
+    """The NodeUnschedulable plugin of kube-scheduler."""
+
+    name = "NodeUnschedulable"
+    reads = PluginScope.NODE
+
+    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+        """Note whether the pod tolerates the taint that stands for a cordon."""
+        tolerations = ask.spec.tolerations
+        return PreFilterSuccess(
+            _CordonCheck(any(tolerates(each, UNSCHEDULABLE) for each in tolerations))
+        )
+
+
+class _CordonCheck:
+    def __init__(self, is_tolerated: bool) -> None:  # noqa: FBT001 - its only argument
+        self._is_tolerated = is_tolerated
+
+    def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
+        if self._is_tolerated:
+            return None
+        refused = ledger.unschedulable[selected.cells]
+        return PluginResult(refused=refused, unresolvable=refused)
+
+    def reasons(self, detail: int) -> tuple[str, ...]:
+        assert detail
+        return ("node(s) were unschedulable",)

@@ -1,0 +1,106 @@
+"""TaintToleration: every NoSchedule and NoExecute taint of a node must be tolerated."""
+
+from collections.abc import Callable, Hashable, Sequence
+from itertools import chain
+from typing import Generic, TypeVar
+
+import numpy as np
+
+from springtide.base.taints import BLOCKING_EFFECTS, Taint, Toleration, tolerates
+from springtide.engine.scheduler.framework.interface import (
+    PluginResult,
+    PluginScope,
+    PreFilterResult,
+    PreFilterSuccess,
+    RowSelection,
+)
+from springtide.engine.scheduler.framework.ledger_cache import LedgerCache
+from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.model.columns import Bool, Int32, Interner
+from springtide.model.ledger import Ledger
+
+KeyT = TypeVar("KeyT", bound=Hashable)
+
+Taints = tuple[Taint, ...]
+
+
+class InternedPredicate(Generic[KeyT]):
+    """The answers of one question to the values of one interner, asked when first needed."""
+
+    __slots__ = ("_answers", "_ask", "_interner")
+
+    def __init__(
+        self, interner: Interner[KeyT], ask: Callable[[Sequence[KeyT]], Sequence[bool]]
+    ) -> None:
+        self._interner = interner
+        self._ask = ask
+        self._answers: Bool = np.zeros(0, np.bool_)
+
+    def of(self, codes: Int32) -> Bool:
+        """Return the answer for each code."""
+        known = len(self._answers)
+        if known < len(self._interner):
+            fresh = self._ask(self._interner.values[known:])
+            self._answers = np.concatenate([self._answers, np.array(fresh, np.bool_)])
+        return self._answers.take(codes)
+
+
+class TaintToleration:
+    """The TaintToleration plugin of kube-scheduler, without the gated numeric operators."""
+
+    name = "TaintToleration"
+    reads = PluginScope.NODE
+
+    def __init__(self) -> None:
+        self._recent: LedgerCache[tuple[Toleration, ...], _TaintCheck] = LedgerCache()
+
+    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+        """Judge each distinct set of taints once."""
+        return PreFilterSuccess(self._judged(ask, ledger))
+
+    def repelled(self, ask: PodInfo, ledger: Ledger, selected: RowSelection) -> Bool:
+        """Return which rows have a taint that keeps the pod away."""
+        return self._judged(ask, ledger).evaluate(ledger, selected).refused
+
+    def _judged(self, ask: PodInfo, ledger: Ledger) -> "_TaintCheck":
+        tolerations, taintsets = ask.spec.tolerations, ledger.taintsets
+
+        def make() -> _TaintCheck:
+            return _TaintCheck(InternedPredicate(taintsets, _TolerationIndex(tolerations).repelled))
+
+        return self._recent.get(taintsets, tolerations, make)
+
+
+class _TaintCheck:
+    def __init__(self, repelled: InternedPredicate[Taints]) -> None:
+        self._repelled = repelled
+
+    def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult:
+        refused = self._repelled.of(ledger.taintset[selected.cells])
+        return PluginResult(refused=refused, unresolvable=refused)
+
+    def reasons(self, detail: int) -> tuple[str, ...]:
+        assert detail
+        return ("node(s) had untolerated taint(s)",)
+
+
+class _TolerationIndex:
+    """A pod's tolerations by the key they are about; one without a key is about every taint."""
+
+    def __init__(self, tolerations: Sequence[Toleration]) -> None:
+        self._of_any_key = [each for each in tolerations if not each.key]
+        self._by_key: dict[str, list[Toleration]] = {}
+        for each in tolerations:
+            if each.key:
+                self._by_key.setdefault(each.key, list(self._of_any_key)).append(each)
+
+    def repelled(self, sets: Sequence[Taints]) -> list[bool]:
+        """Return for each set of taints whether one of them keeps the pod away."""
+        keeps_away = {taint: self._keeps_away(taint) for taint in set(chain(*sets))}
+        return [any(keeps_away[taint] for taint in taints) for taints in sets]
+
+    def _keeps_away(self, taint: Taint) -> bool:
+        if taint.effect not in BLOCKING_EFFECTS:
+            return False
+        about = self._by_key.get(taint.key, self._of_any_key)
+        return not any(tolerates(each, taint) for each in about)

@@ -1,0 +1,92 @@
+"""Which pods cannot go without breaking a PodDisruptionBudget, if they go in this order.
+
+A budget without a selector is about nobody; kube-scheduler takes an empty selector for that too, and
+a pod without labels for one that no budget is about.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from springtide.base.selectors import NOTHING, MalformedSelectorError, Selector, compile_selector
+from springtide.model.disruption import DisruptionBudget
+from springtide.model.pod import Pod
+
+
+def split_by_violation(
+    pods: Iterable[Pod], budgets: Sequence[DisruptionBudget]
+) -> tuple[list[Pod], list[Pod]]:
+    """Return the pods that break a budget and the others, both in the given order."""
+    purses = [_BudgetCounter(each) for each in budgets]
+    breaking: list[Pod] = []
+    others: list[Pod] = []
+    for pod in pods:
+        # Every budget is charged, also behind one that is broken.
+        is_broken = [purse.breaks(pod) for purse in purses]
+        (breaking if any(is_broken) else others).append(pod)
+    return breaking, others
+
+
+class EvictionBudgets:
+    """Predicts which evictions the Eviction API allows.
+
+    Unlike kube-scheduler, it applies an empty selector to the whole namespace, and never evicts a pod
+    that several budgets select. `denied_until` has the UIDs of pods whose eviction recently failed.
+    """
+
+    def __init__(self) -> None:
+        self._namespaces: dict[str, dict[str, tuple[DisruptionBudget, Selector]]] = {}
+        self.denied_until: dict[str, float] = {}
+
+    def update(self, budget: DisruptionBudget) -> None:
+        """Add or replace a budget."""
+        try:
+            selector = compile_selector(budget.selector)
+        except MalformedSelectorError:
+            selector = NOTHING
+        self._namespaces.setdefault(budget.namespace, {})[budget.name] = budget, selector
+
+    def remove(self, namespace: str, name: str) -> None:
+        """Forget a deleted budget."""
+        budgets = self._namespaces.get(namespace, {})
+        if budgets.pop(name, None) and not budgets:
+            del self._namespaces[namespace]
+
+    def permitted(self, pods: Iterable[Pod]) -> list[Pod]:
+        """Return the pods whose eviction would succeed if all were tried in this order."""
+        used: Counter[str] = Counter()
+        permitted = []
+        for pod in pods:
+            known = self._namespaces.get(pod.namespace, {}).values()
+            budgets = [budget for budget, selector in known if selector.matches(pod.labels)]
+            is_denied = len(budgets) > 1 or pod.uid in self.denied_until
+            if not is_denied and all(used[each.key] < each.allowed for each in budgets):
+                used.update(each.key for each in budgets)
+                permitted.append(pod)
+        return permitted
+
+
+class _BudgetCounter:
+    """What is left of one budget."""
+
+    def __init__(self, budget: DisruptionBudget) -> None:
+        self._budget = budget
+        self._left = budget.allowed
+        self._selector = _selector(budget)
+
+    def breaks(self, pod: Pod) -> bool:
+        """Charge the pod, if the budget is about it, and return whether that is too much."""
+        budget, selector = self._budget, self._selector
+        if selector is None or pod.namespace != budget.namespace or not pod.labels:
+            return False
+        if pod.name in budget.going or not selector.matches(pod.labels):
+            return False
+        self._left -= 1
+        return self._left < 0
+
+
+def _selector(budget: DisruptionBudget) -> Selector | None:
+    try:
+        selector = compile_selector(budget.selector)
+    except MalformedSelectorError:
+        return None
+    return None if selector.is_empty else selector

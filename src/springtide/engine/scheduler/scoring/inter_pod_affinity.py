@@ -1,0 +1,106 @@
+"""InterPodAffinity: near the pods that this one likes, and where those that are there like it.
+
+Weights add up over all pods of a node's domains. Pods that insist on having this one around count
+too, with a weight that the profile states.
+"""
+
+import numpy as np
+
+from springtide.base.selectors.field_errors import join_errors
+from springtide.engine.scheduler.framework.inter_pod_affinity import affinity_errors, scope_of
+from springtide.engine.scheduler.framework.interface import PluginFailure, RowSelection
+from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.engine.scheduler.framework.topology import topology_domains
+from springtide.engine.scheduler.scoring.interface import (
+    SCORE_MAX,
+    UNSCORED,
+    RowScores,
+    ScoreResult,
+)
+from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
+from springtide.model.affinity_scores import PREFERRED_COUNT, REQUIRED_COUNT, WEIGHT, IncomingPod
+from springtide.model.columns import Int64
+from springtide.model.ledger import Ledger
+from springtide.model.pod_label_index import PodQuery
+from springtide.model.preferences import Preferences
+
+
+class InterPodAffinityScore:
+    """The scores of the InterPodAffinity plugin of kube-scheduler."""
+
+    name = "InterPodAffinity"
+
+    def __init__(self, *, required_weight: int, ignores_others: bool) -> None:
+        self._required_weight = required_weight
+        self._ignores_others = ignores_others
+
+    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+        """Add up the weights of each domain."""
+        liked = ask.preferences
+        # A profile that ignores the others' preferences does so for pods without any of their own.
+        if self._ignores_others and not (liked.near or liked.away):
+            return UNSCORED
+        faults = affinity_errors(ask.framework.spec.neighbours)
+        if faults:
+            return PluginFailure(f"parsing pod: {join_errors(faults)}")
+        sums = _Sums(ledger, selected)
+        _add_own(liked, ask.framework, ledger, sums)
+        for key, lines in ledger.presences.leanings.answer(
+            _incoming_pod(ask.framework, ledger)
+        ).items():
+            here = lines[:, : ledger.count]
+            weights, terms = here[WEIGHT], here[PREFERRED_COUNT]
+            if self._required_weight > 0:
+                weights = weights + self._required_weight * here[REQUIRED_COUNT]
+                terms = terms + here[REQUIRED_COUNT]
+            sums.add(key, weights, terms)
+        return _normalize(sums.total) if sums.has_any else UNSCORED
+
+
+class _Sums:
+    """What the selected rows have gathered so far."""
+
+    def __init__(self, ledger: Ledger, selected: RowSelection) -> None:
+        self._ledger = ledger
+        self._cells = selected.cells
+        self.total: Int64 = np.zeros(len(selected.rows), np.int64)
+        self.has_any = False
+
+    def add(self, key: str, weights: Int64, terms: Int64) -> None:
+        """Spread the weights on all rows over the domains of a label, where terms hold at all."""
+        codes, size = topology_domains(self._ledger, key)
+        if not ((terms != 0) & (codes != 0)).any():
+            return
+        self.has_any = True
+        # Sums of weights stay far below 2**53, so that floating point keeps them whole.
+        found = np.bincount(codes, weights=weights, minlength=size).astype(np.int64)
+        found[0] = 0
+        self.total += found[codes[self._cells]]
+
+
+def _add_own(liked: Preferences, pod: PodInfo, ledger: Ledger, sums: _Sums) -> None:
+    for preferred, sign in ((liked.near, 1), (liked.away, -1)):
+        for each in preferred:
+            query = PodQuery((scope_of(each.term, pod, ledger),))
+            pods = ledger.presences.answer(query)[: ledger.count]
+            sums.add(each.term.topology_key, sign * each.weight * pods, pods)
+
+
+def _incoming_pod(pod: PodInfo, ledger: Ledger) -> IncomingPod:
+    labels = ledger.namespaces.get(pod.namespace, {})
+    return IncomingPod(
+        namespace=pod.namespace,
+        labels=pod.labels,
+        namespace_labels=tuple(sorted(labels.items())),
+    )
+
+
+def _normalize(raw: Int64) -> RowScores:
+    """Return the place of each row between the lowest and the highest sum."""
+    if not len(raw):
+        return RowScores(raw, raw)
+    lowest = int(raw.min())
+    span = int(raw.max()) - lowest
+    if span == 0:
+        return RowScores(raw, np.zeros_like(raw))
+    return RowScores(raw, (SCORE_MAX * ((raw - lowest) / span)).astype(np.int64))

@@ -1,0 +1,73 @@
+"""NodeAffinity: the weights of the preferred terms that a node meets, added up."""
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from springtide.base.selectors import term_errors
+from springtide.base.selectors.field_errors import join_errors
+from springtide.engine.scheduler.framework.interface import PluginFailure, RowSelection
+from springtide.engine.scheduler.framework.label_columns import LabelColumns, columns_of
+from springtide.engine.scheduler.framework.ledger_cache import LedgerCache
+from springtide.engine.scheduler.framework.node_terms import NodeMatcher, from_terms
+from springtide.engine.scheduler.scoring.interface import UNSCORED, ScoreResult, normalize
+from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
+from springtide.model.columns import Int64
+from springtide.model.ledger import Ledger
+from springtide.model.preferences import PreferredNodes
+
+Preferred = tuple[PreferredNodes, ...]
+
+
+class NodeAffinityScore:
+    """The NodeAffinity plugin of kube-scheduler; `added` is preferred for every pod."""
+
+    name = "NodeAffinity"
+
+    def __init__(self, added: Preferred = ()) -> None:
+        self._added = added
+        self._recent: LedgerCache[Preferred, _WeightedTerms] = LedgerCache()
+
+    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+        """Judge each term by columns of labels, and leave out those without weight."""
+        preferred = ask.preferences.nodes
+        if not preferred and not self._added:
+            return UNSCORED
+        faults = _errors(preferred)
+        if faults:
+            return PluginFailure(join_errors(faults))
+        terms = _effective_terms((*self._added, *preferred))
+        columns = columns_of(ledger.labelsets)
+        weighed = self._recent.get(ledger.labelsets, terms, lambda: _WeightedTerms(terms, columns))
+        return normalize(weighed.sums(ledger, selected))
+
+
+class _WeightedTerms:
+    def __init__(self, preferred: Sequence[PreferredNodes], columns: LabelColumns) -> None:
+        self._terms = [
+            (each.weight, NodeMatcher(from_terms([each.term]), columns)) for each in preferred
+        ]
+
+    def sums(self, ledger: Ledger, selected: RowSelection) -> Int64:
+        """Return the weights of the terms that each row meets, added up."""
+        sums: Int64 = np.zeros(len(selected.rows), np.int64)
+        for weight, term in self._terms:
+            sums += weight * term.where(ledger, selected)
+        return sums
+
+
+def _effective_terms(preferred: Preferred) -> Preferred:
+    """Return the preferences that have a weight and say something."""
+    return tuple(
+        each for each in preferred if each.weight and (each.term.expressions or each.term.fields)
+    )
+
+
+def _errors(preferred: Preferred) -> list[str]:
+    counting = set(_effective_terms(preferred))
+    return [
+        fault
+        for index, each in enumerate(preferred)
+        if each in counting
+        for fault in term_errors(each.term, path=f"[{index}]")
+    ]

@@ -1,0 +1,90 @@
+"""NodeResourcesFit: how full a node would be with the pod on it, as the profile likes it.
+
+The least full node is best, or the fullest, or what a line through given points says. Pods that
+state no cpu or memory count as a little of it, on the node and as newcomers.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, TypeAlias
+
+import numpy as np
+
+from springtide.engine.scheduler.framework.interface import RowSelection
+from springtide.engine.scheduler.framework.nonzero_requests import nonzero_requests
+from springtide.engine.scheduler.scoring.amounts import ScoredResource, nonzero_amounts, or_one
+from springtide.engine.scheduler.scoring.interface import SCORE_MAX, ScoreResult, unnormalized
+from springtide.engine.scheduler.scoring.piecewise_linear import PiecewiseLinear, round_half_up
+from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
+from springtide.model.columns import Int64
+from springtide.model.ledger import Ledger
+from springtide.model.plugin_arguments import CapacityRatio, ScoringStrategy
+
+LEAST_ALLOCATED: Final = "LeastAllocated"
+MOST_ALLOCATED: Final = "MostAllocated"
+RATIO: Final = "RequestedToCapacityRatio"
+
+ResourceScorer: TypeAlias = Callable[[Sequence[ScoredResource], int], Int64]
+"""Resources and the number of rows to a score a row."""
+
+
+class NodeResourcesFitScore:
+    """The scores of the NodeResourcesFit plugin of kube-scheduler."""
+
+    name = "NodeResourcesFit"
+
+    def __init__(self, strategy: ScoringStrategy) -> None:
+        self._resources = strategy.resources
+        self._judge = _scorer(strategy)
+
+    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+        """Judge every resource that the profile names by what would be in use."""
+        asked = nonzero_requests(ask.framework.spec)
+        amounts = list(nonzero_amounts(self._resources, asked, ledger, selected))
+        return unnormalized(self._judge(amounts, len(selected.rows)))
+
+
+def _scorer(strategy: ScoringStrategy) -> ResourceScorer:
+    if strategy.type == RATIO:
+        line = PiecewiseLinear((strategy.requested_to_capacity_ratio or CapacityRatio()).shape)
+        return lambda amounts, rows: _by_line(line, amounts, rows)
+    of_each = _BY_TYPE[strategy.type]
+    return lambda amounts, rows: _average(of_each, amounts, rows)
+
+
+def _least(needed: Int64, there: Int64) -> Int64:
+    return np.where(needed > there, 0, (there - needed) * SCORE_MAX // or_one(there))
+
+
+def _most(needed: Int64, there: Int64) -> Int64:
+    return np.minimum(needed, there) * SCORE_MAX // or_one(there)
+
+
+_BY_TYPE: Final[Mapping[str, Callable[[Int64, Int64], Int64]]] = {
+    LEAST_ALLOCATED: _least,
+    MOST_ALLOCATED: _most,
+}
+
+
+def _average(
+    of_each: Callable[[Int64, Int64], Int64], amounts: Sequence[ScoredResource], rows: int
+) -> Int64:
+    """Return the weighed average over the resources that a row has at all."""
+    sums: Int64 = np.zeros(rows, np.int64)
+    weights: Int64 = np.zeros(rows, np.int64)
+    for each in amounts:
+        weight = np.where(each.there == 0, 0, each.weight)
+        sums += weight * of_each(each.used + each.asked, each.there)
+        weights += weight
+    return sums // or_one(weights)
+
+
+def _by_line(line: PiecewiseLinear, amounts: Sequence[ScoredResource], rows: int) -> Int64:
+    """Return the weighed average over the resources that score anything on a row."""
+    sums: Int64 = np.zeros(rows, np.int64)
+    weights: Int64 = np.zeros(rows, np.int64)
+    for each in amounts:
+        scores = line.at(each.used + each.asked, each.there)
+        weight = np.where((each.there == 0) | (scores == 0), 0, each.weight)
+        sums += weight * scores
+        weights += weight
+    return round_half_up(sums / or_one(weights))

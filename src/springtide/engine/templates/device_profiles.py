@@ -1,0 +1,61 @@
+"""Which device profile describes a node that has registered nothing, and what it promises.
+
+The profile that the node names in an annotation, else the one that its group names, else the only one
+whose selector matches its labels. One that is missing, ambiguous or degraded is a refusal with its
+reason.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.engine.devices.filters import type_matches
+from springtide.engine.devices.rejections import PROFILE
+from springtide.model.device import Device, Inventory
+from springtide.model.device_profile import DeviceProfile, conflicting_profiles, matching_profiles
+from springtide.model.node import Node
+from springtide.model.rejection import Rejection
+
+PROFILE_ANNOTATION: Final = "springtide.io/device-profile"
+
+
+def profile_of(
+    node: Node, profiles: Sequence[DeviceProfile], *, named: str = ""
+) -> DeviceProfile | Rejection | None:
+    """Return the profile of a node, whose group may name one; None if there is none."""
+    wanted = node.annotations.get(PROFILE_ANNOTATION) or named
+    if wanted:
+        found = next((profile for profile in profiles if profile.name == wanted), None)
+        return found or _unusable(f"missing: {wanted} is named, but is not in the input")
+    matching = matching_profiles(profiles, node.labels)
+    if conflicting_profiles(matching):
+        names = ", ".join(profile.name for profile in matching)
+        return _unusable(f"ambiguous: {names} all select this node and differ")
+    return matching[0] if matching else None
+
+
+def profile_inventory(
+    family: str, profile: DeviceProfile | Rejection | None
+) -> Inventory | Rejection | None:
+    """Return what the profile promises: what real nodes last registered, if any did."""
+    if not isinstance(profile, DeviceProfile):
+        return profile
+    if profile.degraded:
+        return _unusable(f"degraded: {profile.name}: {profile.degraded}")
+    devices = {**dict(profile.devices), **dict(profile.last_verified)}.get(family)
+    if not devices:
+        return None
+    return Inventory(family, tuple(_with_vendor_prefix(each, family) for each in devices))
+
+
+def _with_vendor_prefix(device: Device, family: str) -> Device:
+    """Return the device as a plugin registers it: HAMi skips types that lack the vendor's name."""
+    if type_matches(family, device.type):
+        return device
+    separator = "" if device.type[:1].isdigit() else "-"  # Ascend910B, NVIDIA-Tesla T4
+    return replace(device, type=f"{family}{separator}{device.type}")
+
+
+def _unusable(why: str) -> Rejection:
+    return Rejection(rule="profile", reasons=(f"{PROFILE} {why}",), is_unresolvable=True)

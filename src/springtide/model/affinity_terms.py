@@ -1,0 +1,107 @@
+"""What a pod that is there thinks of others: whom it keeps away, and whom it likes near or far.
+
+An attitude is a term of the pod's affinity with the pod's own namespace filled in, so that equal
+pods of one namespace share it. A malformed term voids the list that it stands in.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
+from typing import Final, TypedDict
+
+import msgspec
+
+from springtide.base.selectors import LabelSelector, MalformedSelectorError, compile_selector
+from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints
+from springtide.model.preferences import Preferences, PreferredPods
+
+TERMS_CACHE_ENTRIES: Final = 4096
+
+
+class ResolvedAffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
+    """Whom a pod keeps out of its domain of a node label: other pods by namespace and labels."""
+
+    topology_key: str
+    selector: LabelSelector | None
+    namespaces: tuple[str, ...]
+    namespace_selector: LabelSelector | None
+
+    def concerns(
+        self, namespace: str, labels: Mapping[str, str], namespace_labels: Mapping[str, str]
+    ) -> bool:
+        """Return whether a pod of this namespace with these labels is meant."""
+        is_inside = namespace in self.namespaces or compile_selector(
+            self.namespace_selector
+        ).matches(namespace_labels)
+        return is_inside and compile_selector(self.selector).matches(labels)
+
+
+class WeightedAffinityTerm(ResolvedAffinityTerm, frozen=True, kw_only=True, cache_hash=True):
+    """Whom a pod likes in its domain of a node label, or does not where the weight is negative.
+
+    Without a weight it is whom the pod insists on: what that is worth, a profile says.
+    """
+
+    weight: int | None
+
+
+class _TermFields(TypedDict):
+    topology_key: str
+    selector: LabelSelector | None
+    namespaces: tuple[str, ...]
+    namespace_selector: LabelSelector | None
+
+
+@lru_cache(maxsize=TERMS_CACHE_ENTRIES)
+def resolve_anti_affinity(
+    terms: tuple[AffinityTerm, ...], namespace: str
+) -> tuple[ResolvedAffinityTerm, ...]:
+    """Return whom the terms of a pod of this namespace keep away."""
+    if not _are_valid(terms):
+        return ()
+    return tuple(ResolvedAffinityTerm(**_resolve_fields(term, namespace)) for term in terms)
+
+
+@lru_cache(maxsize=TERMS_CACHE_ENTRIES)
+def resolve_weighted_terms(
+    asked: InterPodConstraints, preferences: Preferences, namespace: str
+) -> tuple[WeightedAffinityTerm, ...]:
+    """Return whom a pod of this namespace likes and dislikes to have around."""
+    required = _are_valid(asked.affinity)
+    return (
+        *(
+            WeightedAffinityTerm(weight=None, **_resolve_fields(term, namespace))
+            for term in (asked.affinity if required else ())
+        ),
+        *_resolve_preferred(preferences.near, namespace, sign=1),
+        *_resolve_preferred(preferences.away, namespace, sign=-1),
+    )
+
+
+def _resolve_preferred(
+    preferred: tuple[PreferredPods, ...], namespace: str, *, sign: int
+) -> Iterator[WeightedAffinityTerm]:
+    if _are_valid(each.term for each in preferred):
+        for each in preferred:
+            yield WeightedAffinityTerm(
+                weight=sign * each.weight, **_resolve_fields(each.term, namespace)
+            )
+
+
+def _are_valid(terms: Iterable[AffinityTerm]) -> bool:
+    try:
+        for term in terms:
+            compile_selector(term.selector)
+            compile_selector(term.namespace_selector)
+    except MalformedSelectorError:
+        return False
+    return True
+
+
+def _resolve_fields(term: AffinityTerm, namespace: str) -> _TermFields:
+    is_own = not term.namespaces and term.namespace_selector is None
+    return {
+        "topology_key": term.topology_key,
+        "selector": term.selector,
+        "namespaces": (namespace,) if is_own else term.namespaces,
+        "namespace_selector": term.namespace_selector,
+    }

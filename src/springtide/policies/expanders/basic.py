@@ -1,0 +1,86 @@
+"""Expanders that count: most pods helped, fewest nodes added."""
+
+from collections.abc import Sequence
+
+from springtide.base.clock import Rng
+from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
+from springtide.model.node_group import UNRANKED
+
+LOWEST_WINNING = -1
+
+
+class RandomExpander:
+    """Keeps one option, each with the same chance."""
+
+    name = "random"
+
+    def __init__(self, rng: Rng) -> None:
+        self._rng = rng
+
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        """Return a judgement for every option."""
+        drawn = self._rng.choice_index(len(options))
+        return [
+            OptionVerdict(option, index == drawn, "drawn" if index == drawn else "not drawn")
+            for index, option in enumerate(options)
+        ]
+
+
+class PriorityExpander:
+    """Keeps the options whose group has the highest priority."""
+
+    name = "priority"
+
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        """Return a judgement for every option; if no priority can win, all stay."""
+        eligible = [
+            option.group.priority for option in options if option.group.priority >= LOWEST_WINNING
+        ]
+        highest = max(eligible, default=None)
+        return [
+            OptionVerdict(
+                option,
+                highest is None or option.group.priority == highest,
+                _priority_reason(option.group.priority),
+            )
+            for option in options
+        ]
+
+
+def _priority_reason(priority: int) -> str:
+    if priority == UNRANKED:
+        return "no pattern of the priorities matches it"
+    return f"priority {priority}" + (", which never wins" if priority < LOWEST_WINNING else "")
+
+
+class MostPodsExpander:
+    """Keeps the options that let the most pods run."""
+
+    name = "most-pods"
+
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        """Return a judgement for every option."""
+        counts = [len(option.estimate.placed) for option in options]
+        return [
+            OptionVerdict(option, count == max(counts), f"lets {_plural(count, 'pod')} run")
+            for option, count in zip(options, counts, strict=True)
+        ]
+
+
+class LeastNodesExpander:
+    """Keeps the options that add the fewest nodes."""
+
+    name = "least-nodes"
+
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        """Return a judgement for every option; one that adds none is not an option."""
+        counts = [option.node_count for option in options]
+        least = min((count for count in counts if count > 0), default=0)
+        return [
+            OptionVerdict(option, 0 < count == least, f"adds {_plural(count, 'node')}")
+            for option, count in zip(options, counts, strict=True)
+        ]
+
+
+def _plural(count: int, noun: str) -> str:
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"

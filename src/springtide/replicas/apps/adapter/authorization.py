@@ -1,0 +1,45 @@
+"""Whether somebody may ask: the API server decides, and what it decided counts for a short while."""
+
+from typing import Final
+
+from springtide.base.clock import Clock
+from springtide.edge.kube.status_errors import object_error
+from springtide.edge.kube.transport import ApiRequest, ApiTransport
+from springtide.replicas.apps.adapter.ttl_cache import TtlCache
+from springtide.wire.delegation import (
+    ACCESS_REVIEWS_PATH,
+    MASTERS,
+    AccessAttributes,
+    AccessDecision,
+    UserInfo,
+    access_review,
+    read_access_review,
+)
+
+DECISION_TTL_S: Final = 10.0
+DECISIONS_MAX: Final = 4096
+_SUCCESS: Final = (200, 201)
+_ALLOWED: Final = AccessDecision(is_allowed=True)
+
+
+class Authorizer:
+    """Tells what users may do."""
+
+    def __init__(self, api: ApiTransport, *, clock: Clock) -> None:
+        self._api = api
+        self._verdicts = TtlCache(
+            self._reviewed, clock=clock, keep_s=DECISION_TTL_S, entries_max=DECISIONS_MAX
+        )
+
+    async def verdict(self, user: UserInfo, attributes: AccessAttributes) -> AccessDecision:
+        """Return whether it may be done; raises ClusterFault or MalformedObject if nobody can tell."""
+        if MASTERS in user.groups:
+            return _ALLOWED
+        return await self._verdicts.get((user, attributes))
+
+    async def _reviewed(self, key: tuple[UserInfo, AccessAttributes]) -> AccessDecision:
+        request = ApiRequest(method="POST", path=ACCESS_REVIEWS_PATH, body=access_review(*key))
+        answer = await self._api.send(request)
+        if answer.status not in _SUCCESS:
+            raise object_error(answer, "a SubjectAccessReview")
+        return read_access_review(answer.body)

@@ -1,0 +1,95 @@
+"""The query of a metric for all of its workloads, or for one, and what its answer comes to.
+
+An answer tells when it was evaluated, and not when a sample was taken. So the query has two parts for each
+name: the samples, and their times under a label of our own; both are of the same moment.
+"""
+
+from collections.abc import Generator, Iterable, Sequence
+from typing import Final
+
+from springtide.replicas.engine.metrics import (
+    LabeledSample,
+    MetricDefinition,
+    SampleKey,
+    SampleTable,
+    build_table,
+)
+from springtide.replicas.engine.selectors import selector
+from springtide.replicas.model.policy import LabelMatcher, MatchOperator
+from springtide.replicas.prometheus import InstantVector, VectorElement
+
+TIMESTAMP_LABEL: Final = "springtide_series"
+STEP_ELEMENTS: Final = 1000
+_NAME: Final = "__name__"
+
+_Key = frozenset[tuple[str, str]]
+
+
+def metric_query(metric: MetricDefinition, place: SampleKey | None = None) -> str:
+    """Return the query, for one place where one is given."""
+    return series_query(metric.series, _matchers(metric, place))
+
+
+def series_query(series: Iterable[str], matchers: Sequence[LabelMatcher]) -> str:
+    """Return the query of the samples that match, by whichever of these names."""
+    return " or ".join(_with_timestamps(name, selector(name, matchers)) for name in series)
+
+
+def _with_timestamps(name: str, chosen: str) -> str:
+    """Return what asks for the samples that a selector chooses, and for their times."""
+    return f'{chosen} or label_replace(timestamp({chosen}), "{TIMESTAMP_LABEL}", "{name}", "", "")'
+
+
+def build_table_from_vector(
+    metric: MetricDefinition, vector: InstantVector, *, unix_s: float, seen_s: float
+) -> Generator[None, None, SampleTable]:
+    """Make the table of an answer, and yield now and then; `unix_s` counts where it has no time."""
+    marked = [each for each in vector.elements if TIMESTAMP_LABEL in each.metric]
+    plain = [each for each in vector.elements if TIMESTAMP_LABEL not in each.metric]
+    names = tuple(sorted({each.metric[TIMESTAMP_LABEL] for each in marked}))
+    evaluated_s = vector.elements[0].value[0] if vector.elements else unix_s
+    times: dict[_Key, float] = {}
+    for begun in range(0, len(marked), STEP_ELEMENTS):
+        times.update(_timestamps(marked[begun : begun + STEP_ELEMENTS]))
+        yield
+    samples: list[LabeledSample] = []
+    for begun in range(0, len(plain), STEP_ELEMENTS):
+        samples += _samples(plain[begun : begun + STEP_ELEMENTS], times)
+        yield
+    return (
+        yield from build_table(
+            metric,
+            samples,
+            names=names,
+            unix_s=evaluated_s,
+            seen_s=seen_s,
+            is_partial=bool(vector.warnings),
+        )
+    )
+
+
+def _matchers(metric: MetricDefinition, place: SampleKey | None) -> list[LabelMatcher]:
+    labels = metric.place_labels
+    if place is None:
+        return [
+            LabelMatcher(label=each, value="", operator=MatchOperator.NOT_EQUAL) for each in labels
+        ]
+    bound = zip(labels, place, strict=True)
+    return [LabelMatcher(label=label, value=value) for label, value in bound]
+
+
+def _timestamps(elements: Iterable[VectorElement]) -> Generator[tuple[_Key, float], None, None]:
+    for each in elements:
+        del each.metric[TIMESTAMP_LABEL]
+        yield frozenset(each.metric.items()), float(each.value[1])
+
+
+def _samples(
+    elements: Iterable[VectorElement], times: dict[_Key, float]
+) -> Generator[LabeledSample, None, None]:
+    for each in elements:
+        each.metric.pop(_NAME, None)
+        taken_s = times.get(frozenset(each.metric.items()))
+        # Without a time of its own it may be of any age.
+        if taken_s is not None:
+            yield LabeledSample(labels=each.metric, text=each.value[1], unix_s=taken_s)

@@ -1,0 +1,88 @@
+"""What may be set of the process, and what is made of a configuration document."""
+
+from typing import Final
+
+import msgspec
+
+from springtide.replicas.engine.metrics import Aggregator, MetricDefinition, MetricRole
+from springtide.replicas.wire.config.adapter import (
+    AdapterDocument,
+    MetricEntry,
+    ObjectEntry,
+    seconds,
+)
+from springtide.wire.origin import Origin
+from springtide.wire.validation import FieldPath
+
+RESOURCES: Final = {
+    "StatefulSet": "statefulsets",
+    "Deployment": "deployments",
+    "ReplicaSet": "replicasets",
+}
+"""Kinds of workloads and what they are called in the API group `apps`."""
+
+
+class ServedMetric(msgspec.Struct, frozen=True, kw_only=True):
+    """A metric, and the kind of workload it is about with the label that names one."""
+
+    metric: MetricDefinition
+    kind: str = "StatefulSet"
+    name_label: str = "hpa_target_name"
+
+    @property
+    def resource(self) -> str:
+        """Return the resource of the workload."""
+        return RESOURCES[self.kind]
+
+
+class AdapterTimeouts(msgspec.Struct, frozen=True, kw_only=True):
+    """How long things may take, in seconds; at the end everybody is answered for `leave_s` more."""
+
+    request_s: float = 10.0
+    leave_s: float = 0.0
+    drain_s: float = 10.0
+
+
+class AdapterSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings of one process; `knows_front_proxy` says that it is looked up in the cluster."""
+
+    served: tuple[ServedMetric, ...]
+    knows_front_proxy: bool = True
+    serves_custom_metrics: bool = False
+    deadlines: AdapterTimeouts = AdapterTimeouts()
+
+
+def adapter_settings(document: AdapterDocument, *, origin: Origin) -> AdapterSettings:
+    """Return the settings that a document stands for."""
+    return AdapterSettings(
+        served=tuple(
+            served_metric(each, ("metrics", index), origin=origin)
+            for index, each in enumerate(document.metrics)
+        ),
+        knows_front_proxy=document.front_proxy == "required",
+        serves_custom_metrics=document.serves_custom_metrics,
+        deadlines=AdapterTimeouts(
+            request_s=seconds(document.request_timeout, ("requestTimeout",), origin=origin),
+            leave_s=seconds(document.shutdown_delay, ("shutdownDelay",), origin=origin),
+        ),
+    )
+
+
+def served_metric(entry: MetricEntry, path: FieldPath, *, origin: Origin) -> ServedMetric:
+    """Return the metric that an entry stands for."""
+    metric = MetricDefinition(
+        name=entry.name,
+        series=entry.names,
+        role=MetricRole(entry.role),
+        aggregator=Aggregator(entry.aggregator),
+        namespace_label=entry.namespace_label,
+        member_label=entry.member_label,
+        required=entry.required_selector,
+        age_s_max=seconds(entry.max_age, (*path, "maxAge"), origin=origin),
+        hold_s=seconds(entry.hold, (*path, "hold"), origin=origin),
+        refresh_s=seconds(entry.refresh, (*path, "refresh"), origin=origin),
+        checks_members=entry.checks_members,
+        counts_records=entry.coverage == "records",
+    )
+    about: ObjectEntry = entry.object
+    return ServedMetric(metric=metric, kind=about.kind, name_label=about.name_label)

@@ -1,0 +1,82 @@
+"""Passes other metrics through to another server of external metrics.
+
+Only one server of a cluster can be registered for external metrics; metrics that are none of ours are asked
+for there. We ask with our own token: whether the caller may has been decided before.
+"""
+
+import asyncio
+import ssl
+from collections.abc import Sequence
+from typing import Final
+from urllib.parse import quote
+
+import httpx2
+import msgspec
+
+from springtide.base.errors import SpringtideError
+from springtide.edge.http import HttpError, bearer
+from springtide.edge.http.client_factory import HttpClientOwner, describe_error, new_client
+from springtide.edge.serving import HttpResponse
+
+RESPONSE_BYTES_MAX: Final = 4 << 20
+CONNECTIONS_MAX: Final = 20
+_PATH: Final = "/apis/external.metrics.k8s.io/v1beta1/namespaces"
+
+
+class UpstreamError(SpringtideError):
+    """The other server gave no answer."""
+
+
+class UpstreamConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """Where the other server is, and how it knows us."""
+
+    url: str
+    timeout_s: float = 3.0
+    token_file: str = ""
+    tls: ssl.SSLContext | None = None
+    server_name: str = ""
+
+
+class UpstreamClient(HttpClientOwner):
+    """The other server, to be closed by leaving its block."""
+
+    def __init__(self, other: UpstreamConfig) -> None:
+        self._other = other
+        limits = httpx2.Limits(
+            max_connections=CONNECTIONS_MAX, max_keepalive_connections=CONNECTIONS_MAX
+        )
+        super().__init__(
+            new_client(
+                {"Accept": "application/json"},
+                tls=other.tls,
+                limits=limits,
+                server_name=other.server_name,
+            )
+        )
+
+    async def ask(
+        self, namespace: str, metric: str, query: Sequence[tuple[str, str]]
+    ) -> HttpResponse:
+        """Return what the other server answers, or raise Apart."""
+        path = f"{_PATH}/{quote(namespace, safe='')}/{quote(metric, safe='')}"
+        try:
+            async with asyncio.timeout(self._other.timeout_s):
+                return await self._asked(self._other.url.rstrip("/") + path, query)
+        except HttpError as fault:
+            raise UpstreamError(str(fault)) from fault
+        except TimeoutError as fault:
+            raise UpstreamError(
+                f"It gave no whole answer within {self._other.timeout_s:g} s."
+            ) from fault
+        except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
+            raise UpstreamError(f"It cannot be reached: {describe_error(fault)}.") from fault
+
+    async def _asked(self, url: str, query: Sequence[tuple[str, str]]) -> HttpResponse:
+        headers = dict(bearer(self._other.token_file))
+        async with self._client.stream("GET", url, params=list(query), headers=headers) as response:
+            body = bytearray()
+            async for part in response.aiter_bytes():
+                body += part
+                if len(body) > RESPONSE_BYTES_MAX:
+                    raise UpstreamError(f"It answered more than {RESPONSE_BYTES_MAX >> 20} MiB.")
+            return HttpResponse(body=bytes(body), status=response.status_code)

@@ -1,0 +1,273 @@
+"""Feeds the machine: what is wanted, what there is, what came of orders; and performs what it asks.
+
+One thing after the other, so that an order is never given on what was seen before the last one. Told to
+stop, it finishes the order under way and gives no other; members are left as they are.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable
+from contextlib import suppress
+from typing import Final, Protocol, assert_never
+
+import msgspec
+
+from springtide.base.clock import Clock
+from springtide.edge.files import FileUnwritableError
+from springtide.edge.json_log import Log
+from springtide.replicas.apps.executor.generation_file import GenerationFile
+from springtide.replicas.apps.executor.metrics import ExecutorMetrics
+from springtide.replicas.engine.executor import (
+    ActionFailed,
+    ActionTimedOut,
+    Command,
+    DesiredState,
+    DesiredStateRead,
+    Event,
+    ExecutionRules,
+    ExecutorAction,
+    ExecutorPhase,
+    ExecutorState,
+    Kill,
+    MembersObserved,
+    ObservationFailed,
+    Observe,
+    Refuse,
+    Remember,
+    Scaled,
+    ScaleTo,
+    Start,
+    Started,
+    StopGracefully,
+    Stopped,
+    Tick,
+    step,
+)
+from springtide.replicas.executors import (
+    ActionFailedError,
+    CountExecutor,
+    Executor,
+    IndexExecutor,
+    ObservationError,
+    OutcomeUnknownError,
+)
+
+MARGIN_S: Final = 2.0
+"""So much longer than an executor takes by itself is it waited for it."""
+_MS: Final = 1000
+TIMED_OUT: Final = "It did not come back in time."
+
+EVENTS_MAX: Final = 1000
+"""No wish leads to more events before the next one."""
+HISTORY_MAX: Final = 20
+_LOG_EVENTS: Final = {
+    "Start": "start", "StopGracefully": "stop", "Kill": "forced_kill", "ScaleTo": "scale",
+}  # fmt: skip
+
+
+class DesiredStateSource(Protocol):
+    """A source of wishes, such as a monitoring system or the store of statuses."""
+
+    async def wish(self) -> DesiredState:
+        """Return what is wanted now; what is in doubt is unknown, and its words say why. Raises nothing."""
+        ...
+
+
+class ActionRunner:
+    """Performs commands of one executor."""
+
+    def __init__(self, executor: Executor, *, clock: Clock, timeout_s: float) -> None:
+        self._executor = executor
+        self._clock = clock
+        self._timeout_s = timeout_s + MARGIN_S
+
+    def now_ms(self) -> int:
+        """Return the time by which events are told."""
+        return int(self._clock.monotonic_s() * _MS)
+
+    async def observe(self) -> MembersObserved | ObservationFailed:
+        """Look which members there are."""
+        asked_ms = self.now_ms()
+        try:
+            async with asyncio.timeout(self._timeout_s):
+                found = await self._executor.observe()
+        except TimeoutError:
+            return ObservationFailed(words=TIMED_OUT, now_ms=self.now_ms(), cause="look")
+        except ObservationError as fault:
+            return ObservationFailed(words=str(fault), now_ms=self.now_ms(), cause="look")
+        return MembersObserved(
+            observation=found, asked_ms=asked_ms, now_ms=self.now_ms(), cause="look"
+        )
+
+    async def order(self, order: ExecutorAction) -> Event:
+        """Give one order."""
+        index = order.order.desired if isinstance(order, ScaleTo) else order.index
+        try:
+            async with asyncio.timeout(self._timeout_s):
+                await self._given(order)
+        except ActionFailedError as fault:
+            return ActionFailed(index=index, words=str(fault), now_ms=self.now_ms(), cause="order")
+        except (OutcomeUnknownError, TimeoutError) as fault:
+            words = str(fault) or TIMED_OUT
+            return ActionTimedOut(index=index, words=words, now_ms=self.now_ms(), cause="order")
+        now_ms = self.now_ms()
+        match order:
+            case Start():
+                return Started(index=index, now_ms=now_ms, cause="order")
+            case ScaleTo():
+                return Scaled(desired=index, now_ms=now_ms, cause="order")
+            case _:
+                return Stopped(index=index, now_ms=now_ms, cause="order")
+
+    def _given(self, order: ExecutorAction) -> Awaitable[None]:
+        match self._executor, order:
+            case IndexExecutor() as executor, Start(index=index):
+                return executor.start(index)
+            case IndexExecutor() as executor, StopGracefully(index=index):
+                return executor.stop(index)
+            case IndexExecutor() as executor, Kill(index=index):
+                return executor.kill(index)
+            case CountExecutor() as executor, ScaleTo(order=found):
+                return executor.scale(found)
+            case _:
+                raise AssertionError(f"{self._executor} takes no {order}")
+
+
+class DriverIntervals(msgspec.Struct, frozen=True, kw_only=True):
+    """How often it is asked what is wanted, and how often looked while something changes."""
+
+    interval_s: float = 5.0
+    look_s: float = 1.0
+
+
+class ActionRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """An order that was given, why, and what came of it."""
+
+    order: str
+    number: int
+    why: str
+    outcome: str
+
+
+class ExecutorDriver:
+    """Drives one executor; `state`, `orders` and `blind` are what it knows and has done."""
+
+    def __init__(
+        self,
+        rules: ExecutionRules,
+        performing: ActionRunner,
+        wishes: DesiredStateSource,
+        *,
+        applied: GenerationFile,
+        pace: DriverIntervals,
+        figures: ExecutorMetrics,
+        log: Log,
+    ) -> None:
+        self._rules = rules
+        self._performing = performing
+        self._wishes = wishes
+        self._applied = applied
+        self._pace = pace
+        self._figures = figures
+        self._log = log
+        self._stop = asyncio.Event()
+        self._refusal = ""
+        self.state = ExecutorState(generation=applied.read())
+        self.orders: deque[ActionRecord] = deque(maxlen=HISTORY_MAX)
+        self.blind = "nothing has been observed yet"
+
+    def stop(self) -> None:
+        """Give no more orders."""
+        self._stop.set()
+
+    async def run(self) -> None:
+        """Drive until told to stop."""
+        loop = asyncio.get_running_loop()
+        ask_at_s = loop.time()
+        while not self._stop.is_set():
+            if loop.time() >= ask_at_s:
+                ask_at_s = loop.time() + self._pace.interval_s
+                wish = await self._wishes.wish()
+                now_ms = self._performing.now_ms()
+                await self.tell(DesiredStateRead(wish=wish, now_ms=now_ms, cause="wish"))
+            else:
+                await self.tell(Tick(now_ms=self._performing.now_ms(), cause="clock"))
+            is_calm = self.state.phase is ExecutorPhase.STEADY and not self.blind
+            wait_s = ask_at_s - loop.time()
+            await self._pause(wait_s if is_calm else min(self._pace.look_s, wait_s))
+
+    async def tell(self, event: Event) -> None:
+        """Fold an event and all that come of it."""
+        events = deque([event])
+        for _ in range(EVENTS_MAX):
+            if not events or self._stop.is_set():
+                return
+            before = self.state.why
+            self.state, commands = step(self._rules, self.state, events.popleft())
+            if self.state.why != before:
+                self._log("decision", phase=self.state.phase, message=self.state.why)
+            for command in commands:
+                found = await self._performed(command)
+                events += () if found is None else (found,)
+            self._show()
+        raise AssertionError(f"more than {EVENTS_MAX} events came of one")
+
+    async def _performed(self, command: Command) -> Event | None:
+        match command:
+            case Observe():
+                return await self._observed()
+            case Start() | StopGracefully() | Kill() | ScaleTo():
+                return None if self._stop.is_set() else await self._ordered(command)
+            case Remember(generation=generation):
+                self._remember(generation)
+            case Refuse(why=why):
+                self._refused(why)
+            case _:
+                assert_never(command)
+        return None
+
+    async def _observed(self) -> MembersObserved | ObservationFailed:
+        found = await self._performing.observe()
+        self.blind = found.words if isinstance(found, ObservationFailed) else ""
+        return found
+
+    async def _ordered(self, order: ExecutorAction) -> Event:
+        kind = type(order).__name__
+        number = order.order.desired if isinstance(order, ScaleTo) else order.index
+        self._log(_LOG_EVENTS[kind], number=number, message=order.why)
+        found = await self._performing.order(order)
+        if isinstance(order, Kill) and not isinstance(found, ActionFailed):
+            self._figures.kills.inc()
+        outcome = "done"
+        if isinstance(found, ActionTimedOut | ActionFailed):
+            is_unknown = isinstance(found, ActionTimedOut)
+            outcome = ("unknown: " if is_unknown else "failed: ") + found.words
+            if is_unknown:
+                self._figures.unknown.inc()
+            name = "outcome_unknown" if is_unknown else "order_failed"
+            self._log(name, is_fault=True, order=kind, number=number, message=found.words)
+        self.orders.append(ActionRecord(order=kind, number=number, why=order.why, outcome=outcome))
+        return found
+
+    def _refused(self, why: str) -> None:
+        """Count it each time, and tell it once."""
+        self._figures.refused.inc()
+        if why != self._refusal:
+            self._log("refused", is_fault=True, message=why)
+        self._refusal = why
+
+    def _remember(self, generation: int) -> None:
+        try:
+            self._applied.write(generation)
+        except FileUnwritableError as fault:
+            self._log("unremembered", is_fault=True, message=str(fault))
+
+    def _show(self) -> None:
+        nodes = self.state.nodes
+        observed = None if self.blind or nodes is None else len(nodes)
+        self._figures.show(desired=self.state.desired, observed=observed)
+
+    async def _pause(self, wait_s: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(max(0.0, wait_s)):
+                await self._stop.wait()

@@ -1,0 +1,59 @@
+"""What is behind each page of the executor."""
+
+import msgspec
+from prometheus_client import CollectorRegistry
+
+from springtide.edge.serving import HealthCheck, HttpRequest, HttpResponse, Route
+from springtide.replicas.apps.executor import endpoints
+from springtide.replicas.apps.executor.driver import ExecutorDriver
+from springtide.replicas.apps.executor.endpoints import DesiredStateResponse, ExecutorStatusResponse
+from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
+
+
+class ExecutorHandlers:
+    """Answers about one driver."""
+
+    def __init__(
+        self, driver: ExecutorDriver, *, workload: str, executor: str, registry: CollectorRegistry
+    ) -> None:
+        self._driver = driver
+        self._workload = workload
+        self._executor = executor
+        self._registry = registry
+        self.readiness = ReadinessChecks(lambda: [HealthCheck(name="members", why=driver.blind)])
+
+    def routes(self) -> tuple[Route, ...]:
+        """Return all pages."""
+        return (
+            *probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.READYZ)),
+            metrics_route(self._registry, endpoints.METRICS),
+            Route(endpoint=endpoints.STATUS, answer=self._status),
+        )
+
+    def standing(self) -> ExecutorStatusResponse:
+        """Return where the executor stands."""
+        state = self._driver.state
+        wish = state.wish
+        nodes = None if self._driver.blind else state.nodes
+        return ExecutorStatusResponse(
+            workload=self._workload,
+            executor=self._executor,
+            phase=state.phase,
+            why=state.why,
+            desired=state.desired,
+            observed=None if nodes is None else len(nodes),
+            generation=state.generation,
+            wish=DesiredStateResponse(
+                generation=wish.generation,
+                expect=wish.expect,
+                floor=wish.floor,
+                ready=None if wish.ready is None else sorted(wish.ready),
+                spoken=wish.spoken,
+                why=wish.why,
+            ),
+            members=list(nodes or ()),
+            orders=list(self._driver.orders),
+        )
+
+    async def _status(self, _asked: HttpRequest) -> HttpResponse:
+        return HttpResponse(body=msgspec.json.encode(self.standing()))

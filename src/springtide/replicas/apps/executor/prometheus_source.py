@@ -1,0 +1,83 @@
+"""Wishes from Prometheus: what the members of one workload export of themselves.
+
+One query for each of three metrics, scoped to the workload. A query that fails leaves all unknown.
+"""
+
+import asyncio
+from collections.abc import Generator
+from typing import Final
+
+import msgspec
+
+from springtide.base.clock import Clock, WallClock
+from springtide.replicas.apps.adapter.queries import build_table_from_vector, series_query
+from springtide.replicas.engine.desired_state import WorkloadSamples, desired_from_samples
+from springtide.replicas.engine.executor import DesiredState
+from springtide.replicas.engine.metrics import MetricDefinition, SampleTable
+from springtide.replicas.model.policy import LabelMatcher
+from springtide.replicas.prometheus import PrometheusClient, PrometheusError
+
+_METRICS: Final = ("expected", "index", "generation")
+
+
+class SeriesSelection(msgspec.Struct, frozen=True, kw_only=True):
+    """Which series say what, and which of them are of the workload."""
+
+    expected: tuple[str, ...]
+    index: tuple[str, ...]
+    generation: tuple[str, ...]
+    matchers: tuple[LabelMatcher, ...]
+    member_label: str = "instance"
+    age_s_max: float = 60.0
+
+
+class PrometheusSource:
+    """Asks Prometheus."""
+
+    def __init__(
+        self,
+        prometheus: PrometheusClient,
+        sought: SeriesSelection,
+        *,
+        clock: Clock,
+        calendar: WallClock,
+    ) -> None:
+        self._prometheus = prometheus
+        self._sought = sought
+        self._clock = clock
+        self._calendar = calendar
+
+    async def wish(self) -> DesiredState:
+        """Return what the members say."""
+        sought = self._sought
+        try:
+            expected, index, generation = await asyncio.gather(
+                *(self._table(getattr(sought, each)) for each in _METRICS)
+            )
+        except PrometheusError as fault:
+            return DesiredState(why=str(fault).rstrip("."))
+        heard = WorkloadSamples(
+            expected=expected,
+            index=index,
+            generation=generation,
+            age_s_max=sought.age_s_max,
+            member_label=sought.member_label,
+        )
+        return desired_from_samples(heard)
+
+    async def _table(self, series: tuple[str, ...]) -> SampleTable:
+        seen_s, unix_s = self._clock.monotonic_s(), self._calendar.unix_s()
+        vector = await self._prometheus.query(series_query(series, self._sought.matchers))
+        metric = MetricDefinition(name=series[0], series=series)
+        return _run_to_completion(
+            build_table_from_vector(metric, vector, unix_s=unix_s, seen_s=seen_s)
+        )
+
+
+def _run_to_completion(steps: Generator[None, None, SampleTable]) -> SampleTable:
+    while True:
+        try:
+            next(steps)
+        except StopIteration as done:
+            table: SampleTable = done.value
+            return table

@@ -1,0 +1,107 @@
+"""Wishes from the store in which the members meet: the status, their labels, and the durable records.
+
+Records outlive their members, so the floor is known also while members are gone. What the store has not
+confirmed for a while is unknown.
+"""
+
+from typing import Never
+
+from springtide.base.clock import Clock, WallClock
+from springtide.replicas.engine.executor import DesiredState
+from springtide.replicas.engine.members import member_indexes
+from springtide.replicas.engine.phases import exported_replicas
+from springtide.replicas.engine.protection import floor
+from springtide.replicas.engine.status_checks import status_problem
+from springtide.replicas.model.limits import ReplicaLimits
+from springtide.replicas.model.member import Member, ProtectionRecord
+from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.store import (
+    Confirmed,
+    LockRead,
+    MembersRead,
+    NumbersRead,
+    RecordsRead,
+    StatusDamaged,
+    StatusRead,
+    Store,
+    StoreEvent,
+    StoreUnavailable,
+    ValuesRead,
+)
+
+
+class StoreSource:
+    """Follows a store, and says what is wanted from what it told last."""
+
+    def __init__(
+        self, store: Store, workload: str, *, clock: Clock, calendar: WallClock, age_s_max: float
+    ) -> None:
+        self._store = store
+        self._workload = workload
+        self._clock = clock
+        self._calendar = calendar
+        self._age_s_max = age_s_max
+        self._status: ScalingStatus | None = None
+        self._members: tuple[Member, ...] = ()
+        self._records: dict[int, ProtectionRecord] | None = None
+        self._confirmed_s: float | None = None
+        self._why = "the store has told nothing yet"
+
+    async def follow(self) -> Never:
+        """Follow the store until cancelled."""
+        await self._store.follow(self._take)
+
+    async def wish(self) -> DesiredState:
+        """Return what is wanted now."""
+        age_s = self._age_s()
+        if age_s is None or age_s > self._age_s_max:
+            return DesiredState(why=self._why)
+        status, records = self._status, self._records
+        expect = None
+        if status is not None:
+            expect = exported_replicas(status, int(self._calendar.unix_s() * 1000))
+        ready = self._ready()
+        return DesiredState(
+            generation=None if status is None else status.generation,
+            expect=expect,
+            floor=None if records is None else floor(records, ready),
+            ready=None if records is None else ready | frozenset(records),
+            why=self._why if status is None else "",
+        )
+
+    def _take(self, told: StoreEvent) -> None:
+        match told:
+            case StoreUnavailable(why=why):
+                self._why = f"the store is away: {why}"
+                return
+            case StatusRead(status=status):
+                self._take_status(status)
+            case StatusDamaged(why=why):
+                self._why = f"the stored status cannot be read: {why}"
+            case MembersRead(members=members):
+                self._members = tuple(each for each in members if each.target == self._workload)
+            case RecordsRead(records=records):
+                self._records = records
+            case Confirmed() | LockRead() | ValuesRead() | NumbersRead():
+                pass
+        self._confirmed_s = self._clock.monotonic_s()
+
+    def _take_status(self, status: ScalingStatus | None) -> None:
+        if status is None:
+            self._status, self._why = None, "there is no status"
+            return
+        now_ms = int(self._calendar.unix_s() * 1000)
+        wrong = status_problem(status, limits=ReplicaLimits(), now_ms=now_ms)
+        if wrong:
+            self._why = f"the stored status is not followed: {wrong}"
+        else:
+            self._status = status
+
+    def _ready(self) -> frozenset[int]:
+        place = member_indexes(self._members)
+        return frozenset(place[each.name] for each in self._members if each.is_ready)
+
+    def _age_s(self) -> float | None:
+        if self._confirmed_s is None:
+            return None
+        return self._clock.monotonic_s() - self._confirmed_s

@@ -1,0 +1,15 @@
+"""The API of the guard: what it takes and what it answers; `surface` puts answers behind it."""
+
+from typing import Any, Final
+
+from springtide.edge.serving import OVERLOAD_RESPONSES
+from springtide.wire.openapi import Content, Endpoint
+
+VALIDATE: Final = Endpoint(
+    method="POST",
+    path="/validate",
+    summary="Review a change of replicas",
+    description="An AdmissionReview of admission.k8s.io, v1 or v1beta1.",
+    body=Content(holds=dict[str, Any]),
+    replies={200: Content(holds=dict[str, Any]), **OVERLOAD_RESPONSES},
+)

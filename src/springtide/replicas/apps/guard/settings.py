@@ -1,0 +1,59 @@
+"""What may be set of the process, and what is made of a configuration document."""
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.replicas.apps.adapter.settings import ServedMetric, served_metric
+from springtide.replicas.wire.config.adapter import seconds
+from springtide.replicas.wire.config.guard import GuardDocument
+from springtide.replicas.wire.scale_review import ScaledWorkloadRef
+from springtide.wire.origin import Origin
+
+
+class GuardTimeouts(msgspec.Struct, frozen=True, kw_only=True):
+    """How long things may take, in seconds; at the end everybody is answered for `leave_s` more."""
+
+    request_s: float = 3.0
+    leave_s: float = 0.0
+    drain_s: float = 10.0
+
+
+class GuardSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings of one process.
+
+    `index` says which replica is the highest that holds state. Workloads are guarded that are `listed`, and
+    those with a label or annotation `mark` of the value true.
+    """
+
+    index: ServedMetric
+    mark: str = ""
+    listed: frozenset[ScaledWorkloadRef] = frozenset()
+    users: frozenset[str] = frozenset()
+    groups: frozenset[str] = frozenset()
+    deadlines: GuardTimeouts = GuardTimeouts()
+
+    def is_exempt(self, user: str, groups: tuple[str, ...]) -> bool:
+        """Return whether somebody may lower replicas whatever they hold."""
+        return user in self.users or not self.groups.isdisjoint(groups)
+
+    def of_kind(self, kind: str) -> ServedMetric:
+        """Return the metric for a kind of workload."""
+        return replace(self.index, kind=kind)
+
+
+def guard_settings(document: GuardDocument, *, origin: Origin) -> GuardSettings:
+    """Return the settings that a document stands for."""
+    return GuardSettings(
+        index=served_metric(document.index, ("index",), origin=origin),
+        mark=document.mark,
+        listed=frozenset(
+            ScaledWorkloadRef(kind=each.kind, namespace=each.namespace, name=each.name)
+            for each in document.workloads
+        ),
+        users=frozenset(document.exempt.users),
+        groups=frozenset(document.exempt.groups),
+        deadlines=GuardTimeouts(
+            request_s=seconds(document.request_timeout, ("requestTimeout",), origin=origin),
+            leave_s=seconds(document.shutdown_delay, ("shutdownDelay",), origin=origin),
+        ),
+    )

@@ -1,0 +1,85 @@
+"""All objects of a workload, in the order in which they are applied."""
+
+import base64
+from collections.abc import Container, Iterator
+from typing import Final
+
+from springtide.replicas.apps.manifests.alerts import build_prometheus_rule
+from springtide.replicas.apps.manifests.hpa import build_hpa
+from springtide.replicas.apps.manifests.options import Document, ManifestOptions, ToleranceFallback
+from springtide.replicas.apps.manifests.pod_monitor import build_pod_monitor
+from springtide.replicas.apps.manifests.rbac import (
+    build_role,
+    build_role_binding,
+    build_service_account,
+)
+from springtide.replicas.model.settings import ReplicaSettings
+
+ADAPTER_NAME: Final = "springtide-replicas-adapter"
+ADAPTER_NAMESPACE: Final = "kube-system"
+METRICS_GROUP: Final = "external.metrics.k8s.io"
+METRICS_VERSION: Final = "v1beta1"
+
+
+KINDS: Final = (
+    "ServiceAccount",
+    "Role",
+    "RoleBinding",
+    "PodDisruptionBudget",
+    "PodMonitor",
+    "PrometheusRule",
+    "APIService",
+    "HorizontalPodAutoscaler",
+)
+
+
+def compose(
+    settings: ReplicaSettings, choices: ManifestOptions, *, without: Container[str] = ()
+) -> tuple[Document, ...]:
+    """Return the objects of a workload, the autoscaler last: it acts as soon as it is there."""
+    return tuple(each for each in _all(settings, choices) if each["kind"] not in without)
+
+
+def _all(settings: ReplicaSettings, choices: ManifestOptions) -> Iterator[Document]:
+    yield build_service_account(choices)
+    if choices.in_cluster:
+        yield build_role(settings, choices)
+        yield build_role_binding(settings, choices)
+    yield build_disruption_budget(settings, choices)
+    yield build_pod_monitor(settings, choices)
+    yield build_prometheus_rule(settings, choices)
+    if choices.ca_bundle:
+        yield build_api_service(choices.ca_bundle, is_custom=choices.uses_custom_metrics)
+    # Two that scale one workload would fight.
+    if choices.fallback is not ToleranceFallback.EXECUTOR:
+        yield build_hpa(settings, choices)
+
+
+def build_disruption_budget(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
+    """Return the budget of a workload."""
+    return {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": settings.workload.name, "namespace": choices.namespace},
+        "spec": {"maxUnavailable": 1, "selector": dict(choices.selector)},
+    }
+
+
+def build_api_service(ca_bundle: bytes, *, is_custom: bool = False) -> Document:
+    """Return the registration, with the authority that signed the adapter's certificate as PEM."""
+    group, version = (
+        ("custom.metrics.k8s.io", "v1beta2") if is_custom else (METRICS_GROUP, METRICS_VERSION)
+    )
+    return {
+        "apiVersion": "apiregistration.k8s.io/v1",
+        "kind": "APIService",
+        "metadata": {"name": f"{version}.{group}"},
+        "spec": {
+            "group": group,
+            "version": version,
+            "groupPriorityMinimum": 100,
+            "versionPriority": 100,
+            "caBundle": base64.b64encode(ca_bundle).decode(),
+            "service": {"name": ADAPTER_NAME, "namespace": ADAPTER_NAMESPACE, "port": 443},
+        },
+    }

@@ -1,0 +1,208 @@
+"""Lint of the autoscalers that are installed for a workload: one only, exact, and limited where it should be."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from springtide.base.quantity import MalformedQuantityError, compare, from_int, from_json
+from springtide.replicas.apps.manifests.finding import (
+    LintFinding,
+    LintRule,
+    ManifestOutput,
+    lint_error,
+    lint_warning,
+)
+from springtide.replicas.apps.manifests.hpa import METRICS
+from springtide.replicas.apps.manifests.options import ManifestOptions, ToleranceFallback
+from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.wire.workload_schema import (
+    ExternalMetricSource,
+    HorizontalPodAutoscaler,
+    HpaMetricSpec,
+    HpaScalingRules,
+)
+from springtide.replicas.wire.workloads import SourcedObject
+from springtide.wire.validation import FieldPath, MapKey
+
+WINDOW_S_MIN: Final = 60
+"""How long a change takes from a member to the autoscaler: export, scrape and the adapter's refresh."""
+_TARGET_NAME: Final = "hpa_target_name"
+_VERSION_LABEL: Final = "hpa_target_api_version"
+_DIRECTIONS: Final = ("scaleUp", "scaleDown")
+
+
+def check_hpa(
+    found: SourcedObject[HorizontalPodAutoscaler],
+    settings: ReplicaSettings,
+    choices: ManifestOptions,
+) -> Iterator[LintFinding]:
+    """Return what is wrong with an autoscaler of the workload."""
+    named, ours = found.value.metadata.name, settings.workload.name
+    if choices.fallback is ToleranceFallback.EXECUTOR:
+        reason = f"an executor scales {ours}, and the two would undo each other; delete {named}."
+        yield lint_error(found.origin, LintRule.TWO, ("metadata", "name"), reason)
+        return
+    if named != ours:
+        reason = f"{ours} has an autoscaler of its own, and of two none acts; delete {named}."
+        yield lint_error(found.origin, LintRule.TWO, ("metadata", "name"), reason)
+        return
+    yield from _bounds(found, settings, choices)
+    if not found.value.api_version.startswith("autoscaling/v2"):
+        reason = f"{found.value.api_version} has no such metrics; write autoscaling/v2."
+        yield _fixable(found, LintRule.VERSION, ("apiVersion",), reason)
+        return
+    for index, metric in enumerate(found.value.spec.metrics):
+        yield from _metric(found, metric, ("spec", "metrics", index), ours)
+    yield from _missing(found)
+    if choices.has_tolerance:
+        yield from _tolerances(found)
+    yield from _scale_down(found, choices)
+
+
+def _fixable(
+    found: SourcedObject[HorizontalPodAutoscaler],
+    rule: LintRule,
+    path: FieldPath,
+    reason: str,
+    *,
+    is_fault: bool = True,
+) -> LintFinding:
+    """Return a finding that is gone once the autoscaler of ours is applied."""
+    return LintFinding(
+        rule=rule,
+        origin=found.origin,
+        path=path,
+        reason=reason,
+        is_fault=is_fault,
+        mended_by=ManifestOutput.OBJECTS,
+    )
+
+
+def _bounds(
+    found: SourcedObject[HorizontalPodAutoscaler],
+    settings: ReplicaSettings,
+    choices: ManifestOptions,
+) -> Iterator[LintFinding]:
+    spec, most = found.value.spec, settings.limits.most
+    path: FieldPath = ("spec", "maxReplicas")
+    if most < spec.max_replicas and choices.floor is None:
+        yield lint_error(
+            found.origin,
+            LintRule.MAX,
+            path,
+            (
+                f"replicas.max lowers this from {spec.max_replicas} to {most}, and whoever is above is deleted at "
+                "once, whatever it holds; say by --floor what hpa_stateful_index is."
+            ),
+        )
+    elif spec.max_replicas < most:
+        reason = f"this is below replicas.max, which is {most}, so that fewer come than are asked for; write {most}."
+        yield _fixable(found, LintRule.MAX, path, reason)
+    if choices.floor is not None and spec.max_replicas < choices.floor:
+        reason = f"index {choices.floor} holds state and is above this, so that it is deleted; write {choices.floor} or more."
+        yield _fixable(found, LintRule.MAX, path, reason)
+    if spec.min_replicas == 0:
+        reason = "with 0 replicas nobody is left to say how many are needed; write 1 or more."
+        yield _fixable(found, LintRule.ZERO, ("spec", "minReplicas"), reason)
+
+
+def _metric(
+    found: SourcedObject[HorizontalPodAutoscaler],
+    metric: HpaMetricSpec,
+    path: FieldPath,
+    workload: str,
+) -> Iterator[LintFinding]:
+    name = metric.source.metric.name
+    if metric.type not in {"External", "Object"} or name not in METRICS:
+        what = name or metric.type
+        reason = (
+            f"{what} is no number of replicas that is wanted or needed, and the largest counts; "
+            "remove it, and make it a policy of the configuration."
+        )
+        yield _fixable(found, LintRule.FOREIGN, path, reason)
+        return
+    inner: FieldPath = (*path, metric.type.lower())
+    yield from _target(found, metric.source, (*inner, "target"))
+    if metric.type == "External":
+        yield from _selector(found, metric.external, (*inner, "metric", "selector"), workload)
+    elif metric.object.described_object != found.value.spec.scale_target_ref:
+        reason = "this is not the workload being scaled; make it equal to scaleTargetRef."
+        yield _fixable(found, LintRule.SCOPE, (*inner, "describedObject"), reason)
+
+
+def _target(
+    found: SourcedObject[HorizontalPodAutoscaler], external: ExternalMetricSource, path: FieldPath
+) -> Iterator[LintFinding]:
+    target = external.target
+    if target.type != "AverageValue":
+        reason = f"a {target.type} is multiplied by the pods that are ready; write AverageValue."
+        yield _fixable(found, LintRule.VALUE, (*path, "type"), reason)
+    elif not _equals(target.average_value, 1):
+        reason = "the number is divided by this; write 1, which leaves it as it is."
+        yield _fixable(found, LintRule.VALUE, (*path, "averageValue"), reason)
+
+
+def _selector(
+    found: SourcedObject[HorizontalPodAutoscaler],
+    external: ExternalMetricSource,
+    path: FieldPath,
+    workload: str,
+) -> Iterator[LintFinding]:
+    labels = external.metric.selector.match_labels
+    place: FieldPath = (*path, "matchLabels")
+    if labels.get(_TARGET_NAME) != workload:
+        reason = f"without it the replicas of other workloads count; write {workload}."
+        yield _fixable(found, LintRule.SCOPE, (*place, MapKey(_TARGET_NAME)), reason)
+    if "/" in labels.get(_VERSION_LABEL, ""):
+        reason = (
+            "no value of a label has a slash, so that the adapter is never asked; remove the label."
+        )
+        yield _fixable(found, LintRule.SLASH, (*place, MapKey(_VERSION_LABEL)), reason)
+
+
+def _missing(found: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
+    given = {each.source.metric.name for each in found.value.spec.metrics}
+    for name in METRICS:
+        if name not in given:
+            reason = f"{name} is missing, and only both together keep what holds state; add it."
+            yield _fixable(found, LintRule.BOTH, ("spec", "metrics"), reason)
+
+
+def _tolerances(found: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
+    behavior = found.value.spec.behavior
+    both = zip(_DIRECTIONS, (behavior.scale_up, behavior.scale_down), strict=True)
+    for direction, rules in both:
+        if not _equals(rules.tolerance, 0):
+            given = "is the cluster's, a tenth," if rules.tolerance is None else "is not 0"
+            yield _fixable(
+                found,
+                LintRule.TOLERANCE,
+                ("spec", "behavior", direction, "tolerance"),
+                f'this {given} so that small steps are swallowed; write "0".',
+            )
+
+
+def _scale_down(
+    found: SourcedObject[HorizontalPodAutoscaler], choices: ManifestOptions
+) -> Iterator[LintFinding]:
+    rules: HpaScalingRules = found.value.spec.behavior.scale_down
+    path: FieldPath = ("spec", "behavior", "scaleDown")
+    window_s = rules.stabilization_window_seconds
+    if window_s is not None and window_s < WINDOW_S_MIN:
+        reason = f"a change takes up to {WINDOW_S_MIN} s to arrive; write {WINDOW_S_MIN} or more."
+        yield _fixable(
+            found, LintRule.WINDOW, (*path, "stabilizationWindowSeconds"), reason, is_fault=False
+        )
+    if rules.select_policy != "Disabled" and not choices.scale_down.is_allowed:
+        yield lint_warning(
+            found.origin,
+            LintRule.CLOSED,
+            (*path, "selectPolicy"),
+            "this shrinks the workload, and what is printed does not; give --allow-scale-down to keep it so.",
+        )
+
+
+def _equals(given: str | float | None, number: int) -> bool:
+    try:
+        return given is not None and compare(from_json(given), from_int(number)) == 0
+    except MalformedQuantityError:
+        return False

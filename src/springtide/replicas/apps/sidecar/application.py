@@ -1,0 +1,173 @@
+"""The application beside this process: its checks, and the news that it is told.
+
+A check that does not answer `true` or `false` in time protects, as in the library. News are told in their
+order and again until they are taken; of labels only the latest counts, so that an application that was away
+learns where it stands and not how it came there.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable
+from typing import Any, Final, Never, assert_never
+
+import msgspec
+
+from springtide.base.backoff import backoff_delays
+from springtide.edge.http import CallbackClient, HttpError, HttpUnreachableError
+from springtide.edge.json_log import Log
+from springtide.replicas import (
+    Complaint,
+    InputUnknown,
+    LeaderChanged,
+    MemberEvent,
+    MemberLost,
+    MembersChanged,
+    ReadyChanged,
+    ReplicaController,
+    RoundChanged,
+    TargetChanged,
+)
+from springtide.replicas.apps.sidecar.responses import to_member_page
+from springtide.replicas.member.events import KINDS, kind_of
+from springtide.replicas.wire.config.member import ApplicationEntry
+from springtide.replicas.wire.sidecar_api import format_timestamp
+
+PROBE_PERIOD_S: Final = 3.0
+FAILURE_THRESHOLD: Final = 3
+
+EVENTS_MAX: Final = 1000
+"""So many wait at most; older ones than the latest of their kind go first."""
+RETRY_S_MIN: Final = 0.2
+RETRY_S_MAX: Final = 5.0
+_COALESCED: Final = (TargetChanged, ReadyChanged, LeaderChanged, MembersChanged, RoundChanged)
+
+
+class ApplicationClient:
+    """What the configuration names, asked and told."""
+
+    def __init__(self, entry: ApplicationEntry, calling: CallbackClient, *, log: Log) -> None:
+        self._entry = entry
+        self._calling = calling
+        self._log = log
+        self._news: deque[MemberEvent] = deque(maxlen=EVENTS_MAX)
+        self._woken = asyncio.Event()
+
+    def join(self, controller: ReplicaController, *, timeout_s: float) -> None:
+        """Let the controller ask and tell this application."""
+        if self._entry.ready:
+            controller.set_ready_check(self._check(self._entry.ready), timeout_s=timeout_s)
+        if self._entry.stateful:
+            controller.set_stateful_check(self._check(self._entry.stateful), timeout_s=timeout_s)
+        if self._entry.events:
+            for kind in KINDS:
+                controller.subscribe(kind, self._put)
+
+    async def run(self) -> Never:
+        """Tell news until cancelled."""
+        while True:
+            await self._woken.wait()
+            self._woken.clear()
+            while self._news:
+                await self._tell(self._news.popleft())
+
+    async def probe(self, controller: ReplicaController) -> None:
+        """Probe the application until cancelled, if it has a check."""
+        if self._entry.ready or self._entry.stateful:
+            await probe_application(controller, self._is_ready)
+
+    async def _is_ready(self) -> bool:
+        answer = await self._calling.yes_or_no(self._entry.ready or self._entry.stateful)
+        return answer or not self._entry.ready
+
+    def _check(self, url: str) -> Callable[[], Any]:
+        return lambda: self._calling.yes_or_no(url)
+
+    def _put(self, news: MemberEvent) -> None:
+        if isinstance(news, _COALESCED):
+            self._news = deque(
+                (each for each in self._news if type(each) is not type(news)), EVENTS_MAX
+            )
+        self._news.append(news)
+        self._woken.set()
+
+    async def _tell(self, news: MemberEvent) -> None:
+        delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
+        body = msgspec.json.encode(event_payload(news))
+        while not self._is_outdated(news):
+            try:
+                await self._calling.tell(self._entry.events, body)
+            except HttpError as fault:
+                self._log("news_not_taken", is_fault=True, why=str(fault))
+            else:
+                return
+            await asyncio.sleep(next(delays_s))
+
+    def _is_outdated(self, news: MemberEvent) -> bool:
+        """Return whether something newer of the same kind waits to be told."""
+        is_latest_kind = isinstance(news, _COALESCED)
+        return is_latest_kind and any(type(each) is type(news) for each in self._news)
+
+
+def event_payload(news: MemberEvent) -> dict[str, object]:
+    """Return news as they are posted: their kind, and what they say."""
+    facts: dict[str, object]
+    match news:
+        case TargetChanged(is_target=is_on):
+            facts = {"isTarget": is_on}
+        case ReadyChanged(is_ready=is_on):
+            facts = {"isReady": is_on}
+        case LeaderChanged(is_leader=is_on):
+            facts = {"isLeader": is_on}
+        case RoundChanged():
+            facts = _round(news)
+        case MembersChanged(members=members):
+            facts = {"members": [to_member_page(each) for each in members]}
+        case MemberLost(index=index, record=record):
+            facts = {"index": index, "member": record.member}
+        case InputUnknown(policy=policy, reason=reason, words=words):
+            facts = {"policy": policy, "reason": reason, "message": words}
+        case Complaint(words=words):
+            facts = {"message": words}
+        case _:
+            assert_never(news)
+    return {"kind": kind_of(news), **facts}
+
+
+def _round(news: RoundChanged) -> dict[str, object]:
+    status = news.status
+    return {
+        "phase": news.phase,
+        "generation": status.generation,
+        "current": status.current,
+        "expect": status.expect,
+        "start": format_timestamp(status.start_ms),
+        "end": format_timestamp(status.end_ms),
+        "scaling": format_timestamp(status.scaling_ms),
+    }
+
+
+async def probe_application(
+    controller: ReplicaController, is_ready: Callable[[], Awaitable[bool]]
+) -> Never:
+    """Withdraw Target from a Ready member whose application is unreachable, until it is ready again."""
+    failures = 0
+    while True:
+        await asyncio.sleep(PROBE_PERIOD_S)
+        if not failures and not controller.is_ready():
+            continue
+        try:
+            ready = await is_ready()
+        except HttpUnreachableError as error:
+            failures += 1
+            if failures == FAILURE_THRESHOLD:
+                controller.set_available(is_available=False)
+                await controller.report(
+                    f"The application is unreachable ({error}). This member takes no new state "
+                    "until it is ready again; its index stays protected."
+                )
+            continue
+        except HttpError:
+            ready = False
+        if failures and (ready or failures < FAILURE_THRESHOLD):
+            failures = 0
+            controller.set_available(is_available=True)

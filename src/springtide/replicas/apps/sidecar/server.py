@@ -1,0 +1,66 @@
+"""One member as a process beside its application: it follows, is served, and ends when it is drained."""
+
+import asyncio
+import signal
+from functools import partial
+from typing import Final
+
+from springtide.edge.json_log import Log
+from springtide.replicas import ReplicaController
+from springtide.replicas.apps.sidecar.application import ApplicationClient
+from springtide.replicas.apps.sidecar.handlers import SidecarHandlers
+from springtide.replicas.member.shutdown import run_until_stopped
+from springtide.runtime.service import Listeners, Service, running_service
+
+BODIES_BYTES: Final = 1 << 20
+SIGTERM_WAIT_S: Final = 10.0
+
+
+class SidecarServer:
+    """One member."""
+
+    def __init__(
+        self,
+        controller: ReplicaController,
+        application: ApplicationClient,
+        surface: SidecarHandlers,
+        *,
+        grace_s: float | None,
+        log: Log,
+    ) -> None:
+        self._controller = controller
+        self._application = application
+        self._surface = surface
+        self._grace_s = grace_s
+        self._log = log
+
+    async def run(self, endpoints: Listeners) -> bool:
+        """Serve until told to stop and drained; return whether it was drained."""
+        service = Service(
+            routes=self._surface.calls(),
+            metrics_routes=self._surface.pages(),
+            guard=self._surface.guard,
+            bodies_bytes_max=BODIES_BYTES,
+            tasks=[
+                self._application.run,
+                partial(self._application.probe, self._controller),
+                self._exit_after_drain,
+            ],
+        )
+        # The member stays ready and reachable until it has drained.
+        async with running_service(service, endpoints, log=self._log):
+            await self._controller.start()
+            self._log("serving", host=endpoints.calls.host, port=endpoints.calls.port)
+            was_drained = await run_until_stopped(self._controller, grace_s=self._grace_s)
+        self._log("stopped", was_drained=was_drained)
+        return was_drained
+
+    async def _exit_after_drain(self) -> None:
+        """Exit if the kubelet stopped only the application, as it does after a failed liveness probe.
+
+        A drain is final, so the member needs a restart to serve again.
+        """
+        await self._surface.exit_requested.wait()
+        await self._controller.drained()
+        await asyncio.sleep(SIGTERM_WAIT_S)
+        signal.raise_signal(signal.SIGTERM)

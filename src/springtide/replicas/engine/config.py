@@ -1,0 +1,132 @@
+"""What the parts of the engine take from the settings of a workload."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.replicas.engine.export import ExportRules
+from springtide.replicas.engine.gates import LabelRules
+from springtide.replicas.engine.leadership import LeadershipTiming
+from springtide.replicas.engine.policy_limits import PolicyWindows
+from springtide.replicas.engine.queries import QueryConfig, with_defaults
+from springtide.replicas.engine.recovery import RecoveryConfig
+from springtide.replicas.engine.rounds import RoundConfig
+from springtide.replicas.engine.stabilization import StabilizationWindows, reset_windows
+from springtide.replicas.model.behavior import ControllerMode
+from springtide.replicas.model.policy import MetricPolicy
+from springtide.replicas.model.settings import ReplicaSettings
+
+_SECOND_MS = 1000
+SAFETY_PARTS: Final = 3
+PULLS_MISSED: Final = 2
+"""After so many pulls without an evaluation, windows begin anew."""
+
+
+def query_config(settings: ReplicaSettings) -> QueryConfig:
+    """Return what all queries share."""
+    pull = settings.pull
+    return QueryConfig(
+        workload=settings.workload,
+        selectors=pull.selectors,
+        without_selectors=pull.without_selectors,
+        instance_label=pull.instance_label,
+        export_interval_s=pull.export_interval_ms // _SECOND_MS,
+        look_back_permille=pull.look_back_permille,
+    )
+
+
+def policies(settings: ReplicaSettings) -> tuple[MetricPolicy, ...]:
+    """Return every policy as it is asked for."""
+    shared = query_config(settings)
+    return (*(with_defaults(each, shared) for each in settings.built_in), *settings.custom)
+
+
+def round_config(settings: ReplicaSettings) -> RoundConfig:
+    """Return how rounds go; where all are to drain, one stays expected to say so."""
+    limits = settings.limits
+    if settings.knobs.mode is ControllerMode.DRAIN_ALL:
+        limits = replace(limits, allows_zero=False)
+    return RoundConfig(
+        schedule=settings.schedule,
+        limits=limits,
+        knobs=settings.knobs,
+        cancel_after_ms=settings.cancel_after_ms,
+        silence_ms=PULLS_MISSED * settings.pull.interval_ms,
+    )
+
+
+def label_rules(settings: ReplicaSettings, *, has_ordinals: bool) -> LabelRules:
+    """Return how labels follow; who only observes leaves everybody a place."""
+    mode = settings.knobs.mode
+    return LabelRules(
+        schedule=settings.schedule,
+        is_enabled=settings.is_enabled,
+        is_led=settings.labels.is_led and mode is not ControllerMode.OBSERVE,
+        do_all_drain=mode is ControllerMode.DRAIN_ALL,
+        is_ready_early=settings.labels.is_ready_early,
+        is_strict_time=settings.knobs.is_strict_time,
+        slack=0 if has_ordinals else settings.knobs.rank_slack,
+        init_wait_ms=settings.labels.init_wait_ms,
+    )
+
+
+def export_rules(settings: ReplicaSettings) -> ExportRules:
+    """Return what a member goes by when it shows itself in metrics."""
+    return ExportRules(
+        is_enabled=settings.is_enabled,
+        export_interval_ms=settings.pull.export_interval_ms,
+        scrape_interval_ms=settings.pull.scrape_interval_ms,
+        status_age_ms_max=settings.pull.status_max_age_ms,
+        knobs=settings.knobs,
+    )
+
+
+def recovery_config(settings: ReplicaSettings) -> RecoveryConfig:
+    """Return what is compared after an outage, and for how long."""
+    is_observing = settings.knobs.mode is ControllerMode.OBSERVE
+    return RecoveryConfig(
+        window_down_ms=settings.windows.down_ms,
+        are_labels_led=settings.labels.is_led and not is_observing,
+        knobs=settings.knobs,
+    )
+
+
+def leadership_timing(settings: ReplicaSettings) -> LeadershipTiming:
+    """Return how patient those are who want to lead; a third of the lease is kept for slow clocks."""
+    return LeadershipTiming(
+        ttl_ms=settings.lease_ttl_ms,
+        safety_ms=settings.lease_ttl_ms // SAFETY_PARTS,
+        pull_interval_ms=settings.pull.interval_ms,
+    )
+
+
+def initial_windows(settings: ReplicaSettings, *, now_ms: int, expect: int) -> StabilizationWindows:
+    """Return the windows as they begin."""
+    windows = StabilizationWindows(up_ms=settings.windows.up_ms, down_ms=settings.windows.down_ms)
+    return reset_windows(windows, now_ms=now_ms, expect=expect)
+
+
+def windows_after_reload(
+    windows: StabilizationWindows,
+    before: ReplicaSettings,
+    after: ReplicaSettings,
+    *,
+    now_ms: int,
+    expect: int,
+) -> StabilizationWindows:
+    """Return the windows under new settings: kept, unless they or the thresholds changed."""
+    if before.windows == after.windows and _thresholds(before) == _thresholds(after):
+        return windows
+    return initial_windows(after, now_ms=now_ms, expect=expect)
+
+
+def policy_windows_after_reload(
+    windows: PolicyWindows, before: ReplicaSettings, after: ReplicaSettings
+) -> PolicyWindows:
+    """Return the policies' own windows under new settings: begun anew where thresholds changed."""
+    return windows if _thresholds(before) == _thresholds(after) else PolicyWindows()
+
+
+def _thresholds(settings: ReplicaSettings) -> list[tuple[str, float, float]]:
+    listed = (*settings.built_in, *settings.custom)
+    return [(each.name, each.up_per_replica, each.down_per_replica) for each in listed]

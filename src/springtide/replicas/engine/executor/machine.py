@@ -1,0 +1,173 @@
+"""Folds events into where an executor stands: wishes, observations, and what came of orders.
+
+A wish of an older generation than one that was taken is refused. An order whose outcome is unknown is
+followed by a look, and not given again before its effect would have shown.
+"""
+
+from typing import assert_never
+
+from msgspec.structs import replace
+
+from springtide.replicas.engine.executor import messages
+from springtide.replicas.engine.executor.reconcile import decide
+from springtide.replicas.engine.executor.records import (
+    ActionAttempt,
+    ActionFailed,
+    ActionResult,
+    ActionTimedOut,
+    DesiredStateRead,
+    Event,
+    ExecutionRules,
+    ExecutorState,
+    MembersObserved,
+    ObservationFailed,
+    Observe,
+    Refuse,
+    Remember,
+    Scaled,
+    Started,
+    Stopped,
+    Tick,
+    Transition,
+)
+from springtide.replicas.model.execution import InstanceState, MemberInstance
+
+
+def step(rules: ExecutionRules, state: ExecutorState, event: Event) -> Transition:
+    """Fold one event into where an executor stands; say what it has to do."""
+    match event:
+        case DesiredStateRead():
+            return _on_desired(state, event)
+        case MembersObserved():
+            return _on_observed(rules, state, event)
+        case ObservationFailed(words=told):
+            state = replace(state, is_looking=False, why=messages.observation_failed(told))
+            return state, ()
+        case Started() | Stopped() | Scaled() | ActionTimedOut() | ActionFailed():
+            return _on_result(rules, state, event)
+        case Tick():
+            return _observe(state, messages.OBSERVE_AGAIN)
+        case _:
+            assert_never(event)
+
+
+def _on_desired(state: ExecutorState, event: DesiredStateRead) -> Transition:
+    generation = event.wish.generation
+    if generation is not None and generation < state.generation:
+        refusal = Refuse(messages.outdated(generation, state.generation))
+        looking, commands = _observe(state, messages.OBSERVE_AGAIN)
+        return looking, (refusal, *commands)
+    state = replace(state, wish=event.wish, wished_ms=event.now_ms)
+    if generation is None or generation == state.generation:
+        return _observe(state, messages.OBSERVE_FIRST)
+    looking, commands = _observe(replace(state, generation=generation), messages.OBSERVE_FIRST)
+    return looking, (Remember(generation, messages.generation_applied(generation)), *commands)
+
+
+def _on_observed(rules: ExecutionRules, state: ExecutorState, event: MembersObserved) -> Transition:
+    state = replace(state, is_looking=False)
+    is_stale = event.asked_ms < state.touched_ms
+    if state.awaited or is_stale:
+        return _observe(state, messages.OBSERVE_STALE)
+    return decide(rules, apply_observation(rules, state, event), event.now_ms)
+
+
+def _on_result(rules: ExecutionRules, state: ExecutorState, event: ActionResult) -> Transition:
+    """Count the outcome of an order, and look when no other is under way."""
+    index = event.desired if isinstance(event, Scaled) else event.index
+    state = replace(state, awaited=state.awaited - {index}, touched_ms=event.now_ms)
+    match event:
+        case ActionTimedOut(words=told):
+            state = _delay_retry(rules, state, index, event.now_ms)
+            return _observe(
+                replace(state, why=messages.outcome_unknown(index, told)), messages.OBSERVE_UNKNOWN
+            )
+        case ActionFailed(words=told):
+            state = _roll_back_stop(state, index)
+            return _observe(
+                replace(state, why=messages.failed(index, told)), messages.OBSERVE_AGAIN
+            )
+        case _:
+            return _observe(state, messages.OBSERVE_RESULT)
+
+
+def _observe(state: ExecutorState, why: str) -> Transition:
+    if state.is_looking or state.awaited:
+        return state, ()
+    return replace(state, is_looking=True), (Observe(why),)
+
+
+def _delay_retry(
+    rules: ExecutionRules, state: ExecutorState, index: int, now_ms: int
+) -> ExecutorState:
+    """Try nothing again before the effect would have shown."""
+    last = state.attempts.get(index)
+    again_ms = max(now_ms + rules.settle_ms, 0 if last is None else last.again_ms)
+    attempt = ActionAttempt(
+        tries=1 if last is None else last.tries, at_ms=now_ms, again_ms=again_ms
+    )
+    return replace(state, attempts={**state.attempts, index: attempt})
+
+
+def _roll_back_stop(state: ExecutorState, index: int) -> ExecutorState:
+    """Forget that a member was asked to stop; one that was asked before is only not killed."""
+    stops = tuple(
+        replace(each, is_forced=False) if each.index == index else each
+        for each in state.stops
+        if each.index != index or each.is_forced
+    )
+    return replace(state, stops=stops)
+
+
+def apply_observation(
+    rules: ExecutionRules, state: ExecutorState, event: MembersObserved
+) -> ExecutorState:
+    """Return the state with what there is now."""
+    nodes = event.observation.members
+    present = {each.index: each for each in nodes}
+    steady = {
+        index for index, node in present.items() if _is_steady(rules, state, node, event.now_ms)
+    }
+    ended = {each.index for each in state.stops} - present.keys()
+    lost = frozenset() if rules.by_number else (state.lost | _lost_members(state, present)) - steady
+    return replace(
+        state,
+        nodes=nodes,
+        grown_ms=event.now_ms if _has_new_members(state, present) else state.grown_ms,
+        stops=tuple(each for each in state.stops if each.index in present),
+        attempts=_unsettled(rules, state, steady | ended, len(nodes)),
+        lost=frozenset(index for index in lost if index <= rules.most),
+    )
+
+
+def _has_new_members(state: ExecutorState, present: dict[int, MemberInstance]) -> bool:
+    return state.nodes is not None and bool(present.keys() - {each.index for each in state.nodes})
+
+
+def _is_steady(
+    rules: ExecutionRules, state: ExecutorState, node: MemberInstance, now_ms: int
+) -> bool:
+    last = state.attempts.get(node.index)
+    is_new = last is not None and now_ms < last.at_ms + rules.steady_ms
+    return node.state is InstanceState.RUNNING and not is_new
+
+
+def _lost_members(state: ExecutorState, present: dict[int, MemberInstance]) -> frozenset[int]:
+    """Return who has ended unasked and had to serve."""
+    asked = {each.index for each in state.stops}
+    return frozenset(
+        each.index
+        for each in state.nodes or ()
+        if each.index not in present
+        and each.index not in asked
+        and each.state is not InstanceState.STOPPING
+        and each.index in (state.wish.ready or ())
+    )
+
+
+def _unsettled(
+    rules: ExecutionRules, state: ExecutorState, settled: set[int], count: int
+) -> dict[int, ActionAttempt]:
+    if rules.by_number:
+        return {number: each for number, each in state.attempts.items() if number != count}
+    return {index: each for index, each in state.attempts.items() if index not in settled}

@@ -1,0 +1,197 @@
+"""What follows from what is wanted and what there is: start what is missing, then stop what is too much.
+
+Nobody is stopped whose number is at most the floor, or who must keep serving, or while either is unknown. From
+the highest down, one member is asked, and the next one only when it has ended.
+"""
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from springtide.base.backoff import backoff_delay
+from springtide.replicas.engine.executor import messages
+from springtide.replicas.engine.executor.records import (
+    DOUBLINGS_MAX,
+    STARTS_MAX,
+    ActionAttempt,
+    DesiredState,
+    ExecutionRules,
+    ExecutorAction,
+    ExecutorPhase,
+    ExecutorState,
+    Kill,
+    PendingStop,
+    ScaleTo,
+    Start,
+    StopGracefully,
+    Transition,
+)
+from springtide.replicas.model.execution import InstanceState, MemberInstance, ScaleRequest
+
+
+def decide(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> Transition:
+    """Return the orders that are due, and the words for them or for doing nothing."""
+    state = _expire_desired(rules, state, now_ms)
+    wish, nodes = state.wish, state.nodes or ()
+    if wish.generation is None or wish.expect is None or wish.expect < 1:
+        why = messages.desired_unknown(wish, len(nodes))
+        return replace(state, phase=ExecutorPhase.STEADY, desired=None, why=why), ()
+    desired = _desired(rules, state, wish.expect)
+    state = replace(state, desired=desired)
+    missing, is_beyond = _diff(rules, nodes, desired)
+    if missing:
+        state = replace(state, phase=ExecutorPhase.GROWING)
+        if rules.by_number:
+            return _scale_to(rules, state, desired, now_ms)
+        return _start_missing(rules, state, missing, now_ms)
+    if is_beyond:
+        return _scale_down(rules, replace(state, phase=ExecutorPhase.DRAINING), now_ms)
+    return replace(state, phase=ExecutorPhase.STEADY, why=messages.steady(wish, desired)), ()
+
+
+def _diff(
+    rules: ExecutionRules, nodes: Sequence[MemberInstance], desired: int
+) -> tuple[list[int], bool]:
+    """Return which members are missing, and whether some are too many."""
+    if rules.by_number:
+        return list(range(len(nodes) + 1, desired + 1)), len(nodes) > desired
+    present = {each.index for each in nodes}
+    missing = [index for index in range(1, desired + 1) if index not in present]
+    return missing, any(index > desired for index in present)
+
+
+def _expire_desired(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> ExecutorState:
+    """Take a wish that nobody has repeated for too long as unknown."""
+    if now_ms - state.wished_ms <= rules.wish_ms_max or state.wish.generation is None:
+        return state
+    return replace(state, wish=DesiredState(why=messages.expired(rules.wish_ms_max)))
+
+
+def _desired(rules: ExecutionRules, state: ExecutorState, expect: int) -> int:
+    wanted = max(expect, state.wish.floor or 0, *state.lost, 0)
+    return max(rules.least, min(rules.most, wanted))
+
+
+def _start_missing(
+    rules: ExecutionRules, state: ExecutorState, missing: Iterable[int], now_ms: int
+) -> Transition:
+    due = [index for index in missing if not _is_backing_off(state, index, now_ms)][:STARTS_MAX]
+    why = messages.scaling_up(state, due)
+    if not due:
+        return replace(state, why=why), ()
+    return _issue(rules, state, [Start(index, why) for index in due], now_ms)
+
+
+def _scale_to(rules: ExecutionRules, state: ExecutorState, number: int, now_ms: int) -> Transition:
+    wish, count = state.wish, len(state.nodes or ())
+    if _is_backing_off(state, number, now_ms):
+        return replace(state, why=messages.awaiting_effect(number, count)), ()
+    protected = (wish.ready or frozenset()) | set(range(1, min(wish.floor or 0, count) + 1))
+    order = ScaleRequest(
+        generation=state.generation, desired=number, current=count, keep=tuple(sorted(protected))
+    )
+    why = messages.scaled(state, number, count)
+    return _issue(rules, state, [ScaleTo(order, why)], now_ms)
+
+
+def _scale_down(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> Transition:
+    nodes = state.nodes or ()
+    node = nodes[-1]
+    spared = _reason_to_keep(rules, state, node, nodes)
+    if spared:
+        return replace(state, why=spared), ()
+    leaving = [each for each in nodes if each.state is InstanceState.STOPPING]
+    if rules.by_number:
+        if leaving:
+            return replace(state, why=messages.leaving(leaving[0].index)), ()
+        return _scale_to(rules, state, len(nodes) - 1, now_ms)
+    others = [each for each in state.stops if each.index != node.index]
+    others_leaving = [each for each in leaving if each.index != node.index]
+    if others or others_leaving:
+        index = (others or others_leaving)[0].index
+        return replace(state, why=messages.leaving(index)), ()
+    asked = next((each for each in state.stops if each.index == node.index), None)
+    if asked is None:
+        return _request_stop(rules, state, node.index, now_ms)
+    return _await_stop(rules, state, node, asked, now_ms)
+
+
+def _reason_to_keep(
+    rules: ExecutionRules,
+    state: ExecutorState,
+    node: MemberInstance,
+    nodes: tuple[MemberInstance, ...],
+) -> str:
+    """Return why the highest member may not be stopped, empty if it may."""
+    wish = state.wish
+    if wish.floor is None or wish.ready is None:
+        return messages.floor_unknown(wish)
+    if node.index <= wish.floor:
+        return messages.floor_above_max(node.index, wish.floor, rules.most)
+    if node.index in wish.ready:
+        return messages.serving(node.index)
+    staying = sum(each.state is not InstanceState.STOPPING for each in nodes)
+    if rules.checks_members and wish.spoken is not None and wish.spoken < staying:
+        return messages.reports_missing(wish.spoken, staying)
+    if state.wished_ms <= state.grown_ms:
+        return messages.NEW_MEMBER
+    return ""
+
+
+def _request_stop(
+    rules: ExecutionRules, state: ExecutorState, index: int, now_ms: int
+) -> Transition:
+    if _is_backing_off(state, index, now_ms):
+        return replace(state, why=messages.stop_later(index)), ()
+    stop = PendingStop(index=index, since_ms=now_ms)
+    state = replace(state, stops=(*state.stops, stop))
+    order = StopGracefully(index, messages.stopping(state, index))
+    return _issue(rules, state, [order], now_ms)
+
+
+def _await_stop(
+    rules: ExecutionRules,
+    state: ExecutorState,
+    node: MemberInstance,
+    asked: PendingStop,
+    now_ms: int,
+) -> Transition:
+    """Wait for a member that was asked; ask again if that had no effect, and kill if that is wanted."""
+    since_ms, force_ms = now_ms - asked.since_ms, rules.force_after_ms
+    if force_ms is not None and since_ms >= force_ms and not asked.is_forced:
+        stops = tuple(
+            replace(each, is_forced=True) if each is asked else each for each in state.stops
+        )
+        kill = Kill(node.index, messages.forced(node.index, since_ms))
+        return _issue(rules, replace(state, stops=stops), [kill], now_ms)
+    if node.state is not InstanceState.STOPPING and not _is_backing_off(state, node.index, now_ms):
+        order = StopGracefully(node.index, messages.stopping(state, node.index))
+        return _issue(rules, state, [order], now_ms)
+    is_overdue = since_ms >= rules.grace_ms
+    return replace(state, why=messages.leaving(node.index, overdue_ms=since_ms * is_overdue)), ()
+
+
+def _is_backing_off(state: ExecutorState, number: int, now_ms: int) -> bool:
+    last = state.attempts.get(number)
+    return last is not None and now_ms < last.again_ms
+
+
+def _issue(
+    rules: ExecutionRules, state: ExecutorState, orders: Iterable[ExecutorAction], now_ms: int
+) -> Transition:
+    """Give orders, and let each be given again only after a while that grows."""
+    listed = tuple(orders)
+    attempts = dict(state.attempts)
+    for order in listed:
+        number = order.order.desired if isinstance(order, ScaleTo) else order.index
+        tries = min(DOUBLINGS_MAX, attempts[number].tries + 1) if number in attempts else 1
+        again_ms = now_ms + int(backoff_delay(tries - 1, rules.retry_ms))
+        attempts[number] = ActionAttempt(tries=tries, at_ms=now_ms, again_ms=again_ms)
+    return (
+        replace(state, attempts=attempts, awaited=frozenset(_numbers(listed)), why=listed[0].why),
+        listed,
+    )
+
+
+def _numbers(orders: Iterable[ExecutorAction]) -> Iterable[int]:
+    return (each.order.desired if isinstance(each, ScaleTo) else each.index for each in orders)

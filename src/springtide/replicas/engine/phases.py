@@ -1,0 +1,127 @@
+"""Where a round stands, and what others are shown of it meanwhile.
+
+A round is a change with three times. Before the first nothing moves; between the first two state
+moves; until the third the old number is what others see, so that nobody is taken away too early.
+"""
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.replicas.model.behavior import SAFE, Publication, ScalingBehavior
+from springtide.replicas.model.limits import RoundSchedule
+from springtide.replicas.model.status import ScalingStatus
+
+_SECOND_MS: Final = 1000
+
+
+class RoundPhase(StrEnum):
+    """What a round waits for: its start, its end, the scaling, or nothing."""
+
+    PENDING = "Pending"
+    MIGRATING = "Migrating"
+    WAITING = "Waiting"
+    DONE = "Done"
+
+
+PHASE_BITS: Final = {
+    RoundPhase.PENDING: 0x100,
+    RoundPhase.MIGRATING: 0x200,
+    RoundPhase.WAITING: 0x400,
+    RoundPhase.DONE: 0x800,
+}
+"""How the status mask of members shows the phase."""
+
+
+def phase(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> RoundPhase:
+    """Return where a round stands."""
+
+    def is_past(at_ms: int) -> bool:
+        return is_reached(at_ms, now_ms=now_ms, is_strict=knobs.is_strict_time)
+
+    if is_past(status.scaling_ms):
+        return RoundPhase.WAITING if _is_draining(status, knobs) else RoundPhase.DONE
+    if is_past(status.end_ms):
+        return RoundPhase.WAITING
+    return RoundPhase.MIGRATING if is_past(status.start_ms) else RoundPhase.PENDING
+
+
+def is_due(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> bool:
+    """Return whether all times have come, and only the members that leave are waited for."""
+    is_past = is_reached(status.scaling_ms, now_ms=now_ms, is_strict=knobs.is_strict_time)
+    return is_past and _is_draining(status, knobs)
+
+
+def _is_draining(status: ScalingStatus, knobs: ScalingBehavior) -> bool:
+    return knobs.waits_for_drain and status.expect < status.current
+
+
+def current_replicas(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> int:
+    """Return the replicas that a decision starts from."""
+    is_done = phase(status, now_ms, knobs=knobs) is RoundPhase.DONE
+    return status.expect if is_done else status.current
+
+
+def exported_replicas(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> int:
+    """Return the replicas that others are to scale to; fewer are never shown early."""
+    is_done = phase(status, now_ms, knobs=knobs) is RoundPhase.DONE
+    if knobs.publication is Publication.EARLY and not is_done:
+        return max(status.current, status.expect)
+    return current_replicas(status, now_ms, knobs=knobs)
+
+
+class RoundDecision(msgspec.Struct, frozen=True, kw_only=True):
+    """A number of replicas to expect, the number that runs, and why."""
+
+    current: int
+    expect: int
+    why: str
+
+
+def start_round(
+    before: ScalingStatus | None, decision: RoundDecision, schedule: RoundSchedule, *, now_ms: int
+) -> ScalingStatus:
+    """Return the status that begins a round now; its generation is the next one."""
+    start_ms = now_ms + schedule.start_delay_ms
+    end_ms = start_ms + schedule.period_ms
+    return ScalingStatus(
+        current=decision.current,
+        expect=decision.expect,
+        start_ms=start_ms,
+        end_ms=end_ms,
+        scaling_ms=end_ms + schedule.scaling_delay_ms,
+        generation=1 + (before.generation if before is not None else 0),
+        reason=decision.why,
+        written_ms=now_ms,
+    )
+
+
+def finish_round(status: ScalingStatus, *, now_ms: int) -> ScalingStatus:
+    """Return the status of a round that is over, in which what was expected runs."""
+    return replace(status, current=status.expect, written_ms=now_ms)
+
+
+def cancel_round(status: ScalingStatus, *, now_ms: int) -> ScalingStatus:
+    """Return the round that keeps what runs; nobody has to move for it, so it is over at once."""
+    why = f"It stayed unknown whether fewer are safe, so the {status.current} that run are kept."
+    decision = RoundDecision(current=status.current, expect=status.current, why=why)
+    return start_round(status, decision, RoundSchedule(), now_ms=now_ms)
+
+
+def reschedule_round(status: ScalingStatus, wanted: RoundSchedule, *, now_ms: int) -> ScalingStatus:
+    """Return the status with times no earlier than these; a round is never hastened."""
+    start_ms = max(status.start_ms, now_ms + wanted.start_delay_ms)
+    end_ms = max(status.end_ms, start_ms + wanted.period_ms)
+    scaling_ms = max(status.scaling_ms, end_ms + wanted.scaling_delay_ms)
+    return replace(
+        status, start_ms=start_ms, end_ms=end_ms, scaling_ms=scaling_ms, written_ms=now_ms
+    )
+
+
+def is_reached(at_ms: int, *, now_ms: int, is_strict: bool = False) -> bool:
+    """Return whether this time has come."""
+    if is_strict:
+        return now_ms // _SECOND_MS > at_ms // _SECOND_MS
+    return now_ms >= at_ms

@@ -1,0 +1,223 @@
+"""PromQL for one policy: its value, and with it how many members it covers and how old it is.
+
+The three come in one answer, told apart by the label `hpa_q`, so that they are of one moment. A
+row that is absent is none: Prometheus drops the count and the age when the last member dies, while
+the value lives on for as long as the query looks back.
+"""
+
+import re
+from decimal import Decimal
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.replicas.engine.metric_names import label_name, series_name
+from springtide.replicas.engine.selectors import NAMESPACE_LABEL, quote, selector, selectors
+from springtide.replicas.model.policy import (
+    Aggregation,
+    AggregationOperator,
+    LabelMatcher,
+    MatchOperator,
+    MetricPolicy,
+    RangeCall,
+    RangeFunction,
+)
+from springtide.replicas.model.workload import WorkloadIdentity
+
+ROW_LABEL: Final = "hpa_q"
+VALUE_ROW: Final = "v"
+COUNT_ROW: Final = "n"
+AGE_ROW: Final = "age"
+FRESH_ROW: Final = "fresh"
+"""The value without stale members; present only while some heartbeat is stale."""
+HEARTBEAT: Final = "hpa_heartbeat_timestamp_seconds"
+BUILT_IN_LABELS: Final = ("deployment_environment_name", "service_namespace", "service_name")
+LOOK_BACK_PERMILLE: Final = 4500
+
+_HOUR_S: Final = 3600
+_MINUTE_S: Final = 60
+
+
+class QueryConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """What all queries of a workload share."""
+
+    workload: WorkloadIdentity
+    selectors: tuple[LabelMatcher, ...] = ()
+    without_selectors: tuple[str, ...] = ()
+    instance_label: str = "service_instance_id"
+    export_interval_s: int = 10
+    look_back_permille: int = LOOK_BACK_PERMILLE
+    namespace: str = ""
+
+    @property
+    def look_back_s(self) -> int:
+        """Return how far back a value may lie that was not exported since."""
+        permille = self.look_back_permille if self.look_back_permille > 0 else LOOK_BACK_PERMILLE
+        return self.export_interval_s * permille // 1000
+
+
+def with_defaults(policy: MetricPolicy, asking: QueryConfig) -> MetricPolicy:
+    """Return a built-in policy with the sum and the look-back of which it says nothing else."""
+    if policy.query:
+        return policy
+    labels = tuple(each for each in BUILT_IN_LABELS if each in _labels(policy, asking))
+    if not policy.functions and asking.look_back_s > 0:
+        last = RangeCall(RangeFunction.LAST, asking.look_back_s)
+        policy = replace(policy, functions=(last,))
+    if policy.aggregation.operator is AggregationOperator.NONE:
+        policy = replace(
+            policy, aggregation=Aggregation(operator=AggregationOperator.SUM, by=labels)
+        )
+    return policy
+
+
+def value_query(policy: MetricPolicy, asking: QueryConfig) -> str:
+    """Return the query of a policy's value alone; a query of one's own is taken as it stands."""
+    if policy.query:
+        return policy.query
+    wrapped = _apply_functions(_selector(policy, asking), policy.functions)
+    return _aggregate(wrapped, policy)
+
+
+def joint_query(policy: MetricPolicy, asking: QueryConfig) -> str:
+    """Return the query of the value with its count and age, as far as they can be told.
+
+    A query of one's own that says neither stays as it is: only so may it be a scalar.
+    """
+    count, age = _checks(policy, asking)
+    if not count and not age:
+        return value_query(policy, asking)
+    rows = [(_live_query(policy, asking), VALUE_ROW), (count, COUNT_ROW), (age, AGE_ROW)]
+    if policy.has_heartbeat and not policy.query:
+        is_stale = f"{age} > {_age_max_s(policy)}"
+        rows.append((f"{_fresh_query(policy, asking)} and on () ({is_stale})", FRESH_ROW))
+    return " or ".join(
+        f'label_replace({query},"{ROW_LABEL}","{row}","","")' for query, row in rows if query
+    )
+
+
+def _live_query(policy: MetricPolicy, asking: QueryConfig) -> str:
+    """Return the query of the value without what members left who have ended since.
+
+    Looking back over a range goes past the mark by which Prometheus ends a series, so a pod that is deleted would
+    count for as long. Who has ended is known by its heartbeat: it was there within that time, and is there no more.
+    """
+    back_s = sum(each.range_s for each in policy.functions)
+    if policy.query or not policy.has_heartbeat or back_s <= 0:
+        return value_query(policy, asking)
+    heartbeat = _heartbeat(policy, asking)
+    member = f"on ({label_name(asking.instance_label)})"
+    ended = f"(last_over_time({heartbeat}[{_duration(back_s)}]) unless {member} {heartbeat})"
+    wrapped = _apply_functions(_selector(policy, asking), policy.functions)
+    return _aggregate(f"{wrapped} unless {member} {ended}", policy)
+
+
+def _fresh_query(policy: MetricPolicy, asking: QueryConfig) -> str:
+    """Return the query of the value over the members with a fresh heartbeat."""
+    wrapped = _apply_functions(_selector(policy, asking), policy.functions)
+    member = label_name(asking.instance_label)
+    return _aggregate(f"{wrapped} and on ({member}) {_alive(policy, asking)}", policy)
+
+
+def _checks(policy: MetricPolicy, asking: QueryConfig) -> tuple[str, str]:
+    if policy.query:
+        return policy.coverage_query, policy.age_query
+    if policy.has_heartbeat:
+        return _coverage(policy, asking), f"time()-min({_heartbeat(policy, asking)})"
+    raw = _selector(policy, asking)
+    return _count(raw, label_name(asking.instance_label)), f"time()-min(timestamp({raw}))"
+
+
+def _coverage(policy: MetricPolicy, asking: QueryConfig) -> str:
+    """Return the query that counts members with both a fresh heartbeat and a sample."""
+    member, alive = label_name(asking.instance_label), _alive(policy, asking)
+    if policy.validity.is_sparse or policy.validity.is_empty_zero:
+        return _count(alive, member)
+    samples = _selector(policy, asking)
+    if policy.functions:
+        # A range outlives a failed scrape, and a rate needs two samples: require both.
+        samples = f"({samples} and {_apply_functions(samples, policy.functions)})"
+    joined = _count(f"{alive} and on ({member}) {samples}", member)
+    # An application that does not share its sidecar's member label is counted by scrape target.
+    targets = _count(samples, ",".join(sorted({member, "instance"})))
+    return f"{joined} or clamp_max({_count(alive, member)},scalar({targets} or vector(0)))"
+
+
+def _count(series: str, labels: str) -> str:
+    return f"count(count by ({labels})({series}))"
+
+
+def _age_max_s(policy: MetricPolicy) -> str:
+    return f"{Decimal(policy.validity.data_age_max_ms) / 1000:f}"
+
+
+def _alive(policy: MetricPolicy, asking: QueryConfig) -> str:
+    return f"{_heartbeat(policy, asking)} > (time()-{_age_max_s(policy)})"
+
+
+def _heartbeat(policy: MetricPolicy, asking: QueryConfig) -> str:
+    """Return the heartbeat selector, without labels that only the policy's metric has."""
+    shared = {NAMESPACE_LABEL, *BUILT_IN_LABELS, *_labels(replace(policy, selectors=()), asking)}
+    return selector(HEARTBEAT, (each for each in _matchers(policy, asking) if each.label in shared))
+
+
+def _selector(policy: MetricPolicy, asking: QueryConfig) -> str:
+    return selector(series_name(policy), _matchers(policy, asking))
+
+
+def _matchers(policy: MetricPolicy, asking: QueryConfig) -> tuple[LabelMatcher, ...]:
+    shared = asking.selectors
+    if asking.namespace:
+        # The empty alternative keeps series from scrape jobs that add no namespace label.
+        own = f"{re.escape(asking.namespace)}|"
+        shared = (
+            LabelMatcher(label=NAMESPACE_LABEL, value=own, operator=MatchOperator.REGEX),
+            *shared,
+        )
+    without = (*asking.without_selectors, *policy.without_selectors)
+    if policy.has_exact_names:
+        return selectors(asking.workload, added=shared, exact=policy.selectors, without=without)
+    return selectors(asking.workload, added=(*shared, *policy.selectors), without=without)
+
+
+def _labels(policy: MetricPolicy, asking: QueryConfig) -> set[str]:
+    return {each.label for each in _matchers(policy, asking)}
+
+
+def _apply_functions(inner: str, functions: tuple[RangeCall, ...]) -> str:
+    """Return the selector in its functions; what is no selector any more needs a subquery."""
+    listed = [each for each in functions if each.range_s > 0]
+    for index, each in enumerate(listed):
+        colon = ":" if index else ""
+        inner = f"{each.function}({inner}[{_duration(each.range_s)}{colon}])"
+    return inner
+
+
+def _aggregate(inner: str, policy: MetricPolicy) -> str:
+    aggregation = policy.aggregation
+    match aggregation.operator:
+        case AggregationOperator.NONE:
+            return inner
+        case AggregationOperator.COUNT_VALUES:
+            label = aggregation.value_label
+            return f"count_values({quote(label)}, {inner})" if label else inner
+        case AggregationOperator.TOPK | AggregationOperator.BOTTOMK as operator:
+            return f"{operator}({aggregation.k}, {inner})" if aggregation.k > 0 else inner
+        case operator:
+            return f"{operator}{_grouping(policy)}({inner})"
+
+
+def _grouping(policy: MetricPolicy) -> str:
+    aggregation = policy.aggregation
+    word, labels = ("by", aggregation.by) if aggregation.by else ("without", aggregation.without)
+    if not labels:
+        return ""
+    names = labels if policy.has_exact_names else map(label_name, labels)
+    return f" {word} ({','.join(names)}) "
+
+
+def _duration(seconds: int) -> str:
+    if seconds % _HOUR_S == 0:
+        return f"{seconds // _HOUR_S}h"
+    return f"{seconds // _MINUTE_S}m" if seconds % _MINUTE_S == 0 else f"{seconds}s"

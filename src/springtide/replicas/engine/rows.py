@@ -1,0 +1,90 @@
+"""The rows of one answer told apart: the value, how many members it covers, and the oldest age."""
+
+from collections.abc import Callable, Iterable
+from decimal import ROUND_CEILING, Context, Decimal
+from typing import Final
+
+import msgspec
+
+from springtide.replicas.engine.queries import AGE_ROW, COUNT_ROW, FRESH_ROW, ROW_LABEL, VALUE_ROW
+from springtide.replicas.model.policy import Reduction
+from springtide.replicas.model.query_result import QuerySucceeded, TimeSeries
+
+_EXACT: Final = Context(prec=1400, rounding=ROUND_CEILING)
+"""Holds the sum of any two numbers that a float can be; a mean that never ends is rounded up."""
+
+
+class QueryRows(msgspec.Struct, frozen=True, kw_only=True):
+    """What an answer says; a count or an age that is absent is None, which is no zero."""
+
+    values: tuple[Decimal, ...]
+    at_ms: int | None = None
+    count: Decimal | None = None
+    age_s: Decimal | None = None
+    warnings: tuple[str, ...] = ()
+    fresh_values: tuple[Decimal, ...] = ()
+
+
+def rows_of(answer: QuerySucceeded, reduction: Reduction) -> QueryRows:
+    """Return the rows of an answer; series without the label that tells them apart are values."""
+    values = _labelled(answer.series, VALUE_ROW)
+    return QueryRows(
+        values=tuple(reduce_series(each, reduction) for each in values),
+        at_ms=max((each.samples[-1].at_ms for each in answer.series), default=None),
+        count=_least(_labelled(answer.series, COUNT_ROW)),
+        age_s=_largest(_labelled(answer.series, AGE_ROW)),
+        warnings=answer.warnings,
+        fresh_values=tuple(
+            reduce_series(each, reduction) for each in _labelled(answer.series, FRESH_ROW)
+        ),
+    )
+
+
+def reduce_series(series: TimeSeries, reduction: Reduction) -> Decimal:
+    """Return the one value that a series with several times stands for."""
+    numbers = [each.value for each in series.samples]
+    if len(numbers) == 1:
+        return numbers[0]
+    if not all(each.is_finite() for each in numbers):
+        return Decimal("NaN")
+    return _REDUCERS[reduction](numbers)
+
+
+def total(numbers: Iterable[Decimal]) -> Decimal:
+    """Return the exact sum."""
+    whole = Decimal(0)
+    for each in numbers:
+        whole = _EXACT.add(whole, each)
+    return whole
+
+
+def _labelled(series: Iterable[TimeSeries], row: str) -> list[TimeSeries]:
+    return [each for each in series if each.labels.get(ROW_LABEL, VALUE_ROW) == row]
+
+
+def _least(series: list[TimeSeries]) -> Decimal | None:
+    return min((_last_value(each) for each in series), default=None)
+
+
+def _largest(series: list[TimeSeries]) -> Decimal | None:
+    return max((_last_value(each) for each in series), default=None)
+
+
+def _last_value(series: TimeSeries) -> Decimal:
+    """Return the last number of a series; what is none stands for endless."""
+    last = series.samples[-1].value
+    return Decimal("Infinity") if last.is_nan() else last
+
+
+def _mean(numbers: list[Decimal]) -> Decimal:
+    return _EXACT.divide(total(numbers), Decimal(len(numbers)))
+
+
+_REDUCERS: Final[dict[Reduction, Callable[[list[Decimal]], Decimal]]] = {
+    Reduction.LAST: lambda numbers: numbers[-1],
+    Reduction.FIRST: lambda numbers: numbers[0],
+    Reduction.SUM: total,
+    Reduction.AVG: _mean,
+    Reduction.MIN: min,
+    Reduction.MAX: max,
+}

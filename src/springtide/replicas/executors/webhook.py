@@ -1,0 +1,174 @@
+"""Numbers as calls of a server, which says which members there are and makes it so many.
+
+An order carries an idempotency key that only its retries share: a server that remembers keys does nothing twice. A
+call whose answer does not come may have had its effect, and so may one that ends with a fault of the server.
+Redirects are not followed, so that no token goes anywhere else.
+"""
+
+import asyncio
+import ssl
+import uuid
+from collections.abc import Mapping
+from http import HTTPStatus
+from typing import Final
+from urllib.parse import quote
+
+import httpx2
+import msgspec
+
+from springtide.edge import http
+from springtide.edge.http.bearer import bearer
+from springtide.edge.http.client_factory import HttpClientOwner, describe_error, new_client
+from springtide.replicas.executors.errors import (
+    ActionFailedError,
+    ExecutorError,
+    ObservationError,
+    OutcomeUnknownError,
+)
+from springtide.replicas.model.execution import MemberObservation, ScaleRequest
+from springtide.replicas.wire.observations import read_observation
+from springtide.wire.errors import MalformedObjectError
+
+RESPONSE_BYTES_MAX: Final = 1 << 20
+CONNECTIONS_MAX: Final = 2
+KEY: Final = "Idempotency-Key"
+ACCEPTED_MAX: Final = 6
+"""An order that was accepted this often without taking effect is placed again under a new key."""
+_SUCCESS: Final = range(200, 300)
+_REJECTED: Final = range(300, 500)
+_AMBIGUOUS: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT})
+
+
+class WebhookExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """Where the server is and how it knows us; the file of the token is read anew for every call."""
+
+    workload: str
+    url: str
+    observe_url: str
+    timeout_s: float = 10.0
+    token_file: str = ""
+    headers: Mapping[str, str] = {}
+    tls: ssl.SSLContext | None = None
+    server_name: str = ""
+
+
+class _Body(msgspec.Struct, frozen=True):
+    workload: str
+    generation: int
+    desired: int
+    current: int
+    keep: tuple[int, ...]
+
+
+class _PendingRequest(msgspec.Struct, kw_only=True):
+    """An order whose effect has not been observed yet; `gap` is how many members it is away."""
+
+    key: str
+    desired: int
+    gap: int
+    accepted: int = 0
+
+
+class WebhookExecutor(HttpClientOwner):
+    """One server, to be closed by leaving its block."""
+
+    def __init__(self, hook: WebhookExecutorConfig) -> None:
+        self._hook = hook
+        self._pending: _PendingRequest | None = None
+        self._generation: int | None = None
+        self._used_counts: set[int] = set()
+        limits = httpx2.Limits(max_connections=CONNECTIONS_MAX, max_keepalive_connections=0)
+        headers = {"Accept": "application/json", **hook.headers}
+        super().__init__(
+            new_client(headers, tls=hook.tls, limits=limits, server_name=hook.server_name)
+        )
+
+    async def observe(self) -> MemberObservation:
+        """Return what the server says there is."""
+        url = self._hook.observe_url
+        try:
+            status, body = await self._sent("GET", url)
+        except ExecutorError as fault:
+            raise ObservationError(str(fault)) from fault
+        if status not in _SUCCESS:
+            raise ObservationError(f"{url} answered with code {status}.")
+        try:
+            observation = read_observation(body)
+        except MalformedObjectError as fault:
+            raise ObservationError(f"What {url} answers cannot be read: {fault}") from fault
+        self._used_counts.add(len(observation.members))
+        if (pending := self._pending) is not None:
+            before, pending.gap = pending.gap, abs(pending.desired - len(observation.members))
+            if not 0 < pending.gap <= before:
+                self._pending = None
+        return observation
+
+    async def scale(self, order: ScaleRequest) -> None:
+        """Tell the server how many there are to be."""
+        hook = self._hook
+        body = _Body(hook.workload, order.generation, order.desired, order.current, order.keep)
+        pending = self._pending = self._order_for(order)
+        status, _ = await self._sent(
+            "POST", hook.url, body=msgspec.json.encode(body), key=pending.key
+        )
+        if status in _SUCCESS:
+            pending.accepted += 1
+            return
+        what = f"{hook.url} answered with code {status}."
+        if status in _REJECTED and status not in _AMBIGUOUS:
+            raise ActionFailedError(what)
+        raise OutcomeUnknownError(what)
+
+    def _order_for(self, order: ScaleRequest) -> _PendingRequest:
+        """Return the pending order if this is a retry, or else one with an unused key."""
+        if self._generation not in {None, order.generation}:
+            self._pending, self._used_counts = None, set()
+        self._generation = order.generation
+        pending = self._pending
+        if pending and pending.desired == order.desired and pending.accepted < ACCEPTED_MAX:
+            return pending
+        # The first key is deterministic, so that a retry after a restart shares it.
+        key = f"{quote(self._hook.workload, safe='')}/{order.generation}/{order.desired}"
+        if order.desired in self._used_counts:
+            key += f"/{uuid.uuid4().hex}"
+        self._used_counts.add(order.desired)
+        return _PendingRequest(
+            key=key, desired=order.desired, gap=abs(order.desired - order.current)
+        )
+
+    async def _sent(
+        self, method: str, url: str, *, body: bytes | None = None, key: str = ""
+    ) -> tuple[int, bytes]:
+        try:
+            headers = dict(bearer(self._hook.token_file))
+        except http.HttpConfigError as fault:
+            raise ActionFailedError(str(fault)) from fault
+        if body is not None:
+            headers |= {"Content-Type": "application/json", KEY: key}
+        try:
+            async with asyncio.timeout(self._hook.timeout_s):
+                return await self._answered(method, url, headers, body)
+        except TimeoutError as fault:
+            took = f"{self._hook.timeout_s:g} s"
+            raise OutcomeUnknownError(f"{url} gave no whole answer within {took}.") from fault
+        except (httpx2.ConnectError, httpx2.InvalidURL, httpx2.UnsupportedProtocol) as fault:
+            raise ActionFailedError(f"{url} cannot be reached: {describe_error(fault)}.") from fault
+        except (httpx2.RequestError, OSError) as fault:
+            raise OutcomeUnknownError(
+                f"The connection to {url} broke: {describe_error(fault)}."
+            ) from fault
+
+    async def _answered(
+        self, method: str, url: str, headers: Mapping[str, str], body: bytes | None
+    ) -> tuple[int, bytes]:
+        async with self._client.stream(
+            method, url, headers=dict(headers), content=body
+        ) as response:
+            kept = bytearray()
+            async for part in response.aiter_bytes():
+                kept += part
+                if len(kept) > RESPONSE_BYTES_MAX:
+                    raise OutcomeUnknownError(
+                        f"{url} answered more than {RESPONSE_BYTES_MAX >> 20} MiB."
+                    )
+            return response.status_code, bytes(kept)

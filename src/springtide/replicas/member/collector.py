@@ -1,0 +1,87 @@
+"""What a member exports as Prometheus reads it, from what a process has at hand.
+
+    load = load_here(clock, settings)
+    shown = registry(
+        settings, identity, snapshot=controller.snapshot, observers=observers, load=load, calendar=calendar
+    )
+    body = page(shown)
+
+A process beside the application has no observers and no load, and says nothing in their place. After a reload
+make a new registry: all that is counted is in the snapshot or with the observers, so nothing is lost.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from prometheus_client import CollectorRegistry, Metric, generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+from prometheus_client.registry import Collector
+
+from springtide.base.clock import WallClock
+from springtide.replicas.member.context import Identity
+from springtide.replicas.member.exporter import (
+    BuiltInLoad,
+    CollectedMetric,
+    MemberExporter,
+    MetricNaming,
+)
+from springtide.replicas.member.observers import Observers
+from springtide.replicas.member.snapshot import Snapshot
+from springtide.replicas.model.policy import MetricKind
+from springtide.replicas.model.settings import ReplicaSettings
+
+_TOTAL: Final = "_total"
+
+
+def build_registry(
+    settings: ReplicaSettings,
+    identity: Identity,
+    *,
+    snapshot: Callable[[], Snapshot],
+    observers: Observers | None,
+    calendar: WallClock,
+    load: BuiltInLoad | None = None,
+    suffix: str = "",
+) -> CollectorRegistry:
+    """Return a registry with all that this member exports, and nothing else."""
+    naming = MetricNaming(suffix=suffix, service=identity.service, discovery_labels=identity.labels)
+    exported = MemberExporter(
+        snapshot, settings, observers=observers, load=load, calendar=calendar, naming=naming
+    )
+    return registry_of(exported)
+
+
+def registry_of(exported: MemberExporter) -> CollectorRegistry:
+    """Return a registry with nothing but what a member exports."""
+    made = CollectorRegistry()
+    made.register(ReplicaCollector(exported))
+    return made
+
+
+def render_metrics(made: CollectorRegistry) -> bytes:
+    """Return what `/metrics` shows, in the text format."""
+    return generate_latest(made)
+
+
+class ReplicaCollector(Collector):
+    """Shows it to Prometheus."""
+
+    def __init__(self, exported: MemberExporter) -> None:
+        self._exported = exported
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the metrics that have samples."""
+        for each in self._exported.collect():
+            if each.samples:
+                yield _family(each)
+
+
+def _family(series: CollectedMetric) -> Metric:
+    family: Metric
+    if series.kind is MetricKind.COUNTER:
+        family = CounterMetricFamily(series.name.removesuffix(_TOTAL), series.text)
+    else:
+        family = GaugeMetricFamily(series.name, series.text)
+    for labels, value in series.samples:
+        family.add_sample(series.name, labels, value)
+    return family

@@ -1,0 +1,152 @@
+"""What an evaluation is made of: what every policy says, what must stay, and what keeps it from shrinking."""
+
+from typing import Final
+
+from springtide.replicas.engine import recovery
+from springtide.replicas.engine.config import recovery_config
+from springtide.replicas.engine.decision import EvaluationDue
+from springtide.replicas.engine.holds import clock_holds, gap_holds
+from springtide.replicas.engine.members import member_indexes
+from springtide.replicas.engine.protection import floor
+from springtide.replicas.engine.recovery import (
+    DistributionSeen,
+    OutageSource,
+    RecoveryState,
+    SourceAvailable,
+    SourceUnavailable,
+)
+from springtide.replicas.member.context import MemberContext
+from springtide.replicas.member.decision_runner import DecisionRunner
+from springtide.replicas.member.deletion_cost import DeletionCoordinator
+from springtide.replicas.member.label_publisher import LabelPublisher
+from springtide.replicas.member.metric_poller import MetricPoller
+from springtide.replicas.model.member import Member
+from springtide.replicas.model.query_result import QuerySucceeded
+from springtide.replicas.model.status import ScalingStatus
+
+OUTAGE_CAUSE: Final = "outage"
+
+
+class OutageTracker:
+    """Notes outages, and compares after them."""
+
+    def __init__(self, context: MemberContext) -> None:
+        self._context = context
+        self.state = RecoveryState()
+
+    def note(self, source: OutageSource, *, is_away: bool) -> None:
+        """Take note that a source answers, or does not."""
+        steady_ms = self._context.times.steady_ms()
+        kind = SourceUnavailable if is_away else SourceAvailable
+        self._step(kind(source=source, steady_ms=steady_ms, cause=OUTAGE_CAUSE))
+
+    async def survey(
+        self,
+        status: ScalingStatus,
+        members: tuple[Member, ...],
+        *,
+        numbers: dict[str, int],
+        replicas: int | None,
+        floor: int,
+    ) -> None:
+        """Compare what is there with the status; what differs is told."""
+        times = self._context.times
+        living = [each for each in members if each.is_alive and each.name in numbers]
+        event = DistributionSeen(
+            status=status,
+            members=frozenset(numbers[each.name] for each in living),
+            owners=frozenset(numbers[each.name] for each in living if each.is_target),
+            now_ms=times.now_ms(),
+            steady_ms=times.steady_ms(),
+            cause=OUTAGE_CAUSE,
+            replicas=replicas,
+            floor=floor,
+        )
+        for told in self._step(event):
+            self._context.log("distribution_mismatch", is_fault=True, message=told.words)
+            await self._context.complain(told.words)
+
+    def _step(self, event: recovery.Event) -> tuple[recovery.DistributionMismatch, ...]:
+        self.state, commands = recovery.step(
+            recovery_config(self._context.settings), self.state, event
+        )
+        return commands
+
+
+class EvaluationInputs:
+    """Gathers what the leader decides by."""
+
+    def __init__(
+        self,
+        context: MemberContext,
+        *,
+        pulls: MetricPoller,
+        labelling: LabelPublisher,
+        performing: DecisionRunner,
+    ) -> None:
+        self._context = context
+        self._pulls = pulls
+        self._labelling = labelling
+        self._performing = performing
+        self.recovering = OutageTracker(context)
+        self.coordinating = DeletionCoordinator(context, performing)
+
+    async def due(self, status: ScalingStatus | None) -> EvaluationDue:
+        """Return the evaluation that is due now."""
+        members = self._pulls.members
+        needs_replicas = status is None or self.recovering.state.is_due
+        replicas = await self._performing.replicas() if needs_replicas else None
+        if status is not None and self.recovering.state.is_due:
+            await self.recovering.survey(
+                status,
+                members,
+                numbers=member_indexes(members),
+                replicas=replicas,
+                floor=floor(self._labelling.protection.records),
+            )
+        times = self._context.times
+        return EvaluationDue(
+            judged=self._pulls.judged(),
+            observed=max(observed_replicas(members), replicas or 0, 1),
+            now_ms=times.now_ms(),
+            steady_ms=times.steady_ms(),
+            cause="interval",
+            floor=self._floor(),
+            holds=self._holds(members),
+            are_victims_drained=self.coordinating.state.are_drained,
+        )
+
+    def note_metrics(self) -> None:
+        """Take note of whether anybody answers for metrics at all."""
+        came = [each.came for each in self._pulls.pulls.values() if each.came is not None]
+        if came:
+            is_away = not any(isinstance(each.answer, QuerySucceeded) for each in came)
+            self.recovering.note(OutageSource.METRICS, is_away=is_away)
+
+    async def coordinate(self, status: ScalingStatus | None, *, is_leader: bool) -> None:
+        """Look who went, where names say nothing; who leads marks who goes first."""
+        if status is not None and self.coordinating.is_wanted:
+            members = self._pulls.members
+            await self.coordinating.look(members, status.expect, is_leader=is_leader)
+
+    def _holds(self, members: tuple[Member, ...]) -> tuple[str, ...]:
+        offset_ms = self._pulls.clock_offset_ms
+        living = [each.index for each in members if each.index is not None and each.is_alive]
+        has_numbers = self._context.identity.has_ordinal or self._context.is_allocated
+        return (
+            *self.recovering.state.holds,
+            *self.coordinating.state.holds,
+            *(gap_holds(living) if has_numbers else ()),
+            *(clock_holds(offset_ms) if offset_ms is not None else ()),
+        )
+
+    def _floor(self) -> int:
+        """Return what must stay whatever the load: the leader itself, where numbers are its own rank."""
+        if self._context.identity.has_ordinal or self._context.settings.knobs.rank_slack == 0:
+            return 0
+        return self._labelling.state.plan.index or 0
+
+
+def observed_replicas(members: tuple[Member, ...]) -> int:
+    """Return how many replicas can be seen: members that live, and the highest number of one."""
+    return max([len(members), *(each.index for each in members if each.index is not None)])

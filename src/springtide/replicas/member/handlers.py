@@ -1,0 +1,23 @@
+"""The HTTP handlers that sidecars and embedded members share."""
+
+from typing import Final
+
+from springtide.edge.serving import HttpRequest, HttpResponse, text_response
+from springtide.replicas.member.controller import ReplicaController
+from springtide.replicas.member.shutdown import DRAIN_S_MAX, drain
+
+PRESTOP_S: Final = 60.0
+
+
+async def handle_prestop(controller: ReplicaController, request: HttpRequest) -> HttpResponse:
+    """Drain the member, and respond when it holds no state or the request's timeout expires."""
+    invalid = text_response(f"timeout has to be seconds from 0 to {DRAIN_S_MAX:g}.", 400)
+    try:
+        timeout_s = float(request.query.get("timeout", [""])[0] or PRESTOP_S)
+    except ValueError:
+        return invalid
+    if not 0 <= timeout_s <= DRAIN_S_MAX:
+        return invalid
+    if await drain(controller, timeout_s=timeout_s):
+        return text_response("drained", 200)
+    return text_response("This member still holds something, and goes on draining.", 504)

@@ -1,0 +1,154 @@
+"""Asks Prometheus, so many queries at a time, each within its time.
+
+A query that gets no turn soon is given up: whoever waits for it is better served by a quick no. Redirects
+are not followed, so that no token goes anywhere else.
+"""
+
+import asyncio
+import ssl
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from typing import Final
+from urllib.parse import urlsplit
+
+import httpx2
+import msgspec
+
+from springtide.edge import http
+from springtide.edge.http.bearer import bearer
+from springtide.edge.http.client_factory import HttpClientOwner, describe_error, new_client
+from springtide.edge.http.tls_config import client_tls
+from springtide.replicas.model.query_result import QueryResult
+from springtide.replicas.model.query_result import Unreachable as Unheard
+from springtide.replicas.prometheus.errors import (
+    PrometheusError,
+    PrometheusTokenError,
+    PrometheusUnreachableError,
+    QueryResultTooLargeError,
+    QueryTimeoutError,
+    TooManyQueriesError,
+)
+from springtide.replicas.prometheus.vector import InstantVector, read_vector
+from springtide.replicas.wire.config.adapter import PrometheusEntry, seconds
+from springtide.replicas.wire.prometheus import read_query_result
+from springtide.wire.origin import Origin
+from springtide.wire.validation import FieldPath
+
+RESPONSE_BYTES_MAX: Final = 64 << 20
+QUERIES_MAX: Final = 20
+QUEUE_TIMEOUT_S: Final = 2.0
+MARGIN_S: Final = 1.0
+"""So much earlier than we do is Prometheus told to give up."""
+_PATH: Final = "/api/v1/query"
+
+
+class PrometheusConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """Where it is and how it knows us; the file of the token is read anew for every query."""
+
+    url: str
+    timeout_s: float = 3.0
+    token_file: str = ""
+    headers: Mapping[str, str] = {}
+    tls: ssl.SSLContext | None = None
+    queries_max: int = QUERIES_MAX
+    server_name: str = ""
+
+
+class PrometheusClient(HttpClientOwner):
+    """One Prometheus, to be closed by leaving its block."""
+
+    def __init__(self, access: PrometheusConfig) -> None:
+        self._access = access
+        self._turns = asyncio.Semaphore(access.queries_max)
+        url = urlsplit(access.url)
+        self._url = url._replace(path=url.path.rstrip("/") + _PATH).geturl()
+        self.asked = 0
+        limits = httpx2.Limits(
+            max_connections=access.queries_max, max_keepalive_connections=access.queries_max
+        )
+        super().__init__(
+            new_client(
+                access.headers, tls=access.tls, limits=limits, server_name=access.server_name
+            )
+        )
+
+    async def query(self, text: str, *, unix_s: float | None = None) -> InstantVector:
+        """Return what a query comes to, now or at some time; or raise PrometheusFault."""
+        status, body = await self._asked(text, unix_s)
+        return read_vector(body, status=status)
+
+    async def answer(self, text: str) -> QueryResult:
+        """Return what a query comes to now, exactly, or why there is no answer; it never raises."""
+        try:
+            status, body = await self._asked(text, None)
+        except PrometheusError as fault:
+            return Unheard(str(fault).rstrip("."))
+        return read_query_result(status, body)
+
+    async def _asked(self, text: str, unix_s: float | None) -> tuple[int, bytes]:
+        # Prometheus rejects fractions in a duration, such as 0.5s.
+        timeout_ms = round(max(0.5, self._access.timeout_s - MARGIN_S) * 1000)
+        form = {"query": text, "timeout": f"{timeout_ms}ms"}
+        if unix_s is not None:
+            form["time"] = f"{unix_s:.3f}"
+        try:
+            credentials = bearer(self._access.token_file)
+        except http.HttpConfigError as fault:
+            raise PrometheusTokenError(str(fault)) from fault
+        async with self._turn():
+            try:
+                async with asyncio.timeout(self._access.timeout_s):
+                    return await self._posted(form, credentials)
+            except TimeoutError as fault:
+                raise QueryTimeoutError(
+                    f"Prometheus gave no whole answer within {self._access.timeout_s:g} s."
+                ) from fault
+            except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
+                raise PrometheusUnreachableError(
+                    f"Prometheus cannot be reached: {describe_error(fault)}."
+                ) from fault
+
+    @asynccontextmanager
+    async def _turn(self) -> AsyncIterator[None]:
+        try:
+            async with asyncio.timeout(QUEUE_TIMEOUT_S):
+                await self._turns.acquire()
+        except TimeoutError as fault:
+            raise TooManyQueriesError(
+                f"{self._access.queries_max} queries are under way already."
+            ) from fault
+        try:
+            yield
+        finally:
+            self._turns.release()
+
+    async def _posted(
+        self, form: Mapping[str, str], credentials: Mapping[str, str]
+    ) -> tuple[int, bytes]:
+        self.asked += 1
+        async with self._client.stream(
+            "POST", self._url, data=dict(form), headers=dict(credentials)
+        ) as response:
+            body = bytearray()
+            async for part in response.aiter_bytes():
+                body += part
+                if len(body) > RESPONSE_BYTES_MAX:
+                    raise QueryResultTooLargeError(
+                        f"Prometheus answered more than {RESPONSE_BYTES_MAX >> 20} MiB. Ask for less."
+                    )
+            return response.status_code, bytes(body)
+
+
+def prometheus_config(
+    entry: PrometheusEntry, *, origin: Origin, path: FieldPath = ("prometheus",)
+) -> PrometheusConfig:
+    """Return how Prometheus is asked; raises InvalidDocument."""
+    return PrometheusConfig(
+        url=entry.url,
+        timeout_s=seconds(entry.timeout, (*path, "timeout"), origin=origin),
+        token_file=entry.token_file,
+        headers=entry.headers,
+        server_name=entry.tls.server_name,
+        tls=client_tls(entry.url, entry.tls, (*path, "tls"), origin=origin),
+        queries_max=entry.queries,
+    )

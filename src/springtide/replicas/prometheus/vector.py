@@ -1,0 +1,97 @@
+"""Answers of instant queries: one value for each set of labels, as they were written.
+
+Values stay texts, because a float that was read has lost what it was exactly. The time beside a value is
+that of the evaluation, not that of the sample.
+"""
+
+from typing import Annotated, Final
+
+import msgspec
+
+from springtide.replicas.prometheus.errors import MalformedQueryResultError, QueryRejectedError
+from springtide.replicas.wire.prometheus import data_warnings
+
+SERIES_MAX: Final = 200_000
+_OK: Final = 200
+_REDIRECTS: Final = range(300, 400)
+_ADDRESS: Final = "Correct the address of Prometheus in the configuration."
+
+
+class VectorElement(msgspec.Struct, frozen=True):
+    """One value with its labels, `(evaluated_unix_s, text)`."""
+
+    metric: dict[str, str]
+    value: tuple[float, str]
+
+
+class InstantVector(msgspec.Struct, frozen=True, kw_only=True):
+    """All values; `warnings` say why some may be missing or wrong, in the words of who answered."""
+
+    elements: list[VectorElement]
+    warnings: tuple[str, ...] = ()
+
+
+class _Data(msgspec.Struct, frozen=True, rename="camel"):
+    result_type: str
+    result: msgspec.Raw
+
+
+class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
+    status: str
+    data: _Data | None = None
+    error_type: str = ""
+    error: str = ""
+    warnings: tuple[str, ...] | None = None
+    is_partial: bool = False
+
+
+_ENVELOPE: Final = msgspec.json.Decoder(_Envelope)
+_ELEMENTS: Final = msgspec.json.Decoder(
+    Annotated[list[VectorElement], msgspec.Meta(max_length=SERIES_MAX)]
+)
+_SCALAR: Final = msgspec.json.Decoder(tuple[float, str])
+
+
+def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
+    """Return what was answered; raises Refused or Malformed."""
+    try:
+        envelope = _ENVELOPE.decode(body)
+    except (msgspec.DecodeError, UnicodeDecodeError) as fault:
+        raise _non_prometheus_error(status) from fault
+    if envelope.status != "success" or status != _OK:
+        kind = envelope.error_type or f"http_{status}"
+        raise QueryRejectedError(kind, envelope.error or "nothing else was said.")
+    if envelope.data is None:
+        raise MalformedQueryResultError(f"Prometheus answered without data. {_ADDRESS}")
+    try:
+        elements = _elements(envelope.data)
+    except (msgspec.DecodeError, UnicodeDecodeError) as fault:
+        raise MalformedQueryResultError(
+            f"Prometheus answered values that cannot be read: {fault}."
+        ) from fault
+    return InstantVector(
+        elements=elements, warnings=data_warnings(envelope.warnings, is_partial=envelope.is_partial)
+    )
+
+
+def _elements(data: _Data) -> list[VectorElement]:
+    match data.result_type:
+        case "vector":
+            return _ELEMENTS.decode(data.result)
+        case "scalar":
+            return [VectorElement({}, _SCALAR.decode(data.result))]
+        case other:
+            raise MalformedQueryResultError(
+                f"A query of one instant was answered with a {other}. {_ADDRESS}"
+            )
+
+
+def _non_prometheus_error(status: int) -> QueryRejectedError | MalformedQueryResultError:
+    if status == _OK:
+        return MalformedQueryResultError(
+            f"What answers is no Prometheus: its answer is no JSON. {_ADDRESS}"
+        )
+    where = "sent away" if status in _REDIRECTS else "refused"
+    return QueryRejectedError(
+        f"http_{status}", f"the query was {where} by what stands before it. {_ADDRESS}"
+    )

@@ -1,0 +1,87 @@
+"""What etcd says when it does not do something, sorted into faults.
+
+Its words tell more than its codes: "revision of auth store is old" and "user name is empty" are both
+arguments that it does not like, and mean that a password has to be shown.
+"""
+
+from typing import Final
+
+import msgspec
+
+from springtide.replicas.store.errors import (
+    StoreDataError,
+    StoreDeniedError,
+    StoreError,
+    StoreUnreachableError,
+)
+from springtide.replicas.store.etcd.api import GatewayStatus
+
+_FORBIDDEN: Final = 403
+_UNAUTHENTICATED: Final = 401
+_MISSING: Final = 404
+_CLIENT: Final = range(400, 500)
+_TOO_MANY: Final = 429
+_AUTH_REQUIRED: Final = (
+    "invalid auth token",
+    "user name is empty",
+    "revision of auth store is old",
+    "auth token is not provided",
+)
+COMPACTED: Final = "required revision has been compacted"
+
+
+class AuthTokenExpiredError(StoreDeniedError):
+    """etcd does not know us any more; a password that is shown helps."""
+
+
+class LeaseExpiredError(StoreError):
+    """The lease ran out; what hung on it is gone."""
+
+
+class AuthDisabledError(StoreDeniedError):
+    """It asks nobody for passwords."""
+
+
+_DENIED: Final = "etcd refuses ({}). Correct the password, or give the user a role with these keys."
+_KNOWN: Final = (
+    ("requested lease not found", LeaseExpiredError, "The lease ran out."),
+    ("authentication is not enabled", AuthDisabledError, "It has no users. Take out user."),
+    ("invalid user ID or password", StoreDeniedError, _DENIED),
+    ("permission denied", StoreDeniedError, _DENIED),
+)
+
+
+def from_response(status: int, body: bytes, path: str, *, has_user: bool) -> StoreError:
+    """Return what an answer that is no success means."""
+    words = _error_message(body)
+    if words is None:
+        why = f"What answers at {path} is no etcd (code {status}). Correct the endpoints."
+        return StoreUnreachableError(why) if status not in _CLIENT else StoreDataError(why)
+    return _classify(status, words, has_user=has_user)
+
+
+def from_stream(words: str, *, has_user: bool) -> StoreError:
+    """Return what etcd's words in the middle of a stream mean."""
+    return _classify(0, words, has_user=has_user)
+
+
+def _classify(status: int, words: str, *, has_user: bool) -> StoreError:
+    if any(each in words for each in _AUTH_REQUIRED) and has_user:
+        return AuthTokenExpiredError(f"etcd does not know us any more: {words}.")
+    if any(each in words for each in _AUTH_REQUIRED):
+        return StoreDeniedError(f"etcd asks who we are ({words}). Give user and passwordFile.")
+    for known, kind, why in _KNOWN:
+        if known in words:
+            return kind(why.format(words))
+    if status in (_FORBIDDEN, _UNAUTHENTICATED):
+        return StoreDeniedError(_DENIED.format(words))
+    if status in _CLIENT and status not in (_TOO_MANY, _MISSING):
+        return StoreDataError(f"etcd does not take what was asked ({words}).")
+    return StoreUnreachableError(f"etcd cannot do it now ({words}).")
+
+
+def _error_message(body: bytes) -> str | None:
+    try:
+        return msgspec.json.decode(body, type=GatewayStatus).words or None
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return None

@@ -1,0 +1,57 @@
+"""Leases of etcd: what hangs on one goes with it."""
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from math import ceil
+from typing import Final, TypeVar
+
+import msgspec
+
+from springtide.replicas.store.etcd.api import Fields, KeepAliveResponse, LeaseResponse
+from springtide.replicas.store.etcd.errors import LeaseExpiredError
+from springtide.replicas.store.etcd.gateway import EtcdGateway
+
+T = TypeVar("T")
+
+TXN: Final = "/v3/kv/txn"
+_FAILOVER_PARTS: Final = 9
+"""A renewal may take a third of the TTL; the first endpoint gets a third of that."""
+
+
+class _Revoked(msgspec.Struct, frozen=True):
+    """Nothing is said of it."""
+
+
+class EtcdLeases:
+    """The leases of one etcd, and transactions on them."""
+
+    def __init__(self, gateway: EtcdGateway) -> None:
+        self._gateway = gateway
+
+    async def ask(self, txn: Fields, kind: type[T]) -> T:
+        """Return what comes of a transaction."""
+        return await self._gateway.ask(TXN, txn, kind)
+
+    async def grant(self, ttl_s: float) -> int:
+        """Return a new lease; etcd counts whole seconds, and may give a longer one."""
+        fields = {"TTL": str(ceil(ttl_s))}
+        return (await self._gateway.ask("/v3/lease/grant", fields, LeaseResponse)).id
+
+    async def keep(self, lease: int) -> bool:
+        """Begin its time anew, and return whether it is still there."""
+        try:
+            kept = await self._gateway.ask(
+                "/v3/lease/keepalive", {"ID": str(lease)}, KeepAliveResponse
+            )
+        except LeaseExpiredError:
+            return False
+        return kept.result.ttl_s > 0
+
+    async def with_failover(self, renew: Callable[[], Awaitable[T]], *, ttl_s: float) -> T:
+        """Run a renewal so that one hung endpoint does not cost the lease."""
+        return await self._gateway.with_failover(renew, after_s=ttl_s / _FAILOVER_PARTS)
+
+    async def revoke(self, lease: int) -> None:
+        """End it now."""
+        with suppress(LeaseExpiredError):
+            await self._gateway.ask("/v3/lease/revoke", {"ID": str(lease)}, _Revoked)

@@ -1,0 +1,71 @@
+"""The lock: a key that only one can create, on a lease of its own, so that it goes with its holder."""
+
+from typing import Final
+
+from springtide.replicas.store.errors import StoreConflictError
+from springtide.replicas.store.etcd import api
+from springtide.replicas.store.etcd.api import Fields, TxnResponse
+from springtide.replicas.store.etcd.leases import EtcdLeases
+from springtide.replicas.store.fencing import FenceReason
+from springtide.replicas.store.port import LockGrant
+
+_S_MS: Final = 1000
+
+
+class EtcdLock:
+    """The lock of one workload; a token is the revision at which its key was created."""
+
+    def __init__(self, leases: EtcdLeases, key: str) -> None:
+        self._leases = leases
+        self._key = key
+        self._held: dict[int, int] = {}
+        self._ttl_s = 0.0
+
+    def is_held(self, token: int) -> list[Fields]:
+        """Return the conditions under which a token holds the lock.
+
+        In an etcd that began anew revisions come again, but leases do not.
+        """
+        at = api.has_revision(self._key, token)
+        lease = self._held.get(token)
+        return [at] if lease is None else [at, api.has_lease(self._key, lease)]
+
+    async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
+        """Take it if it is free."""
+        self._ttl_s = ttl_ms / _S_MS
+        lease = await self._leases.grant(self._ttl_s)
+        put = api.put(self._key, holder, lease=lease)
+        taking = api.txn([put], compare=[api.is_absent(self._key)])
+        answer = await self._leases.ask(taking, TxnResponse)
+        if not answer.succeeded:
+            await self._leases.revoke(lease)
+            return None
+        token = answer.header.revision
+        self._held = {token: lease}
+        return LockGrant(token)
+
+    async def renew(self, token: int) -> None:
+        """Begin its time anew; a lease that lives does not hold a key that somebody deleted."""
+        await self._leases.with_failover(lambda: self._renew(token), ttl_s=self._ttl_s)
+
+    async def _renew(self, token: int) -> None:
+        lease = self._held.get(token)
+        if lease is None or not await self._leases.keep(lease):
+            raise _lock_lost_error()
+        looking = api.txn([], compare=self.is_held(token))
+        if not (await self._leases.ask(looking, TxnResponse)).succeeded:
+            raise _lock_lost_error()
+
+    async def release(self, token: int) -> None:
+        """Delete the key if it is still that of this token, and end the lease."""
+        deleting = api.txn([api.delete(self._key)], compare=self.is_held(token))
+        await self._leases.ask(deleting, TxnResponse)
+        lease = self._held.pop(token, None)
+        if lease is not None:
+            await self._leases.revoke(lease)
+
+
+def _lock_lost_error() -> StoreConflictError:
+    return StoreConflictError(
+        FenceReason.DEPOSED, "The lock ran out, and somebody else may hold it."
+    )

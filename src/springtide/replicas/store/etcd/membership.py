@@ -1,0 +1,200 @@
+"""This member in etcd: all its keys hang on one lease that is kept alive, and are written when they change."""
+
+import asyncio
+from contextlib import suppress
+from typing import Final, Never
+
+import msgspec
+
+from springtide.replicas.model.member import Member
+from springtide.replicas.model.workload import WorkloadIdentity
+from springtide.replicas.store.errors import (
+    StoreDataError,
+    StoreDeniedError,
+    StoreError,
+    StoreUnreachableError,
+)
+from springtide.replicas.store.etcd import api
+from springtide.replicas.store.etcd.api import TxnResponse
+from springtide.replicas.store.etcd.errors import LeaseExpiredError
+from springtide.replicas.store.etcd.leases import EtcdLeases
+from springtide.replicas.store.etcd.watch_cache import EtcdWatchCache
+from springtide.replicas.wire.etcd_keys import member_keys, members_prefix
+from springtide.replicas.wire.members import read_environment, write_member
+
+KEEPALIVES_PER_TTL: Final = 3
+"""So many times in its life a lease is kept alive."""
+_TRIES_MAX: Final = 3
+
+
+class DiscoveryConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """Where members are found, and what is said of all of this workload."""
+
+    workload: WorkloadIdentity
+    discovery: str
+    type_id: int
+
+
+class EtcdMembership:
+    """One member, if it has joined."""
+
+    def __init__(self, leases: EtcdLeases, found: DiscoveryConfig, *, ttl_s: float) -> None:
+        self._leases = leases
+        self._found = found
+        self._ttl_s = ttl_s
+        self._wanted: Member | None = None
+        self._written: dict[str, bytes] = {}
+        self._written_at = 0
+        self._lease = 0
+        self._environment_folder: str | None = None
+        self._writing = asyncio.Lock()
+        self._is_lost = asyncio.Event()
+
+    async def join(self, member: Member) -> None:
+        """Write what changed of a member; if it cannot be, it is written when it is kept."""
+        self._wanted = member
+        await self._write()
+
+    async def leave(self) -> None:
+        """Take this run out: its keys go with its lease, those of a later run stay."""
+        self._wanted = None
+        async with self._writing:
+            lease, self._lease, self._written = self._lease, 0, {}
+            if lease:
+                await self._leases.revoke(lease)
+
+    async def claim(self, key: str) -> bool:
+        """Take a key for the lease of this member, unless it is another one's."""
+        assert self._wanted is not None, "a member joins before it claims a number"
+        own = self._wanted.name
+        await self._write()
+        lease = self._lease
+        if not lease:
+            raise StoreUnreachableError("The lease of this member ran out; it is granted anew.")
+        put = api.put(key, own, lease=lease)
+        taking = api.txn([put], compare=[api.is_absent(key)], otherwise=[api.get(key)])
+        try:
+            answer = await self._leases.ask(taking, TxnResponse)
+            if answer.succeeded:
+                return True
+            (kept,) = answer.found[0].kvs
+            return kept.value == own.encode() and await self._is_kept(key, put, kept)
+        except LeaseExpiredError as fault:
+            self._forget(lease)
+            raise StoreUnreachableError(
+                "The lease of this member ran out; it is granted anew."
+            ) from fault
+
+    async def _is_kept(self, key: str, put: api.Fields, kept: api.KeyValue) -> bool:
+        """Hang a key that this member has already on the lease that it has now."""
+        again = api.txn([put], compare=[api.has_revision(key, kept.mod_revision)])
+        return (await self._leases.ask(again, TxnResponse)).succeeded
+
+    def lost(self) -> None:
+        """Know that etcd knows nothing of this member any more."""
+        self._lease, self._written = 0, {}
+        self._is_lost.set()
+
+    def seen(self, mirror: EtcdWatchCache) -> None:
+        """Look whether somebody deleted a key of this member; if so, it is written again."""
+        if any(mirror.lacks(key, self._written_at) for key in self._written):
+            self._written = {}
+            self._is_lost.set()
+
+    async def keep(self) -> Never:
+        """Stay a member: keep the lease, and write all again if it ran out."""
+        while True:
+            self._is_lost.clear()
+            # Whoever joins was told; what others say is heard nevertheless.
+            with suppress(StoreDeniedError, StoreDataError):
+                await self._keep()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._ttl_s / KEEPALIVES_PER_TTL):
+                    await self._is_lost.wait()
+
+    async def _keep(self) -> None:
+        if self._wanted is None:
+            return
+        lease = self._lease
+        if lease and not await self._leases.with_failover(
+            lambda: self._leases.keep(lease), ttl_s=self._ttl_s
+        ):
+            self._forget(lease)
+        await self._write()
+
+    async def _write(self) -> None:
+        async with self._writing:
+            for _ in range(_TRIES_MAX):
+                try:
+                    if await self._written_once():
+                        return
+                except LeaseExpiredError:
+                    self._forget(self._lease)
+        raise StoreUnreachableError(
+            "This member could not register: its lease or its keys changed on every attempt."
+        )
+
+    async def _written_once(self) -> bool:
+        """Write the keys that changed; return False after a concurrent write to them."""
+        member = self._wanted
+        if member is None or (self._lease and self._documents(member) == self._written):
+            return True
+        compare = await self._choose_keys(member)
+        wanted = self._documents(member)
+        lease = self._lease = self._lease or await self._leases.grant(self._ttl_s)
+        puts = [
+            api.put(key, value, lease=lease)
+            for key, value in wanted.items()
+            if self._written.get(key) != value
+        ]
+        gone = [api.delete(key) for key in self._written if key not in wanted]
+        try:
+            answer = await self._leases.ask(api.txn([*puts, *gone], compare=compare), TxnResponse)
+        except StoreError:
+            # Nobody knows what is written by now, so all is written next time.
+            self._written = {}
+            raise
+        if not answer.succeeded:
+            return False
+        # Meanwhile the lease may have been found to be gone; then this is gone as well.
+        self._written_at = answer.header.revision
+        self._written = wanted if lease == self._lease else {}
+        return True
+
+    async def _choose_keys(self, member: Member) -> list[api.Fields]:
+        """Use a subfolder if another environment holds the usual keys; return the write's conditions."""
+        if self._environment_folder is not None:
+            return []
+        own, prefix = self._found.workload.environment, members_prefix(self._found.discovery)
+        usual, separate = (
+            next(key for key in self._keys(member, folder) if key.startswith(prefix))
+            for folder in (None, own)
+        )
+        reading = api.txn([api.get(usual), api.get(separate)])
+        held, previous_run = (await self._leases.ask(reading, TxnResponse)).found
+        if previous_run.kvs or any(
+            read_environment(kv.value) not in {None, own} for kv in held.kvs
+        ):
+            self._environment_folder, self._written = own, {}
+            return []
+        return [api.has_revision(usual, held.kvs[0].mod_revision if held.kvs else 0)]
+
+    def _forget(self, lease: int) -> None:
+        if lease == self._lease:
+            self._lease, self._written = 0, {}
+
+    def _documents(self, member: Member) -> dict[str, bytes]:
+        found = self._found
+        value = write_member(member, found.workload, type_id=found.type_id)
+        return dict.fromkeys(self._keys(member, self._environment_folder), value)
+
+    def _keys(self, member: Member, environment: str | None) -> list[str]:
+        found = self._found
+        return member_keys(
+            found.discovery,
+            name=member.name,
+            id=member.id,
+            type_id=found.type_id,
+            type_name=member.service,
+            environment=environment,
+        )

@@ -1,0 +1,297 @@
+"""The store in etcd: what one member has of its workload's keys."""
+
+from collections.abc import Set
+from types import TracebackType
+from typing import Final, Never, Self
+
+from springtide.base.clock import Rng
+from springtide.edge.http import HttpConfigError
+from springtide.edge.http.tls_config import files_of
+from springtide.replicas.model.member import Member, ProtectionRecord
+from springtide.replicas.model.values import (
+    VALUES_MAX,
+    ValueFolder,
+    ValueKey,
+    folder_full_message,
+    key_problem,
+    size_problem,
+)
+from springtide.replicas.model.workload import WorkloadIdentity
+from springtide.replicas.store.errors import StoreConflictError, StoreDeniedError, StoreLimitError
+from springtide.replicas.store.etcd import api
+from springtide.replicas.store.etcd.api import KeyValue, TxnResponse
+from springtide.replicas.store.etcd.config import EtcdConfig, EtcdTiming, validate_config
+from springtide.replicas.store.etcd.gateway import EtcdGateway
+from springtide.replicas.store.etcd.key_ranges import workload_ranges
+from springtide.replicas.store.etcd.leases import EtcdLeases
+from springtide.replicas.store.etcd.lock import EtcdLock
+from springtide.replicas.store.etcd.membership import DiscoveryConfig, EtcdMembership
+from springtide.replicas.store.etcd.notifier import EtcdNotifier
+from springtide.replicas.store.etcd.watch_cache import EtcdWatchCache, lock_of, status_of
+from springtide.replicas.store.etcd.watcher import EtcdWatcher
+from springtide.replicas.store.events import StatusDamaged, StatusRead
+from springtide.replicas.store.fencing import FenceReason, StatusWrite, StoredStatus, check_fence
+from springtide.replicas.store.port import LockGrant, StoreEventHandler
+from springtide.replicas.store.watched_folders import WatchedFolders
+from springtide.replicas.wire.config.durations import parse_ms
+from springtide.replicas.wire.config.member import EtcdEntry
+from springtide.replicas.wire.etcd_keys import (
+    KeyScope,
+    folder_key,
+    members_prefix,
+    value_key,
+    workload_keys,
+)
+from springtide.replicas.wire.members import read_record, write_record
+from springtide.replicas.wire.status import has_object_times, write_status
+from springtide.wire.origin import Origin
+from springtide.wire.validation import FieldPath
+
+_TRIES_MAX: Final = 3
+
+
+class EtcdValues:
+    """The values of one workload."""
+
+    def __init__(self, leases: EtcdLeases, place: KeyScope) -> None:
+        self._leases = leases
+        self._place = place
+
+    def key_of(self, folder: ValueFolder) -> str:
+        """Return where the values of a folder lie."""
+        return folder_key(self._place, folder)
+
+    async def put(self, key: ValueKey, text: str) -> int:
+        """Write a value and return its revision; of many that come at once, a few more may find room."""
+        why = key_problem(key) or size_problem(key, text)
+        if why:
+            raise StoreLimitError(why)
+        at = value_key(self._place, key)
+        if text and not await self._has_room(at, key.folder):
+            raise StoreLimitError(folder_full_message(key))
+        writing = api.put(at, text) if text else api.delete(at)
+        return (await self._leases.ask(api.txn([writing]), TxnResponse)).header.revision
+
+    async def _has_room(self, at: str, folder: ValueFolder) -> bool:
+        counting = api.txn([api.get(at), api.count(f"{self.key_of(folder)}/")])
+        own, below = (await self._leases.ask(counting, TxnResponse)).found
+        return bool(own.kvs) or below.count < VALUES_MAX
+
+
+class EtcdStore:
+    """A store of one workload, to be closed by leaving its block; raises Unusable for a wrong setting."""
+
+    def __init__(
+        self,
+        access: EtcdConfig,
+        workload: WorkloadIdentity,
+        *,
+        rng: Rng,
+        is_observing: bool = False,
+        discovery: str = "",
+    ) -> None:
+        self._access = validate_config(access)
+        self._rng = rng
+        self._workload = workload
+        place = KeyScope(
+            workload=workload,
+            prefix=access.prefix,
+            discovery=discovery,
+            is_observing=is_observing,
+        )
+        self._keys = workload_keys(place)
+        self._looking = WatchedFolders()
+        self._gateway = EtcdGateway(access)
+        self._leases = EtcdLeases(self._gateway)
+        self._values = EtcdValues(self._leases, place)
+        self._lock = EtcdLock(self._leases, self._keys.leader)
+        found = DiscoveryConfig(
+            workload=workload, discovery=access.discovery, type_id=access.type_id
+        )
+        self._membership = EtcdMembership(self._leases, found, ttl_s=access.pace.member_ttl_s)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        fault: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        await self._gateway.close()
+
+    @property
+    def asked(self) -> int:
+        """Return how many requests were made so far."""
+        return self._gateway.asked
+
+    async def follow(self, deliver: StoreEventHandler) -> Never:
+        """Tell what there is and then what changes, until cancelled."""
+        looked_at = workload_ranges(self._keys, members_prefix(self._access.discovery))
+        mirror = EtcdWatchCache(self._keys, looked_at, self._workload)
+        teller = EtcdNotifier(mirror, deliver, gather_s=self._access.pace.gather_s)
+        following = EtcdWatcher(
+            self._gateway,
+            mirror=mirror,
+            teller=teller,
+            membership=self._membership,
+            pace=self._access.pace,
+            rng=self._rng,
+            looking=self._looking,
+            key_of=self._values.key_of,
+        )
+        try:
+            await following.run()
+        finally:
+            teller.close()
+
+    async def join(self, member: Member) -> None:
+        """Register this member, or change what others see of it."""
+        await self._membership.join(member)
+
+    async def leave(self) -> None:
+        """Take this member out."""
+        await self._membership.leave()
+
+    async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
+        """Take the lock if it is free."""
+        return await self._lock.acquire(holder, ttl_ms=ttl_ms)
+
+    async def renew(self, token: int) -> None:
+        """Hold the lock for another while."""
+        await self._lock.renew(token)
+
+    async def release(self, token: int) -> None:
+        """Give the lock back."""
+        await self._lock.release(token)
+
+    async def put_status(self, offer: StatusWrite) -> int:
+        """Write the status over what it was made from, as long as the lock is held."""
+        leader, before = await self._stored()
+        _check(offer, leader, before)
+        has_objects = before is not None and has_object_times(before.value)
+        value = write_status(offer.status, has_objects=has_objects)
+        status = self._keys.status
+        writing = api.txn(
+            [api.put(status, value)],
+            compare=[*self._lock.is_held(offer.token), api.has_revision(status, offer.revision)],
+            otherwise=[api.get(self._keys.leader), api.get(status)],
+        )
+        answer = await self._leases.ask(writing, TxnResponse)
+        if not answer.succeeded:
+            _check(offer, *_both(answer))
+            # The numbers are the same, so this is another lock, in an etcd that began anew.
+            raise _conflict(FenceReason.DEPOSED)
+        return answer.header.revision
+
+    async def read_status(self) -> StatusRead | StatusDamaged:
+        """Return the status as it is now."""
+        return status_of((await self._stored())[1])
+
+    async def put_record(self, index: int, record: ProtectionRecord) -> None:
+        """Write a record without any lease."""
+        put = api.put(self._keys.record(index), write_record(record))
+        await self._leases.ask(api.txn([put]), TxnResponse)
+
+    async def delete_record(self, index: int, boot: str) -> None:
+        """Delete the record of this run, and of no other."""
+        key = self._keys.record(index)
+        for _ in range(_TRIES_MAX):
+            kept = await self._at(key)
+            if kept is None or read_record(kept.value).boot != boot:
+                return
+            deleting = api.txn(
+                [api.delete(key)], compare=[api.has_revision(key, kept.mod_revision)]
+            )
+            if (await self._leases.ask(deleting, TxnResponse)).succeeded:
+                return
+        raise StoreConflictError(
+            FenceReason.CHANGED, f"The record of {index} is written again and again."
+        )
+
+    def look_at(self, folders: Set[ValueFolder]) -> None:
+        """Tell the values of these folders."""
+        self._looking.at(folders)
+
+    async def put_value(self, key: ValueKey, text: str) -> int:
+        """Write a value without any lease, or delete it."""
+        return await self._values.put(key, text)
+
+    async def claim_index(self, index: int) -> bool:
+        """Take a number on the lease of the member that joined."""
+        return await self._membership.claim(self._keys.number(index))
+
+    async def set_cost(self, member: str, cost: int) -> None:
+        """Raise Denied: members in etcd are processes, and no controller of pods picks among them."""
+        raise StoreDeniedError(
+            f"{member} cannot cost {cost}: only pods in a cluster have a deletion cost."
+        )
+
+    async def replicas(self) -> int | None:
+        """Return that etcd cannot tell."""
+        return None
+
+    async def _stored(self) -> tuple[KeyValue | None, KeyValue | None]:
+        reading = api.txn([api.get(self._keys.leader), api.get(self._keys.status)])
+        return _both(await self._leases.ask(reading, TxnResponse))
+
+    async def _at(self, key: str) -> KeyValue | None:
+        answer = await self._leases.ask(api.txn([api.get(key)]), TxnResponse)
+        return _first(answer, 0)
+
+
+def _both(answer: TxnResponse) -> tuple[KeyValue | None, KeyValue | None]:
+    return _first(answer, 0), _first(answer, 1)
+
+
+def _first(answer: TxnResponse, place: int) -> KeyValue | None:
+    return next(iter(answer.found[place].kvs), None)
+
+
+def _check(offer: StatusWrite, leader: KeyValue | None, before: KeyValue | None) -> None:
+    found = status_of(before)
+    status = found.status if isinstance(found, StatusRead) else None
+    stored = StoredStatus(token=lock_of(leader).token, revision=found.revision, status=status)
+    reason = check_fence(stored, offer)
+    if reason is not None:
+        raise _conflict(reason)
+
+
+def _conflict(reason: FenceReason) -> StoreConflictError:
+    return StoreConflictError(reason, f"The status was not written ({reason}).")
+
+
+def etcd_store(
+    entry: EtcdEntry,
+    workload: WorkloadIdentity,
+    *,
+    origin: Origin,
+    rng: Rng,
+    is_observing: bool = False,
+    path: FieldPath = ("store", "etcd"),
+) -> EtcdStore:
+    """Return the store of a workload, to be entered; raises InvalidDocument."""
+
+    def seconds(text: str, field: str) -> float:
+        return parse_ms(text, origin, (*path, field)) / 1000
+
+    is_open = all(each.startswith("http:") for each in entry.endpoints)
+    access = EtcdConfig(
+        endpoints=entry.endpoints,
+        prefix=entry.prefix,
+        discovery=entry.discovery,
+        type_id=entry.type_id,
+        user=entry.user,
+        password_file=entry.password_file,
+        tls=None if is_open else files_of(entry.tls),
+        timeout_s=seconds(entry.timeout, "timeout"),
+        pace=EtcdTiming(
+            member_ttl_s=seconds(entry.member_ttl, "memberTtl"),
+            confirm_s=seconds(entry.confirm_interval, "confirmInterval"),
+        ),
+    )
+    try:
+        return EtcdStore(access, workload, rng=rng, is_observing=is_observing)
+    except HttpConfigError as fault:
+        raise origin.fault((*path, fault.field), fault.why) from fault

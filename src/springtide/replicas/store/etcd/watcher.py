@@ -1,0 +1,264 @@
+"""Follows the keys of a workload: reads what is new, watches from there, and reads again now and then.
+
+A stream that breaks is begun again after what is known, so that nothing is lost and nothing comes twice. Each
+read tells also whether etcd lost what it had: then its revision is smaller than one that was seen.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator
+from contextlib import aclosing
+from typing import Final, Never
+
+from springtide.base.backoff import backoff_delay
+from springtide.base.clock import Rng
+from springtide.replicas.model.values import ValueFolder
+from springtide.replicas.store.errors import StoreDataError, StoreError, StoreUnreachableError
+from springtide.replicas.store.etcd import errors
+from springtide.replicas.store.etcd.api import (
+    ResponseHeader,
+    TxnResponse,
+    WatchLine,
+    WatchResponse,
+    decode_response,
+)
+from springtide.replicas.store.etcd.config import EtcdTiming
+from springtide.replicas.store.etcd.gateway import EtcdGateway
+from springtide.replicas.store.etcd.key_ranges import KeyRange, read_request, watch_requests
+from springtide.replicas.store.etcd.membership import EtcdMembership
+from springtide.replicas.store.etcd.notifier import EtcdNotifier
+from springtide.replicas.store.etcd.watch_cache import CacheSection, EtcdWatchCache, RangeSnapshot
+from springtide.replicas.store.events import ABSENT
+from springtide.replicas.store.watched_folders import WatchedFolders
+
+LINE_BYTES_MAX: Final = 64 << 20
+WATCH_PATH: Final = "/v3/watch"
+
+TXN: Final = "/v3/kv/txn"
+_JITTER_STEPS: Final = 1000
+
+
+class CompactedError(StoreError):
+    """What came after the revision that was wanted is forgotten: all has to be read again."""
+
+
+class WatchClosedError(StoreError):
+    """The stream ended; nothing is lost by it."""
+
+
+async def watch_ranges(
+    gateway: EtcdGateway, looked_at: tuple[KeyRange, ...], seen: tuple[int, ...]
+) -> AsyncGenerator[WatchResponse]:
+    """Yield what is told after what is known, until the stream breaks; raises StoreFault then."""
+    async with gateway.stream(WATCH_PATH, watch_requests(looked_at, seen)) as parts:
+        async for line in split_lines(parts):
+            yield parse_watch_line(line, has_user=gateway.has_user)
+    raise WatchClosedError("etcd ended the watch.")
+
+
+async def split_lines(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yield whole lines, empty ones not."""
+    kept: list[bytes] = []
+    size = 0
+    async for part in parts:
+        *ended, rest = part.split(b"\n")
+        for line in _complete_lines(kept, ended):
+            yield line
+        if ended:
+            kept, size = [], 0
+        kept.append(rest)
+        size += len(rest)
+        if size > LINE_BYTES_MAX:
+            raise StoreDataError(f"etcd told more than {LINE_BYTES_MAX >> 20} MiB at once.")
+
+
+def _complete_lines(kept: list[bytes], ended: list[bytes]) -> Iterator[bytes]:
+    for number, line in enumerate(ended):
+        whole = b"".join((*kept, line)) if number == 0 else line
+        if whole.strip():
+            yield whole
+
+
+def parse_watch_line(line: bytes, *, has_user: bool) -> WatchResponse:
+    """Return what a line tells, or raise what it says that ended the watch."""
+    told = decode_response(line, WatchLine, WATCH_PATH)
+    if told.error is not None:
+        raise errors.from_stream(told.error.words, has_user=has_user)
+    if told.result is None:
+        raise StoreDataError("A line of the watch says nothing. Correct the endpoints.")
+    if told.result.compact_revision:
+        raise CompactedError(f"etcd forgot what came before {told.result.compact_revision}.")
+    if told.result.canceled:
+        why = told.result.cancel_reason
+        if errors.COMPACTED in why:
+            raise CompactedError(f"etcd forgot what was to be watched ({why}).")
+        raise (
+            errors.from_stream(why, has_user=has_user)
+            if why
+            else StoreUnreachableError("The watch was ended.")
+        )
+    return told.result
+
+
+class EtcdWatcher:
+    """One follower, from its first read until it is cancelled."""
+
+    def __init__(
+        self,
+        gateway: EtcdGateway,
+        *,
+        mirror: EtcdWatchCache,
+        teller: EtcdNotifier,
+        membership: EtcdMembership,
+        pace: EtcdTiming,
+        rng: Rng,
+        looking: WatchedFolders,
+        key_of: Callable[[ValueFolder], str],
+    ) -> None:
+        self._gateway = gateway
+        self._looking = looking
+        self._key_of = key_of
+        self._mirror = mirror
+        self._teller = teller
+        self._membership = membership
+        self._pace = pace
+        self._rng = rng
+        self._known = ResponseHeader()
+        self._owed: dict[int, int] = {}
+        self._watched_to: dict[int, int] = {}
+        self._tries = 0
+
+    async def run(self) -> Never:
+        """Tell what there is and what changes."""
+        while True:
+            looked_at = self._looking.folders
+            self._mirror.look_at({each: self._key_of(each) for each in sorted(looked_at)})
+            try:
+                await self._catch_up()
+            except StoreError as fault:
+                self._teller.away(str(fault))
+            else:
+                await self._session_from(asyncio.get_running_loop().time(), looked_at)
+            await self._wait()
+
+    async def _catch_up(self) -> None:
+        """Read what is new, or all if something was deleted unseen."""
+        if not await self._read():
+            self._mirror.forget()
+            await self._read()
+        self._teller.confirmed()
+
+    async def _session_from(self, began_s: float, looked_at: frozenset[ValueFolder]) -> None:
+        await self._session(looked_at)
+        if asyncio.get_running_loop().time() - began_s > self._pace.again_s_max:
+            # It went well for long enough, so that the next try may come soon.
+            self._tries = 0
+
+    async def _session(self, looked_at: frozenset[ValueFolder]) -> None:
+        """Watch, confirm and stay a member until one of them fails, or something else is to be watched."""
+        self._owed, self._watched_to = {}, {}
+        try:
+            async with asyncio.TaskGroup() as group:
+                for work in (
+                    *(self._watch(span) for span in range(len(self._mirror.spans))),
+                    self._confirm(),
+                    self._membership.keep(),
+                    self._until_other(looked_at),
+                    self._until_failover(),
+                ):
+                    group.create_task(work)
+        except* CompactedError:
+            self._mirror.forget()
+        except* StoreError:
+            # Whether it is away shows when it is asked again, in a moment.
+            pass
+
+    async def _until_other(self, looked_at: frozenset[ValueFolder]) -> Never:
+        await self._looking.until_other(looked_at)
+        raise WatchClosedError("Other values are to be watched.")
+
+    async def _until_failover(self) -> Never:
+        await self._gateway.wait_for_failover()
+        raise WatchClosedError("The endpoint of the watch failed.")
+
+    async def _watch(self, span: int) -> Never:
+        """Watch one span on its own stream.
+
+        The gateway may discard the rest of a request once it starts to respond, which silently drops
+        further watches on the same stream.
+        """
+        stream = watch_ranges(
+            self._gateway, (self._mirror.spans[span],), (self._mirror.seen[span],)
+        )
+        async with aclosing(stream):
+            async for told in stream:
+                await self._see(told, span)
+        raise AssertionError("a watch ends with a fault")
+
+    async def _see(self, told: WatchResponse, span: int) -> None:
+        changed = self._mirror.see(told.events)
+        for each in told.events[-1:]:
+            self._mirror.reach(span, each.kv.mod_revision)
+        self._watched_to[span] = max(self._watched_to.get(span, ABSENT), told.header.revision)
+        self._know(told.header)
+        self._membership.seen(self._mirror)
+        if CacheSection.RECORDS in changed and self._has_record_without_member():
+            # The watch of members may lag: read both at one revision.
+            if not await self._read():
+                raise WatchClosedError("A watch missed a deletion.")
+            changed = set(CacheSection)
+        self._teller.changed(changed)
+
+    def _has_record_without_member(self) -> bool:
+        boots = {each.boot for each in self._mirror.members.members}
+        return any(each.boot not in boots for each in self._mirror.records.records.values())
+
+    async def _confirm(self) -> Never:
+        while True:
+            await asyncio.sleep(self._pace.confirm_s * (0.9 + self._chance() / 10))
+            if any(self._watched_to.get(span, ABSENT) < owed for span, owed in self._owed.items()):
+                raise WatchClosedError("The watch did not tell what a read had found long before.")
+            if not await self._read():
+                raise WatchClosedError("The watch did not tell that something was deleted.")
+            self._teller.confirmed()
+
+    async def _read(self) -> bool:
+        """Take in what is new, and return whether all is known by that."""
+        since, known = self._mirror.seen, self._known
+        answer = await self._gateway.ask(TXN, read_request(self._mirror.spans, since), TxnResponse)
+        if _was_reset(known, answer.header):
+            self._known = ResponseHeader()
+            self._mirror.forget()
+            self._teller.lost()
+            self._membership.lost()
+            return False
+        self._know(answer.header)
+        self._owed |= {
+            span: max(kv.mod_revision for kv in found.kvs)
+            for span, found in enumerate(answer.found)
+            if found.kvs
+        }
+        revision = answer.header.revision
+        is_all = self._mirror.take(
+            RangeSnapshot(revision=revision, found=answer.found, since=since)
+        )
+        self._membership.seen(self._mirror)
+        return is_all
+
+    def _know(self, header: ResponseHeader) -> None:
+        if header.revision > self._known.revision:
+            self._known = header
+
+    async def _wait(self) -> None:
+        pace = self._pace
+        delay_s = backoff_delay(self._tries, pace.again_s_min, pace.again_s_max, jitter=self._rng)
+        self._tries += 1
+        await asyncio.sleep(delay_s)
+
+    def _chance(self) -> float:
+        return self._rng.choice_index(_JITTER_STEPS) / _JITTER_STEPS
+
+
+def _was_reset(known: ResponseHeader, now: ResponseHeader) -> bool:
+    """Return whether this is not the store that was known, or one that began anew."""
+    is_other = bool(known.cluster_id) and known.cluster_id != now.cluster_id
+    return is_other or now.revision < known.revision

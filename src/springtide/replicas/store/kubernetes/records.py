@@ -1,0 +1,70 @@
+"""The ConfigMap of the records: one text for each number, apart from the status, so that none waits for the other.
+
+It belongs to no pod, so it outlives all of them. Each number is written by itself.
+"""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.edge.cluster import AlreadyExistsError, NotFoundError
+from springtide.edge.cluster import errors as cluster_faults
+from springtide.model.config_map import ConfigMap
+from springtide.replicas.model.member import ProtectionRecord
+from springtide.replicas.store.errors import StoreConflictError
+from springtide.replicas.store.fencing import FenceReason
+from springtide.replicas.store.kubernetes.config_map import StoreConfigMap
+from springtide.replicas.wire.config_maps import read_records, record_data
+
+TRIES_MAX: Final = 8
+"""So often something is written anew over what others have changed meanwhile."""
+
+
+class RecordsMap(StoreConfigMap):
+    """One ConfigMap."""
+
+    async def put(self, index: int, record: ProtectionRecord) -> None:
+        """Write a record, whatever stands in its place."""
+        for _ in range(TRIES_MAX):
+            if await self._patched(index, record) or await self._created(index, record):
+                return
+        raise _conflict_error(index)
+
+    async def delete(self, index: int, boot: str) -> None:
+        """Delete the record of this run, and of no other."""
+        for _ in range(TRIES_MAX):
+            config = await self.read()
+            kept = read_records(config).get(index)
+            if config is None or kept is None or kept.boot != boot:
+                return
+            target = replace(self._target, uid=config.uid, version=config.version)
+            try:
+                await self._cluster.patch_data(target, record_data(index, None))
+            except cluster_faults.ConflictError:
+                continue
+            except NotFoundError:
+                pass
+            return
+        raise _conflict_error(index)
+
+    async def _patched(self, index: int, record: ProtectionRecord) -> bool:
+        try:
+            await self._cluster.patch_data(self._target, record_data(index, record))
+        except (cluster_faults.ConflictError, NotFoundError):
+            # A server gives up a patch when too many others come between.
+            return False
+        return True
+
+    async def _created(self, index: int, record: ProtectionRecord) -> bool:
+        data = {key: text for key, text in record_data(index, record).items() if text is not None}
+        made = ConfigMap(namespace=self._target.namespace, name=self._target.name, data=data)
+        try:
+            await self._cluster.create_config_map(made)
+        except AlreadyExistsError:
+            return False
+        return True
+
+
+def _conflict_error(index: int) -> StoreConflictError:
+    words = f"The record of number {index} met changes by others {TRIES_MAX} times in a row."
+    return StoreConflictError(FenceReason.CHANGED, words)

@@ -1,0 +1,203 @@
+"""A store in a Kubernetes cluster, used by the process in one pod of the workload."""
+
+from collections.abc import Set
+from typing import Never
+
+from msgspec.structs import replace
+
+from springtide.edge.cluster import STATEFUL_SETS, Cluster, MetadataPatch, TypedResource, pod_ref
+from springtide.edge.cluster import errors as cluster_faults
+from springtide.model.lease import Lease
+from springtide.replicas.model.member import Member, ProtectionRecord
+from springtide.replicas.model.values import ValueFolder, ValueKey
+from springtide.replicas.store.errors import StoreDeniedError, StoreError
+from springtide.replicas.store.events import StatusDamaged, StatusRead, StoreUnavailable
+from springtide.replicas.store.fencing import StatusWrite
+from springtide.replicas.store.kubernetes.config import KubernetesStoreConfig, validate_config
+from springtide.replicas.store.kubernetes.errors import translate_errors
+from springtide.replicas.store.kubernetes.lock import FencedLeaseLock
+from springtide.replicas.store.kubernetes.notifier import KubernetesNotifier
+from springtide.replicas.store.kubernetes.observed_lease import ObservedLease
+from springtide.replicas.store.kubernetes.own_pod import OwnPod
+from springtide.replicas.store.kubernetes.records import RecordsMap
+from springtide.replicas.store.kubernetes.status import StatusMap, status_read
+from springtide.replicas.store.kubernetes.timing import KubernetesStoreTiming
+from springtide.replicas.store.kubernetes.values import ValuesMap, check_owned
+from springtide.replicas.store.kubernetes.watch_cache import KubernetesWatchCache
+from springtide.replicas.store.kubernetes.watcher import KubernetesWatcher, StoreObjects
+from springtide.replicas.store.port import LockGrant, StoreEventHandler
+from springtide.replicas.store.watched_folders import WatchedFolders
+from springtide.replicas.wire.pods import COST, PodIndexing, unannotated_member
+from springtide.wire.k8s.scales import decode_ordinals_start
+
+_STARTS = TypedResource(STATEFUL_SETS, decode_ordinals_start)
+
+
+class KubernetesStore:
+    """Pods are the members, ConfigMaps hold the status, the records and values, a Lease is the lock."""
+
+    def __init__(
+        self, cluster: Cluster, access: KubernetesStoreConfig, *, pace: KubernetesStoreTiming
+    ) -> None:
+        """Take where to meet, or raise the cluster's Unusable for what cannot be."""
+        self._cluster = cluster
+        self._access = validate_config(access)
+        self._pace = pace
+        self._sighting = ObservedLease()
+        status = StatusMap(cluster, access.status)
+        lock = FencedLeaseLock(
+            cluster,
+            Lease(namespace=access.namespace, name=access.names.lock),
+            fence=status,
+            sighting=self._sighting,
+            pace=pace,
+        )
+        records = RecordsMap(cluster, access.records)
+        self._looking = WatchedFolders()
+        self._shared = StoreObjects(
+            seat=OwnPod(cluster, access),
+            status=status,
+            records=records,
+            lock=lock,
+            values=ValuesMap(cluster, access.values),
+            looking=self._looking,
+        )
+
+    async def follow(self, deliver: StoreEventHandler) -> Never:
+        """Tell what there is and then what changes, until cancelled."""
+        hearing = KubernetesWatchCache(self._sighting, await self._numbering_told(deliver))
+        following = KubernetesWatcher(
+            self._cluster,
+            self._access,
+            shared=self._shared,
+            hearing=hearing,
+            telling=KubernetesNotifier(deliver, hearing, looking=self._looking),
+            pace=self._pace,
+        )
+        await following.run()
+
+    async def join(self, member: Member) -> None:
+        """Write on the own pod what others are to see of this member."""
+        with translate_errors():
+            await self._shared.seat.sit(member)
+
+    async def leave(self) -> None:
+        """Take this member out; its pod stays."""
+        with translate_errors():
+            await self._shared.seat.leave()
+
+    async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
+        """Take the lock if it is free."""
+        with translate_errors():
+            return await self._shared.lock.acquire(holder, ttl_ms=ttl_ms)
+
+    async def renew(self, token: int) -> None:
+        """Hold the lock for another while."""
+        with translate_errors():
+            await self._shared.lock.renew(token)
+
+    async def release(self, token: int) -> None:
+        """Give the lock back."""
+        with translate_errors():
+            await self._shared.lock.release(token)
+
+    async def put_status(self, offer: StatusWrite) -> int:
+        """Write the status and return its revision."""
+        with translate_errors():
+            return await self._shared.status.put(offer, self._shared.lock.check)
+
+    async def read_status(self) -> StatusRead | StatusDamaged:
+        """Return the status as it is now."""
+        with translate_errors():
+            return status_read(await self._shared.status.read())
+
+    async def put_record(self, index: int, record: ProtectionRecord) -> None:
+        """Write a record."""
+        with translate_errors():
+            await self._shared.records.put(index, record)
+
+    async def delete_record(self, index: int, boot: str) -> None:
+        """Delete the record of this run."""
+        with translate_errors():
+            await self._shared.records.delete(index, boot)
+
+    def look_at(self, folders: Set[ValueFolder]) -> None:
+        """Tell the values of these folders; all must be of this workload."""
+        for each in folders:
+            check_owned(each)
+        self._looking.at(folders)
+
+    async def put_value(self, key: ValueKey, text: str) -> int:
+        """Write a value, or delete it."""
+        with translate_errors():
+            return await self._shared.values.put(key, text)
+
+    async def claim_index(self, index: int) -> bool:
+        """Raise Denied: pods have no leases."""
+        raise StoreDeniedError(
+            f"{self._access.pod} cannot claim number {index}: numbers hang on leases, which pods do not have. "
+            "Let members meet in etcd, or use indexAllocation: sorted."
+        )
+
+    async def set_cost(self, member: str, cost: int) -> None:
+        """Write on a pod how cheap it is to its controller."""
+        change = MetadataPatch(annotations={COST: str(cost)})
+        with translate_errors():
+            await self._cluster.patch(pod_ref(self._access.namespace, member), change)
+
+    async def replicas(self) -> int | None:
+        """Return how many pods the workload has, None if this account may not know."""
+        owner = self._access.owner
+        if owner is None:
+            return None
+        with translate_errors():
+            try:
+                return (await self._cluster.read_scale(owner)).current
+            except (cluster_faults.ForbiddenError, cluster_faults.NotFoundError):
+                return None
+
+    async def ordinals_start(self) -> int:
+        """Return the ordinal of the first pod, or raise Denied where it has to be given."""
+        access = self._access
+        if access.ordinals_start is not None or not access.has_ordinals:
+            return access.ordinals_start or 0
+        with translate_errors():
+            try:
+                return await self._cluster.read(
+                    _STARTS, access.workload, namespace=access.namespace
+                )
+            except (cluster_faults.ForbiddenError, cluster_faults.NotFoundError) as fault:
+                raise StoreDeniedError(
+                    f"Nobody can tell at which ordinal {access.workload} begins: {fault} "
+                    "Grant get on this StatefulSet, or give ordinals_start."
+                ) from fault
+
+    async def own_member(self, *, boot: str) -> Member:
+        """Return who the process in this pod is, by what its pod says; to be added to and joined with.
+
+        `boot` is nobody else's and of no other run: a restart is reported later than it happens.
+        """
+        with translate_errors():
+            own = await self._shared.seat.read()
+        return replace(unannotated_member(own, await self._numbering()), boot=boot)
+
+    async def _numbering(self) -> PodIndexing:
+        access = self._access
+        return PodIndexing(
+            target=access.workload,
+            ordinals_start=await self.ordinals_start(),
+            has_ordinal_names=access.has_ordinals,
+            port=access.port,
+        )
+
+    async def _numbering_told(self, deliver: StoreEventHandler) -> PodIndexing:
+        """Return how pods are numbered, however long it takes to know it."""
+        is_away = False
+        while True:
+            try:
+                return await self._numbering()
+            except StoreError as fault:
+                if not is_away:
+                    is_away = True
+                    deliver(StoreUnavailable(str(fault)))
+            await self._pace.before_again()

@@ -1,0 +1,1 @@
+"""Wire and storage formats for stateful replicas."""

@@ -1,0 +1,1 @@
+"""Configuration files for stateful replicas."""

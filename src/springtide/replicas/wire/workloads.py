@@ -1,0 +1,91 @@
+"""Workloads and their autoscalers as they are installed, as far as the lint of replicas reads them.
+
+Unlike a plan's pods these are read one by one, with the place of each field, so that what is wrong
+is told where it stands. What is not a StatefulSet, a Deployment or an autoscaler is passed over.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, Generic, TypeVar
+
+import msgspec
+
+from springtide.replicas.wire.workload_schema import HorizontalPodAutoscaler, WorkloadManifest
+from springtide.wire import strict
+from springtide.wire.k8s.decode_cache import without_nulls
+from springtide.wire.origin import Origin
+from springtide.wire.source import InputSource
+from springtide.wire.stream import DocumentReader, load
+from springtide.wire.yaml_blocks import LazyLines
+
+T = TypeVar("T")
+
+WORKLOADS: Final = ("StatefulSet", "Deployment")
+AUTOSCALER: Final = "HorizontalPodAutoscaler"
+OBJECTS_MAX: Final = 10_000
+
+
+class SourcedObject(msgspec.Struct, Generic[T], frozen=True):
+    """An object, and where it stands."""
+
+    value: T
+    origin: Origin
+
+
+class ScalingObjects(msgspec.Struct, frozen=True, kw_only=True):
+    """All workloads and autoscalers of some files, in their order."""
+
+    workloads: tuple[SourcedObject[WorkloadManifest], ...] = ()
+    autoscalers: tuple[SourcedObject[HorizontalPodAutoscaler], ...] = ()
+
+
+def read_scaling_objects(sources: Sequence[InputSource]) -> ScalingObjects:
+    """Return what is scaled and what scales it, or raise a fault of the documents."""
+    workloads: list[SourcedObject[WorkloadManifest]] = []
+    autoscalers: list[SourcedObject[HorizontalPodAutoscaler]] = []
+    for value, origin in _all_objects(sources):
+        kind = value.get("kind")
+        if kind in WORKLOADS:
+            workloads.append(SourcedObject(_read(value, WorkloadManifest, origin), origin))
+        elif kind == AUTOSCALER:
+            autoscalers.append(SourcedObject(_read(value, HorizontalPodAutoscaler, origin), origin))
+    return ScalingObjects(workloads=tuple(workloads), autoscalers=tuple(autoscalers))
+
+
+def _all_objects(sources: Sequence[InputSource]) -> list[tuple[Mapping[str, Any], Origin]]:
+    found: list[tuple[Mapping[str, Any], Origin]] = []
+
+    def consume(data: bytes, origin: Origin) -> None:
+        if origin.document is None and any(data == each.data for each in sources):
+            # JSON is also YAML, whose parser gives findings their line numbers.
+            origin = msgspec.structs.replace(origin, document=LazyLines(data, 1))
+        found.extend(_objects(load(data, origin), origin))
+
+    DocumentReader(consume).read_completely(sources)
+    return found
+
+
+def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any], Origin]]:
+    """Return an object, or those of a list."""
+    if isinstance(value, list) and not origin.path:
+        for index, item in enumerate(value):
+            yield from _objects(item, msgspec.structs.replace(origin, path=(index,)))
+        return
+    if not isinstance(value, dict):
+        if origin.is_discovered:
+            return
+        raise origin.fault((), "the document is not a map; a Kubernetes object is one.")
+    items = value.get("items")
+    if not str(value.get("kind", "")).endswith("List") or not isinstance(items, list):
+        yield value, origin
+        return
+    if len(items) > OBJECTS_MAX:
+        raise origin.fault(("items",), f"these are more than {OBJECTS_MAX} objects; take fewer.")
+    kind = str(value["kind"]).removesuffix("List")
+    for index, item in enumerate(items):
+        if isinstance(item, dict):
+            # The items of a StatefulSetList carry no kind of their own.
+            yield {"kind": kind, **item}, origin.item(index)
+
+
+def _read(value: Mapping[str, Any], of: type[T], origin: Origin) -> T:
+    return strict.read(without_nulls(dict(value)), of, origin=origin)

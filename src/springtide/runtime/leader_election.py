@@ -1,0 +1,349 @@
+"""Who leads: this process alone, the one beside the kube-scheduler that does, or whoever holds a lease.
+
+The rules are `engine.election`'s. Here the lease is watched, read and written, and the time is told.
+"""
+
+import asyncio
+from collections.abc import Coroutine
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Any, Final, Never, Protocol, assert_never
+
+import msgspec
+
+from springtide.base.clock import Clock, WallClock
+from springtide.edge.cluster import (
+    LEASE,
+    Added,
+    Cluster,
+    ClusterError,
+    Deleted,
+    InformerEvent,
+    Interrupted,
+    NotFoundError,
+    Updated,
+    WatchScope,
+)
+from springtide.edge.json_log import Log
+from springtide.engine.election import (
+    CandidateState,
+    ColocatedState,
+    ElectionCommand,
+    ElectionConfig,
+    ElectionEvent,
+    ElectionFinished,
+    ElectionStopped,
+    ElectionTick,
+    LeaseRead,
+    LeaseRequestFailed,
+    LeaseSeen,
+    LeaseWritten,
+    ReadLease,
+    ScheduleTick,
+    StartedLeading,
+    StoppedLeading,
+    WriteLease,
+    candidate,
+    colocated,
+)
+from springtide.model.lease import Lease
+
+RELEASE_S_MAX: Final = 5.0
+"""So long the end waits for a lease to be given back; after that it runs out by itself."""
+
+
+class LeaderElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """The Lease that determines the leader.
+
+    With `is_beside`, it belongs to the kube-scheduler in the same pod and `identity` is the host name.
+    Otherwise this process competes for it, and `identity` must be unique to this run.
+    """
+
+    namespace: str
+    name: str
+    identity: str
+    is_beside: bool = True
+
+
+class LeadershipCallback(Protocol):
+    """Receives changes of leadership."""
+
+    def __call__(self, *, is_leading: bool) -> None:
+        """Start or stop acting as the leader."""
+        ...
+
+
+class LeaderElector(Protocol):
+    """Determines whether this process is the leader."""
+
+    def is_leader(self) -> bool:
+        """Return whether it may act now; after a stall, a lease expires before the callback runs."""
+        ...
+
+    async def run(self) -> Never:
+        """Go on until cancelled."""
+        ...
+
+    async def release(self) -> None:
+        """Let others lead, at the end."""
+        ...
+
+
+class SoleLeader:
+    """There is only one process, and it leads."""
+
+    def __init__(self, on_change: LeadershipCallback) -> None:
+        self._on_change = on_change
+
+    def is_leader(self) -> bool:
+        """Return True, because there is no lease to lose."""
+        return True
+
+    async def run(self) -> Never:
+        """Lead."""
+        self._on_change(is_leading=True)
+        await asyncio.Event().wait()
+        raise AssertionError("nobody sets this event")
+
+    async def release(self) -> None:
+        """Stop to lead."""
+        self._on_change(is_leading=False)
+
+
+class Watchdog(Protocol):
+    """Recovers the connections to the API server when the lease watch stalls."""
+
+    def observe(self, lease: Lease | None) -> None:
+        """Record the lease that the watch delivered."""
+        ...
+
+    async def run(self) -> Never:
+        """Monitor the watch until cancelled."""
+        ...
+
+
+class LeaseContext(msgspec.Struct, frozen=True, kw_only=True):
+    """The lease in question, and what tells the time."""
+
+    namespace: str
+    name: str
+    clock: Clock
+    calendar: WallClock
+    watchdog: Watchdog | None = None
+
+
+def create_elector(
+    cluster: Cluster,
+    config: LeaderElectionConfig | None,
+    *,
+    on_change: LeadershipCallback,
+    clock: Clock,
+    calendar: WallClock,
+    log: Log,
+    watchdog: Watchdog | None = None,
+) -> LeaderElector:
+    """Return the leader elector for a configuration; without one, this process always leads."""
+    if config is None:
+        return SoleLeader(on_change)
+    lease = LeaseContext(
+        namespace=config.namespace,
+        name=config.name,
+        watchdog=watchdog,
+        clock=clock,
+        calendar=calendar,
+    )
+    if config.is_beside:
+        return ColocatedElector(cluster, on_change, office=lease, host=config.identity, log=log)
+    return LeaseElector(cluster, on_change, office=lease, identity=config.identity, log=log)
+
+
+class _Candidate:
+    """What both kinds of candidates share: events come one after the other, and time is one of them."""
+
+    def __init__(
+        self, cluster: Cluster, on_change: LeadershipCallback, *, office: LeaseContext, log: Log
+    ) -> None:
+        self.cluster = cluster
+        self.office = office
+        self._on_change = on_change
+        self._log = log
+        self._inbox: asyncio.Queue[ElectionEvent] = asyncio.Queue()
+        self._wake_s: float | None = None
+
+    async def run(self) -> Never:
+        """Watch the lease, and the time."""
+        scope = WatchScope(
+            namespace=self.office.namespace, fields=f"metadata.name={self.office.name}"
+        )
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self.cluster.follow(LEASE, self._hear, scope=scope))
+            group.create_task(self._drive(group))
+            if self.office.watchdog is not None:
+                group.create_task(self.office.watchdog.run())
+        raise AssertionError("what is followed never ends")
+
+    def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
+        """Take an event, and return what is to be done."""
+        raise NotImplementedError
+
+    async def perform(self, command: ReadLease | WriteLease) -> ElectionEvent:
+        """Do what was asked for, and return what came of it."""
+        raise NotImplementedError
+
+    def finish(self) -> None:
+        """Know that nothing is left to do."""
+
+    def tell(self, event: ElectionEvent) -> None:
+        """Put an event behind those that wait."""
+        self._inbox.put_nowait(event)
+
+    def now_s(self) -> float:
+        """Return the time by which leases are judged."""
+        return self.office.clock.monotonic_s()
+
+    async def _hear(self, change: InformerEvent[Lease]) -> None:
+        match change:
+            case Added(record=lease) | Updated(record=lease):
+                self._observe(lease)
+            case Deleted():
+                self._observe(None)
+            case Interrupted(fault=fault):
+                self._log("interrupted", is_fault=True, kind="leases", message=str(fault))
+            case _:
+                pass
+
+    def _observe(self, lease: Lease | None) -> None:
+        self.tell(LeaseSeen(lease, self.now_s()))
+        if self.office.watchdog is not None:
+            self.office.watchdog.observe(lease)
+
+    async def _drive(self, group: asyncio.TaskGroup) -> Never:
+        event: ElectionEvent = ElectionTick(self.now_s())
+        while True:
+            for command in self.fold(event):
+                self._do(command, group)
+            event = await self._next()
+
+    async def _next(self) -> ElectionEvent:
+        wait_s = None if self._wake_s is None else max(0.0, self._wake_s - self.now_s())
+        try:
+            async with asyncio.timeout(wait_s):
+                return await self._inbox.get()
+        except TimeoutError:
+            self._wake_s = None
+            return ElectionTick(self.now_s())
+
+    def _do(self, command: ElectionCommand, group: asyncio.TaskGroup) -> None:
+        match command:
+            case ScheduleTick(at_s=at_s):
+                self._wake_s = at_s
+            case StartedLeading():
+                self._on_change(is_leading=True)
+            case StoppedLeading(why=why):
+                self._log("lost", message=why)
+                self._on_change(is_leading=False)
+            case ReadLease() | WriteLease():
+                group.create_task(self._performed(command))
+            case ElectionFinished():
+                self.finish()
+            case _:
+                assert_never(command)
+
+    async def _performed(self, command: ReadLease | WriteLease) -> None:
+        try:
+            async with asyncio.timeout(command.within_s):
+                self.tell(await self.perform(command))
+        except (ClusterError, TimeoutError) as fault:
+            self._log("lease_unknown", is_fault=True, message=str(fault) or "no answer in time")
+            self.tell(LeaseRequestFailed(self.now_s()))
+
+
+class ColocatedElector(_Candidate):
+    """The process leads while the kube-scheduler of its host does, whose lease is only read."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        on_change: LeadershipCallback,
+        *,
+        office: LeaseContext,
+        host: str,
+        log: Log,
+    ) -> None:
+        super().__init__(cluster, on_change, office=office, log=log)
+        self._state = ColocatedState(host=host)
+
+    def is_leader(self) -> bool:
+        """Return whether the lease is held and has not expired."""
+        return self._state.is_leading(self.now_s())
+
+    def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
+        """Take an event, and return what is to be done."""
+        assert isinstance(event, LeaseSeen | ElectionTick), event
+        self._state, commands = colocated.step(self._state, event)
+        return commands
+
+    async def release(self) -> None:
+        """Stop to lead; the lease is the other program's."""
+        self._state = ColocatedState(host=self._state.host)
+
+
+class LeaseElector(_Candidate):
+    """The process stands for a lease of its own, with its replicas."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        on_change: LeadershipCallback,
+        *,
+        office: LeaseContext,
+        identity: str,
+        log: Log,
+    ) -> None:
+        super().__init__(cluster, on_change, office=office, log=log)
+        self._election = ElectionConfig(
+            namespace=office.namespace, name=office.name, identity=identity
+        )
+        self._state = CandidateState()
+        self._finished = asyncio.Event()
+
+    def is_leader(self) -> bool:
+        """Return whether the lease is held and has not expired."""
+        return self._state.is_leading(self._election, self.now_s())
+
+    def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
+        """Take an event, and return what is to be done."""
+        self._state, commands = candidate.step(self._election, self._state, event)
+        return commands
+
+    def finish(self) -> None:
+        """Know that the lease is given back."""
+        self._finished.set()
+
+    async def perform(self, command: ReadLease | WriteLease) -> ElectionEvent:
+        """Read or write the lease."""
+        if isinstance(command, ReadLease):
+            return LeaseRead(await self._read(), self.now_s())
+        return LeaseWritten(await self._write(command), self.now_s())
+
+    async def release(self) -> None:
+        """Give the lease back, so that another one need not wait until it runs out."""
+        self.tell(ElectionStopped(self.now_s()))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(RELEASE_S_MAX):
+                await self._finished.wait()
+
+    async def _read(self) -> Lease | None:
+        try:
+            return await self.cluster.read_lease(self.office.namespace, self.office.name)
+        except NotFoundError:
+            return None
+
+    def _write(self, command: WriteLease) -> Coroutine[Any, Any, Lease]:
+        now = datetime.fromtimestamp(self.office.calendar.unix_s(), UTC)
+        text = now.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        lease = msgspec.structs.replace(
+            command.lease, renewed=text, acquired=text if command.takes else command.lease.acquired
+        )
+        write = self.cluster.replace_lease if lease.version else self.cluster.create_lease
+        return write(lease)

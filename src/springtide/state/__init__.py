@@ -1,0 +1,1 @@
+"""Cluster state built from decoded objects: ledger, pod classes, node groups and pending pods."""

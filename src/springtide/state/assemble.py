@@ -1,0 +1,172 @@
+"""From decoded objects to what the engine works on: a ledger, templates, pending pods.
+
+One broken node or pod is left out or closed, and reported; it never takes the others down.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.classes import bound_holding
+from springtide.engine.scheduler.dra.node_copy import slices_by_node
+from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
+from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
+from springtide.engine.templates.builder import TemplateInputs
+from springtide.engine.templates.daemon_sets import daemon_sets
+from springtide.model.ledger import Ledger
+from springtide.model.pod import Pod
+from springtide.model.pod_label_index import IndexedPod, to_indexed_pod
+from springtide.model.problem import InputProblem
+from springtide.state.device_models import DeviceModelSelector
+from springtide.state.gangs import collect_gangs
+from springtide.state.namespace_quotas import charges_of, denied_by_device_quota, quotas_of
+from springtide.state.node_groups import add_node, registered_on, sized_groups, usable_profiles
+from springtide.state.pods import collect_pods, partition_pods, shares_of
+from springtide.state.quota_admission import denied_by_quota
+from springtide.state.registrations import close_stale_registrations, unbooked_note, unbooked_pods
+from springtide.state.snapshot import ClusterSnapshot
+from springtide.wire.documents import DecodedInput
+
+
+def assemble(
+    found: DecodedInput,
+    families: Mapping[str, DeviceFamily],
+    *,
+    spreading: frozenset[str] = frozenset(),
+    probes: frozenset[str] = frozenset(),
+    selector: DeviceModelSelector | None = None,
+    with_preferences: bool = False,
+) -> ClusterSnapshot:
+    """Return the picture of everything that was read.
+
+    `spreading` are the schedulers that spread pods hard which state no constraint. `probes` are the
+    uids of hypothetical pods, which use no quota.
+    """
+    selector = selector or DeviceModelSelector(found, families)
+    families = selector.nodes.families
+    problems: list[InputProblem] = []
+    ledger = Ledger()
+    ledger.namespaces = found.namespaces
+    ledger.quotas = quotas_of(found.quotas, families, problems=problems)
+    registered = {node.name: add_node(ledger, node, families, problems) for node in found.nodes}
+    problems.extend(close_stale_registrations(ledger, families, found.pods))
+    for group in found.groups:
+        if group.template is not None:
+            registered[group.template.name] = registered_on(group.template, families)
+    pods, denied = collect_pods(found, families, problems, selector)
+    new = pods[len(found.pods) :]
+    new = queue_order(new, new)
+    unbound = queue_order((pod for pod in pods if not pod.node_name), new)
+    pods = [*unbound, *(pod for pod in pods if pod.node_name)]
+    placed, waiting, apart = partition_pods(pods, ledger.rows, found.device_objects)
+    defaults = DefaultSelectors(found.selecting, spreading) if spreading else None
+    read_keys = _read_keys(found, pods, waiting, defaults)
+    ledger.hold_all(
+        [
+            bound_holding(
+                pod,
+                row,
+                shares=shares_of(ledger, pod, row, families, problems),
+                presence=_presence(pod, read_keys, with_preferences=with_preferences),
+                charges=charges_of(pod, families, quotas=ledger.quotas),
+            )
+            for pod, place in placed
+            if (row := ledger.rows.get(place)) is not None
+        ]
+    )
+    unbooked = unbooked_pods(placed, ledger, selector)
+    problems.extend(unbooked)
+    for pod, place in placed:
+        if place not in ledger.rows:
+            ledger.quotas.stand(pod.namespace, charges_of(pod, families, quotas=ledger.quotas))
+    beyond = denied_by_device_quota(new, families, quotas=ledger.quotas)
+    new = [pod for pod in new if pod.uid not in beyond]
+    beyond |= denied_by_quota(found.quotas, found.pods, new, problems, probes=probes)
+    denied.extend(beyond.values())
+    waiting = [pod for pod in waiting if pod.uid not in beyond]
+    apart = [each for each in apart if each[0].uid not in beyond]
+    together = collect_gangs(pods, found.pod_groups, placed=placed, waiting=waiting)
+    problems.extend(together.problems)
+    pods_on: dict[str, list[Pod]] = defaultdict(list)
+    for pod, place in placed:
+        pods_on[place].append(pod)
+    slices_on = slices_by_node(found.device_objects.slices.values())
+    fleet = TemplateInputs(
+        devices=found.device_objects,
+        slices_on=slices_on,
+        registered=registered,
+        pods_on=pods_on,
+        daemons=daemon_sets(found.daemon_sets, pods),
+        profiles=usable_profiles(found.profiles, families, problems) if families else (),
+        families=tuple(families),
+    )
+    groups = sized_groups(found, fleet, problems)
+    ledger.hami_nodes = selector.nodes.with_templates(groups)
+    return ClusterSnapshot(
+        ledger=ledger,
+        groups=groups,
+        waiting=tuple(waiting),
+        gangs=together.gangs,
+        apart=tuple(apart),
+        denied=tuple(denied),
+        problems=tuple(_with_source(problem, found.sources) for problem in problems),
+        device_notes=unbooked_note(unbooked),
+        read_keys=read_keys,
+        defaults=defaults,
+        evictable=EvictablePods(residents=_residents(placed, ledger.rows), budgets=found.budgets),
+    )
+
+
+def _presence(
+    pod: Pod, keys: frozenset[str] | None, *, with_preferences: bool
+) -> IndexedPod | None:
+    if with_preferences:
+        return to_indexed_pod(pod, with_leanings=True)
+    return None if keys is None else to_indexed_pod(pod, keys)
+
+
+def _residents(placed: Iterable[tuple[Pod, str]], rows: Mapping[str, int]) -> PodsByNode:
+    """Return the pods that are on their nodes; those that are only nominated are not."""
+    return PodsByNode(
+        (rows[place], pod)
+        for pod, place in placed
+        if place in rows and (pod.node_name or pod.nominated_node != place)
+    )
+
+
+def _read_keys(
+    found: DecodedInput,
+    pods: Sequence[Pod],
+    waiting: Sequence[Pod],
+    defaults: DefaultSelectors | None,
+) -> frozenset[str] | None:
+    """Return which labels rules between pods read, None if there are no such rules."""
+    selectors = () if defaults is None else filter(None, map(defaults.of, waiting))
+    specs = [*(pod.spec for pod in pods), *(each.spec for each in found.daemon_sets)]
+    return referenced_label_keys(specs, selectors)
+
+
+def _with_source(problem: InputProblem, sources: Mapping[str, str]) -> InputProblem:
+    """Return the problem with the file that its object stands in."""
+    return replace(problem, source=sources.get(problem.object, problem.source))
+
+
+def queue_order(pods: Iterable[Pod], new: Sequence[Pod]) -> list[Pod]:
+    """Sort by priority, then age, then name.
+
+    The `new` pods do not exist yet, so they are the youngest. Of their workloads of equal age, the
+    one with fewer new pods goes first, so that one large job does not displace several small ones.
+    """
+    counts = Counter(pod.owner or pod.uid for pod in new)
+    sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new}
+
+    def key(pod: Pod) -> tuple[object, ...]:
+        age = pod.uid in sizes, not pod.created, pod.created, sizes.get(pod.uid, 0)
+        # worker-2 comes before worker-10.
+        name = pod.name.rstrip("0123456789"), len(pod.name), pod.name
+        return -pod.spec.priority, *age, pod.namespace, *name
+
+    return sorted(pods, key=key)

@@ -1,0 +1,200 @@
+"""What every question about a cluster is asked on: the picture, whose rules judge, and the tables."""
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from typing import Final
+
+import msgspec
+
+from springtide.base.clock import Clock
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.order import has_token
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.policy import PolicyTable
+from springtide.engine.placement.tables import ClassTables
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.state import validation
+from springtide.state.assemble import assemble
+from springtide.state.device_models import DeviceModelSelector
+from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.extenders.clients import (
+    ExtenderClients,
+    assume_extenders_agree,
+    open_extenders,
+)
+from springtide.state.inputs import families_of
+from springtide.state.namespace_filter import downgrade_other_namespaces, restrict_to_namespace
+from springtide.state.registry import POLICIES, PlacementPolicies, policy_table
+from springtide.state.reporter import NULL_REPORTER, Reporter, describe_input
+from springtide.state.schedulers import ClaimObjects, SchedulerFrameworks, build_schedulers
+from springtide.state.snapshot import ClusterSnapshot
+from springtide.state.validation import missing_geometries, validate_device_selectors
+from springtide.wire.cel import CelEvaluator
+from springtide.wire.documents import DecodedInput
+from springtide.wire.hami import keys
+
+ConnectExtenders = Callable[
+    [DecodedInput, ClusterSnapshot, Mapping[str, DeviceFamily]], ExtenderClients
+]
+"""Returns the extender clients for a snapshot. Its provider closes them."""
+
+_DEFAULT_POLICIES: Final = PlacementPolicies()
+
+
+class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
+    """One input, set up to be asked about.
+
+    `problems` is all that is wrong with it, `notes` say which of its pods are not asked about.
+    """
+
+    families: Mapping[str, DeviceFamily]
+    picture: ClusterSnapshot
+    judges: SchedulerFrameworks
+    heard: ExtenderClients
+    tables: ClassTables
+    classifier: PodClassifier
+    problems: tuple[InputProblem, ...]
+    notes: tuple[str, ...] = ()
+    device_models: DeviceModelSelector = msgspec.field(
+        default_factory=lambda: DeviceModelSelector(DecodedInput(), {}, "hami")
+    )
+    policies: PolicyTable = msgspec.field(default_factory=lambda: PolicyTable({}))
+
+
+def build_cluster_state(
+    found: DecodedInput,
+    *,
+    policies: PlacementPolicies = _DEFAULT_POLICIES,
+    namespace: str = "",
+    probes: frozenset[str] = frozenset(),
+    with_preferences: bool = False,
+    connect: ConnectExtenders = assume_extenders_agree,
+) -> ClusterState:
+    """Build the cluster state from model records, whatever their source. Does no I/O itself.
+
+    `namespace` restricts the pending pods. `probes` are the UIDs of hypothetical pods, which use no
+    quota. `with_preferences` also indexes the pod labels and affinity terms that score plugins read.
+    Raises `InvalidInput` or `InvalidDocument` for an invalid device or scheduler configuration.
+    """
+    kinds = families_of(found, policies)
+    selectors = CelEvaluator()
+    claimable = ClaimObjects(
+        storage=found.storage, devices=found.device_objects, selectors=selectors
+    )
+    judges = build_schedulers(found.scheduler, kinds, claimable)
+    device_models = DeviceModelSelector(found, kinds, policies.device_model)
+    picture = assemble(
+        found,
+        kinds,
+        spreading=judges.spreading,
+        selector=device_models,
+        probes=probes,
+        with_preferences=with_preferences,
+    )
+    notes: tuple[str, ...] = ()
+    if namespace:
+        picture, notes = restrict_to_namespace(picture, namespace)
+    heard = connect(found, picture, kinds)
+    table = policy_table(kinds, policies)
+    seed_policies(table, picture, kinds, policies)
+    return ClusterState(
+        families=kinds,
+        device_models=device_models,
+        picture=picture,
+        judges=judges,
+        heard=heard,
+        tables=ClassTables(
+            picture.ledger,
+            judges.framework,
+            kinds,
+            by_scheduler=judges.by_name,
+            extenders=heard.extenders,
+            policies=table,
+            is_strict=policies.is_strict,
+        ),
+        classifier=PodClassifier(
+            kinds,
+            keys=picture.read_keys,
+            appearance=heard.appearance,
+            devices=found.device_objects,
+            defaults=picture.defaults,
+            quotas=picture.ledger.quotas,
+            device_model=device_models.select,
+        ),
+        problems=(
+            *downgrade_other_namespaces(found.problems, namespace),
+            *validation.validate_input(found),
+            *validate_device_selectors(found, selectors),
+            *missing_geometries(found, picture.ledger),
+            *picture.problems,
+            *judges.problems,
+            *heard.problems,
+        ),
+        notes=notes,
+        policies=table,
+    )
+
+
+@contextmanager
+def open_cluster_state(
+    found: DecodedInput,
+    *,
+    policies: PlacementPolicies,
+    calls: ExtenderCallOptions | None,
+    clock: Clock,
+    namespace: str = "",
+    onlooker: Reporter = NULL_REPORTER,
+    probes: frozenset[str] = frozenset(),
+) -> Iterator[ClusterState]:
+    """Give the stage; extenders, if there are calls for them, are there as long as it is used.
+
+    Only pods of the namespace wait there, of all namespaces if none is named.
+
+    Raises `InvalidInput` for a device configuration and `InvalidDocument` for a scheduler
+    configuration with which nothing starts, or with an extender that cannot be called as it says.
+    """
+    onlooker.progress.begin(describe_input(found))
+    with ExitStack() as stack:
+        yield build_cluster_state(
+            found,
+            policies=policies,
+            namespace=namespace,
+            probes=probes,
+            connect=lambda records, snapshot, families: stack.enter_context(
+                open_extenders(
+                    records, snapshot, families, allowed=calls, clock=clock, tell=onlooker.tell
+                )
+            ),
+        )
+
+
+def seed_policies(
+    table: PolicyTable,
+    picture: ClusterSnapshot,
+    families: Mapping[str, DeviceFamily],
+    policies: PlacementPolicies,
+) -> None:
+    """Let the policies count the pods of a picture, if they are asked for."""
+    if not any(_is_workload_aware(word) for word in _policy_names(picture, policies)):
+        return
+    classify = PodClassifier(families).classify
+    for pod in (*_running_pods(picture), *picture.waiting):
+        table.see(classify(pod))
+
+
+def _is_workload_aware(word: str) -> bool:
+    return any(has_token(word, name) for name in POLICIES)
+
+
+def _policy_names(picture: ClusterSnapshot, policies: PlacementPolicies) -> Iterator[str]:
+    """Yield what is said about policies, once or more."""
+    yield from (policies.node, policies.device)
+    for pod in picture.waiting:
+        yield pod.annotations.get(keys.NODE_POLICY, "")
+        yield pod.annotations.get(keys.DEVICE_POLICY, "")
+
+
+def _running_pods(picture: ClusterSnapshot) -> Iterator[Pod]:
+    for row in range(picture.ledger.count):
+        yield from picture.evictable.residents.on(row)

@@ -1,0 +1,1 @@
+"""Calls to third-party scheduler extenders during planning."""

@@ -1,0 +1,174 @@
+"""Which scheduler extenders have a say in a plan, and how each is treated.
+
+HAMi's own extender, known by the resources that it manages, is answered for by our device families
+and never called. The others are called if that is asked for, and otherwise taken to agree; either way
+the answer says so.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+
+import msgspec
+
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.extenders import ExtenderFailure
+from springtide.engine.scheduler.framework.requests import resource_names
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.scheduler_config import Extender
+from springtide.state.report import ExtenderReport
+from springtide.wire.configurations import LoadedSchedulerConfig
+
+
+class ConfiguredExtenders(msgspec.Struct, frozen=True, kw_only=True):
+    """The extenders that filter nodes, with their places in the configuration.
+
+    `own` are those that our device families answer for. `schedulers` are the names of the profiles,
+    whose pods all extenders are for.
+    """
+
+    own: tuple[tuple[int, Extender], ...] = ()
+    others: tuple[tuple[int, Extender], ...] = ()
+    schedulers: frozenset[str] = frozenset()
+
+    def is_interested(self, extender: Extender, spec: PodSpec) -> bool:
+        """Return whether the extender has a say in pods of this spec."""
+        if spec.scheduler_name not in self.schedulers:
+            return False
+        managed = {each.name for each in extender.managed_resources}
+        return not managed or not managed.isdisjoint(resource_names(spec))
+
+
+def classify_extenders(
+    given: LoadedSchedulerConfig | None, families: Mapping[str, DeviceFamily]
+) -> ConfiguredExtenders:
+    """Return who is who among the extenders of the configuration."""
+    if given is None:
+        return ConfiguredExtenders()
+    known = frozenset(name for each in families.values() for name in each.resource_names())
+    own: list[tuple[int, Extender]] = []
+    others: list[tuple[int, Extender]] = []
+    for index, extender in enumerate(given.configuration.extenders):
+        if extender.filter_verb:
+            managed = {each.name for each in extender.managed_resources}
+            (others if managed.isdisjoint(known) else own).append((index, extender))
+    profiles = given.configuration.profiles
+    return ConfiguredExtenders(
+        own=tuple(own),
+        others=tuple(others),
+        schedulers=frozenset(each.scheduler_name or "" for each in profiles),
+    )
+
+
+# What the answer says
+
+
+class ExtenderSummary(msgspec.Struct, frozen=True, kw_only=True):
+    """What became of the extenders: a report for each that is concerned, and sentences for people."""
+
+    reports: tuple[ExtenderReport, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+class ExtenderCallStats(msgspec.Struct, frozen=True, kw_only=True):
+    """What came of calling one extender: its calls, and the questions it failed to answer, by how."""
+
+    extender: Extender
+    calls: int
+    failures: Mapping[ExtenderFailure, int]
+
+
+def summarize_assumed(found: ConfiguredExtenders, pods: Sequence[Pod]) -> ExtenderSummary:
+    """Return the account of a plan that calls nobody."""
+    counts = {
+        extender.url_prefix: count
+        for _, extender in found.others
+        if (count := count_managed_pods(found, extender, pods))
+    }
+    return ExtenderSummary(
+        reports=(
+            *_simulated(_simulated_names(found, pods)),
+            *(ExtenderReport(extender=name, treatment="Assumed") for name in counts),
+        ),
+        notes=tuple(
+            f"The scheduler extender {name} is not called, and taken to agree to every node for "
+            f"{_pods(count)}; --call-extenders asks it."
+            for name, count in counts.items()
+        ),
+    )
+
+
+def summarize_called(
+    found: ConfiguredExtenders,
+    pods: Sequence[Pod],
+    tallies: Sequence[ExtenderCallStats],
+    *,
+    is_configured: bool,
+) -> ExtenderSummary:
+    """Return the account of a plan that has called whom there was to call."""
+    own = _simulated_names(found, pods)
+    return ExtenderSummary(
+        reports=(*_simulated(own), *map(_report, tallies)),
+        notes=(
+            *(() if found.others or own else (_no_extender_note(is_configured=is_configured),)),
+            *(
+                f"The scheduler extender {name} is not called: it manages devices, for which "
+                "Springtide's own rules answer in its place."
+                for name in own
+            ),
+            *(
+                _ignored_failure_note(tally)
+                for tally in tallies
+                if tally.extender.ignorable and tally.failures
+            ),
+        ),
+    )
+
+
+def count_managed_pods(found: ConfiguredExtenders, extender: Extender, pods: Iterable[Pod]) -> int:
+    """Return in how many of the pods the extender has a say."""
+    counts = Counter(pod.spec for pod in pods)
+    return sum(count for spec, count in counts.items() if found.is_interested(extender, spec))
+
+
+def _simulated_names(found: ConfiguredExtenders, pods: Sequence[Pod]) -> list[str]:
+    return [each.url_prefix for _, each in found.own if count_managed_pods(found, each, pods)]
+
+
+def _simulated(names: Iterable[str]) -> list[ExtenderReport]:
+    return [ExtenderReport(extender=name, treatment="Simulated") for name in names]
+
+
+def _report(tally: ExtenderCallStats) -> ExtenderReport:
+    failures = tally.failures
+    return ExtenderReport(
+        extender=tally.extender.url_prefix,
+        treatment="Called",
+        is_ignorable=tally.extender.ignorable,
+        calls=tally.calls,
+        failures=sum(failures.values()),
+        unanswered=sum(count for each, count in failures.items() if not each.is_answer),
+        error=next((each.text for each in sorted(failures, key=lambda each: each.is_answer)), ""),
+    )
+
+
+def _ignored_failure_note(tally: ExtenderCallStats) -> str:
+    count = sum(tally.failures.values())
+    times = "once" if count == 1 else f"{count} times"
+    first = next(iter(tally.failures)).text
+    return (
+        f"The scheduler extender {tally.extender.url_prefix} failed {times} and was passed over, as "
+        f"its configuration allows (ignorable): {first}."
+    )
+
+
+def _no_extender_note(*, is_configured: bool) -> str:
+    if is_configured:
+        return "No scheduler extender is called, because the configuration names none to call."
+    return (
+        "No scheduler extender is called, because the input has no KubeSchedulerConfiguration; add "
+        "that of the scheduler."
+    )
+
+
+def _pods(count: int) -> str:
+    return "1 pod" if count == 1 else f"{count} pods"

@@ -1,0 +1,280 @@
+"""Scheduler extenders over HTTP, as the engine asks them.
+
+An extender is sent pods and nodes as they were given, and new nodes as their templates describe them.
+What is not asked, because the budget of the plan is spent or because the extender does not answer, is
+not passed in silence: it is a failure like any other.
+"""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.clock import Clock
+from springtide.base.verbosity import LogLevel, NullLogger, VerboseLogger
+from springtide.edge.http import (
+    CONCURRENCY_MAX,
+    BatchClient,
+    HttpConfigError,
+    HttpError,
+    HttpStatusError,
+    HttpTarget,
+    HttpTimeoutError,
+    HttpUnreachableError,
+    client_context,
+)
+from springtide.engine.placement.extenders import ExtenderFailure, ExtenderQuery, ExtenderVerdict
+from springtide.model.pod import PodSpec
+from springtide.model.problem import InputProblem
+from springtide.model.scheduler_config import Extender, ExtenderTLSConfig
+from springtide.state.extenders.call_budget import CallBudget, CircuitBreaker, ExtenderCallOptions
+from springtide.state.extenders.classification import ConfiguredExtenders
+from springtide.state.extenders.request_bodies import RequestBodyCache
+from springtide.wire import extender as wire
+from springtide.wire.configurations import SCHEDULER_KIND, LoadedSchedulerConfig
+
+REDACTED: Final = "(left out)"
+NOT_JSON: Final = "(not JSON)"
+SECRET_FIELDS: Final = frozenset({"args", "command"})
+VALUED_FIELDS: Final = frozenset({"env", "httpHeaders"})
+LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+
+_NANO = 1_000_000_000
+
+
+class ExtenderCallContext(msgspec.Struct, frozen=True, kw_only=True):
+    """What all extenders of a plan are called with."""
+
+    found: ConfiguredExtenders
+    bodies: RequestBodyCache
+    budget: CallBudget
+    clock: Clock
+    tell: VerboseLogger = NullLogger()
+
+
+class HttpFilter:
+    """One extender that is called; `calls` counts the calls that were made."""
+
+    def __init__(
+        self, extender: Extender, exchange: BatchClient, caller: ExtenderCallContext
+    ) -> None:
+        self.extender = extender
+        self.calls = 0
+        self._exchange = exchange
+        self._caller = caller
+        self._breaker = CircuitBreaker(caller.clock)
+        self._timeout_s = extender.call_timeout.nanoseconds / _NANO
+
+    @property
+    def name(self) -> str:
+        """Return what kube-scheduler calls the extender."""
+        return self.extender.url_prefix
+
+    @property
+    def is_ignorable(self) -> bool:
+        """Return whether pods may be placed although it fails."""
+        return self.extender.ignorable
+
+    def is_interested(self, spec: PodSpec) -> bool:
+        """Return whether it has a say in pods of this spec."""
+        return self._caller.found.is_interested(self.extender, spec)
+
+    def filter(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
+        """Ask everything that patience and budget allow."""
+        budget = self._caller.budget
+        answers: list[ExtenderVerdict | ExtenderFailure] = []
+        while left := questions[len(answers) :]:
+            refusal = self._breaker.refusal or budget.refusal
+            if refusal:
+                return [*answers, *([ExtenderFailure(text=refusal)] * len(left))]
+            answers += self._asked(left[: budget.calls_left(CONCURRENCY_MAX)])
+        return answers
+
+    def _asked(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
+        """Ask so many questions at once."""
+        budget, clock = self._caller.budget, self._caller.clock
+        bodies = [self._body(question) for question in questions]
+        is_short = budget.seconds_left < self._timeout_s
+        started_s = clock.monotonic_s()
+        outcomes = self._exchange.post_all(
+            bodies, timeout_s=min(self._timeout_s, budget.seconds_left)
+        )
+        took_s = clock.monotonic_s() - started_s
+        budget.spend(seconds=took_s, calls=len(questions))
+        log_calls(self._caller.tell, filter_url(self.extender), bodies, outcomes, took_s=took_s)
+        self.calls += len(questions)
+        for outcome in outcomes:
+            self._breaker.count(
+                is_reached=not isinstance(outcome, HttpUnreachableError | HttpTimeoutError)
+            )
+        return [
+            ExtenderFailure(text=budget.out_of_time)
+            if is_short and isinstance(outcome, HttpTimeoutError)
+            else self._answer(outcome)
+            for outcome in outcomes
+        ]
+
+    def _body(self, question: ExtenderQuery) -> bytes:
+        bodies = self._caller.bodies
+        pod = bodies.pod(question.appearance)
+        if self.extender.node_cache_capable:
+            return wire.request_with_names(pod, question.nodes)
+        return wire.request_with_nodes(pod, map(bodies.node, question.nodes))
+
+    def _answer(self, outcome: bytes | HttpError) -> ExtenderVerdict | ExtenderFailure:
+        match outcome:
+            case HttpStatusError(status=status):
+                verb, url = self.extender.filter_verb, filter_url(self.extender)
+                return ExtenderFailure(
+                    text=f"failed {verb} with extender at URL {url}, code {status}"
+                )
+            case HttpError():
+                return ExtenderFailure(text=str(outcome))
+            case _:
+                return self._read(outcome)
+
+    def _read(self, data: bytes) -> ExtenderVerdict | ExtenderFailure:
+        try:
+            answer = wire.read_filter_response(data, by_name=self.extender.node_cache_capable)
+        except wire.MalformedFilterResponseError as fault:
+            return ExtenderFailure(text=f'Post "{filter_url(self.extender)}": {fault}')
+        if answer.error:
+            return ExtenderFailure(text=answer.error, is_answer=True)
+        return ExtenderVerdict(
+            kept=answer.kept, failed=answer.failed, unresolvable=answer.unresolvable
+        )
+
+
+def filter_url(extender: Extender) -> str:
+    """Return where the extender filters."""
+    return f"{extender.url_prefix.rstrip('/')}/{extender.filter_verb}"
+
+
+def http_target(
+    index: int, extender: Extender, given: LoadedSchedulerConfig, *, allowed: ExtenderCallOptions
+) -> HttpTarget:
+    """Return how the extender at this place of the configuration is reached.
+
+    Raises InvalidDocument for TLS settings that cannot work, or may not.
+    """
+    if allowed.is_strict_tls and skips_verification(extender):
+        reason = f"{_UNCHECKED} That is refused (--extender-strict-tls); {_REMEDY}"
+        raise given.origin.fault(("extenders", index, "enableHTTPS"), reason)
+    is_secure = extender.url_prefix.startswith("https://")
+    settings = _tls_config(extender)
+    try:
+        context = client_context(settings) if is_secure or settings.insecure else None
+    except HttpConfigError as fault:
+        path = ("extenders", index, "tlsConfig", fault.field)
+        raise given.origin.fault(path, f"The extender cannot be called: {fault.why}") from fault
+    return HttpTarget(url=filter_url(extender), tls=context, name=settings.server_name)
+
+
+def unverified_tls_problem(index: int, given: LoadedSchedulerConfig) -> InputProblem:
+    """Return the warning about a server whose certificate is not checked."""
+    return InputProblem(
+        source=given.origin.label,
+        object=SCHEDULER_KIND,
+        field=f"extenders[{index}].enableHTTPS",
+        message=f"{_UNCHECKED} {_REMEDY[0].upper()}{_REMEDY[1:]}",
+    )
+
+
+_UNCHECKED = (
+    "The server's certificate is not checked, because enableHTTPS is set and there is no CA: "
+    "kube-scheduler does the same."
+)
+_REMEDY = "give the CA in tlsConfig (caFile or caData)."
+
+
+def skips_verification(extender: Extender) -> bool:
+    """Return whether a missing CA lets any server pass for the extender."""
+    return (
+        extender.enable_https
+        and not _has_ca(extender.tls_config)
+        and extender.url_prefix.startswith("https://")
+    )
+
+
+def _tls_config(extender: Extender) -> ExtenderTLSConfig:
+    settings = extender.tls_config or ExtenderTLSConfig()
+    if extender.enable_https and not _has_ca(settings):
+        return replace(settings, insecure=True)
+    return settings
+
+
+def _has_ca(settings: ExtenderTLSConfig | None) -> bool:
+    return settings is not None and bool(settings.ca_data or settings.ca_file)
+
+
+def log_calls(
+    tell: VerboseLogger,
+    url: str,
+    bodies: Sequence[bytes],
+    outcomes: Sequence[bytes | HttpError],
+    *,
+    took_s: float,
+) -> None:
+    """Tell each call of one round, and from a higher level on its bodies."""
+    if not tell.hears(LogLevel.REQUEST):
+        return
+    for body, outcome in zip(bodies, outcomes, strict=True):
+        tell(
+            LogLevel.REQUEST,
+            "extender_called",
+            url=without_password(url),
+            sent_bytes=len(body),
+            answer=f"{len(outcome)} bytes"
+            if isinstance(outcome, bytes)
+            else _error_text(outcome, url),
+            round_seconds=round(took_s, 3),
+        )
+        if tell.hears(LogLevel.BODY):
+            tell(LogLevel.BODY, "extender_request", body=redact_body(body))
+            if isinstance(outcome, bytes):
+                tell(LogLevel.BODY, "extender_answer", body=redact_body(outcome))
+
+
+def redact_body(body: bytes) -> str:
+    """Return a body for people to read, without what may be secret."""
+    try:
+        return msgspec.json.encode(_redact(msgspec.json.decode(body))).decode()
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        # What cannot be taken apart may hold anything.
+        return NOT_JSON
+
+
+def without_password(url: str) -> str:
+    """Return the address without user and password."""
+    scheme, divider, rest = url.partition("://")
+    authority, slash, path = rest.partition("/")
+    return f"{scheme}{divider}{authority.rpartition('@')[2]}{slash}{path}"
+
+
+def _error_text(fault: HttpError, url: str) -> str:
+    return str(fault).replace(url, without_password(url))
+
+
+def _redact(value: Any) -> Any:
+    match value:
+        case dict():
+            return {name: _redact_field(name, inner) for name, inner in value.items()}
+        case list():
+            return [_redact(each) for each in value]
+        case _:
+            return value
+
+
+def _redact_field(name: str, value: Any) -> Any:
+    if name == LAST_APPLIED or (name in SECRET_FIELDS and value):
+        return REDACTED
+    if name in VALUED_FIELDS and isinstance(value, list):
+        return [_redact_value(each) for each in value]
+    return _redact(value)
+
+
+def _redact_value(each: Any) -> Any:
+    if isinstance(each, dict) and "value" in each:
+        return {**each, "value": REDACTED}
+    return each

@@ -1,0 +1,165 @@
+"""Nodes as rows of a ledger, and groups with their sizes and templates.
+
+A node whose registration cannot be read is closed for that vendor, and reported.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.base.suggestions import closest_match
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.templates.builder import TemplateInputs, build_template, group_nodes
+from springtide.model.device import Inventory
+from springtide.model.device_profile import DeviceProfile, unknown_vendor_error
+from springtide.model.ledger import Ledger
+from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup, PriorityRules
+from springtide.model.problem import InputProblem
+from springtide.model.rejection import Rejection
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import InvalidDocumentError
+
+FORCED_NODES_MAX: Final = 15_000
+"""The most nodes that `minSize` and `zeroOrMax` may add to a plan; each one is simulated."""
+
+Registered = dict[str, Inventory | Rejection]
+"""What is registered on a node, by vendor, or why that cannot be read."""
+
+
+def add_node(
+    ledger: Ledger, node: Node, families: Mapping[str, DeviceFamily], problems: list[InputProblem]
+) -> Registered:
+    """Add a node with its devices to the ledger, and return what is registered on it."""
+    registered = registered_on(node, families)
+    row = ledger.add_node(
+        node, {name: found for name, found in registered.items() if isinstance(found, Inventory)}
+    )
+    for name, answer in registered.items():
+        if isinstance(answer, Rejection):
+            ledger.close(row, name, "", answer.text)
+            problems.append(_malformed(node, name, answer))
+    return registered
+
+
+def registered_on(node: Node, families: Mapping[str, DeviceFamily]) -> Registered:
+    """Return what is registered on a node."""
+    return {
+        name: answer
+        for name, family in families.items()
+        if (answer := family.inventory(node)) is not None
+    }
+
+
+def _malformed(node: Node, family: str, refusal: Rejection) -> InputProblem:
+    return InputProblem(
+        source="",
+        object=f"Node/{node.name}",
+        field="metadata.annotations",
+        message=f"{refusal.text}. The node takes no {family} pods until its registration is valid.",
+    )
+
+
+def usable_profiles(
+    profiles: Sequence[DeviceProfile],
+    families: Mapping[str, DeviceFamily],
+    problems: list[InputProblem],
+) -> tuple[DeviceProfile, ...]:
+    """Return the profiles whose vendors are known; one that is not must not be used in part."""
+    found = []
+    for profile in profiles:
+        fault = unknown_vendor_error(profile, families)
+        if not fault:
+            found.append(profile)
+            continue
+        problems.append(
+            InputProblem(
+                source="",
+                object=f"DeviceProfile/{profile.name}",
+                field="spec.devices[].vendor",
+                message=f"{fault} The profile is left out.",
+            )
+        )
+    return tuple(found)
+
+
+def sized_groups(
+    found: DecodedInput, fleet: TemplateInputs, problems: list[InputProblem]
+) -> tuple[SizedGroup, ...]:
+    """Return the groups with their sizes and templates; a node belongs to the first that claims it."""
+    owners: dict[str, str] = {}
+    sized = []
+    for group in found.groups:
+        own = []
+        for node in group_nodes(group, found.nodes):
+            first = owners.setdefault(node.name, group.name)
+            if first == group.name:
+                own.append(node)
+            else:
+                problems.append(_claimed_twice(node, first, group.name))
+        size = len(own) if group.size is None else group.size
+        ranked = _with_priority(group, found.priorities)
+        own.sort(key=lambda node: _sample_rank(node, fleet))
+        template = build_template(ranked, own, fleet)
+        if isinstance(template, Rejection):
+            template = replace(template, detail=_why_empty(group, found.nodes))
+        sized.append(SizedGroup(group=ranked, size=size, template=template))
+    _check_forced_nodes(sized, found.sources)
+    return tuple(sized)
+
+
+def _sample_rank(node: Node, fleet: TemplateInputs) -> tuple[int, int, int, str]:
+    """Order nodes as template candidates: a node that has just joined lacks devices and daemons."""
+    devices = sum(amount.nano for name, amount in node.allocatable if "/" in name)
+    daemons = sum(pod.is_daemon for pod in fleet.pods_on.get(node.name, ()))
+    return -devices, len(node.taints), -daemons, node.name
+
+
+def _why_empty(group: NodeGroup, nodes: Sequence[Node]) -> str:
+    if group_nodes(group, nodes):
+        return "all of its nodes belong to earlier groups"
+    if group.selector is not None:
+        keys = {each.key for each in group.selector.requirements}
+        labels = {
+            f"{key}={node.labels[key]}" for node in nodes for key in keys if key in node.labels
+        }
+        close = closest_match(str(group.selector), sorted(labels))
+        hint = f"; did you mean {close}?" if close else ""
+        return f"the selector {group.selector} matches no node{hint}"
+    if group.provider_id_pattern:
+        return f"the providerIdPattern {group.provider_id_pattern} matches no node"
+    return "none of its nodeNames is in the input"
+
+
+def _check_forced_nodes(groups: Sequence[SizedGroup], sources: Mapping[str, str]) -> None:
+    total = 0
+    for item in groups:
+        group = item.group
+        field, size = (
+            ("maxSize", group.max_size) if group.is_zero_or_max else ("minSize", group.min_size)
+        )
+        total += max(0, size - item.size)
+        if total > FORCED_NODES_MAX:
+            reason = (
+                f"with {size} for {group.name}, the groups require {total} new nodes, "
+                f"and at most {FORCED_NODES_MAX} are supported; lower it."
+            )
+            name = f"NodeGroup/{group.name}"
+            raise InvalidDocumentError(sources.get(name, name), line=0, field=field, reason=reason)
+
+
+def _with_priority(group: NodeGroup, rules: PriorityRules | None) -> NodeGroup:
+    """Return the group with the priority that the rules give it, where there are rules."""
+    return group if rules is None else replace(group, priority=rules.of(group.name))
+
+
+def _claimed_twice(node: Node, first: str, second: str) -> InputProblem:
+    return InputProblem(
+        source="",
+        object=f"NodeGroup/{second}",
+        field="nodeSelector",
+        message=f"node {node.name} belongs to {first} already and is not counted again: "
+        "let the selectors or provider id patterns of the two groups not overlap",
+    )

@@ -1,0 +1,268 @@
+"""Pods as they were read: told apart, as far as they can be judged, and sorted by what they wait for."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.scheduler.dra.pod_claims import resolve_claims
+from springtide.engine.scheduler.framework.scheduling_gates import pre_enqueue
+from springtide.engine.scheduler.framework.volume_claims import named_disks
+from springtide.model.device import DeviceShare
+from springtide.model.ledger import Ledger
+from springtide.model.pod import Pod, PodClaim, PodSpec
+from springtide.model.problem import InputProblem
+from springtide.model.rejection import Rejection
+from springtide.model.resource_claims import DraObjects
+from springtide.model.storage import StorageObjects
+from springtide.state.device_models import DeviceModelSelector
+from springtide.wire.documents import DecodedInput
+from springtide.wire.hami import keys
+from springtide.wire.k8s.unevaluated import CLAIM_VOLUMES
+
+RESOURCE_CLAIMS: Final = "resourceClaims"
+
+
+def collect_pods(
+    found: DecodedInput,
+    families: Mapping[str, DeviceFamily],
+    problems: list[InputProblem],
+    selector: DeviceModelSelector | None = None,
+) -> tuple[list[Pod], list[tuple[Pod, str]]]:
+    """Return all pods, those of manifests as admission would store them, and whom it would deny."""
+    selector = selector or DeviceModelSelector(found, families)
+    pods = [*found.pods]
+    denied: list[tuple[Pod, str]] = []
+    for manifest in found.manifests:
+        answer = selector.admit(manifest)
+        if isinstance(answer, Rejection):
+            denied.append((manifest, f"would be denied at admission: {answer.text}"))
+        else:
+            pods.append(answer)
+    pods = _with_unique_uids(pods, problems)
+    if found.has_all_kinds:
+        return pods, denied
+    if any(pod.spec.volumes for pod in pods) and _lacks_storage_objects(found.storage, problems):
+        pods = _without_volume_claims(pods)
+    if not can_evaluate_device_claims(pods, found.device_objects, problems):
+        pods = without_device_claims(pods)
+    return pods, denied
+
+
+def _with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod]:
+    """Return the pods with a uid of its own for each: copied manifests carry the same one."""
+    seen: set[str] = set()
+    apart = []
+    for pod in pods:
+        if pod.uid in seen:
+            problems.append(
+                InputProblem(
+                    source="",
+                    object=f"Pod/{pod.key}",
+                    field="metadata.uid",
+                    message=f"another pod has the uid {pod.uid} too; both are planned for",
+                )
+            )
+        own = pod if pod.uid not in seen else replace(pod, uid=f"{pod.uid} of {pod.key}")
+        seen.add(own.uid)
+        apart.append(own)
+    return apart
+
+
+def _lacks_storage_objects(storage: StorageObjects, problems: list[InputProblem]) -> bool:
+    """Return whether claims cannot be judged, because the input does not have what they refer to."""
+    if not storage.claims:
+        return True
+    claims = storage.claims.values()
+    missing = (
+        *(("PersistentVolume",) if not storage.volumes and any(c.volume for c in claims) else ()),
+        *(("StorageClass",) if not storage.classes and any(c.class_name for c in claims) else ()),
+    )
+    if missing:
+        problems.append(
+            InputProblem(
+                source="",
+                object="PersistentVolumeClaim",
+                field="",
+                message=f"The input has claims, but no {' and no '.join(missing)} object. "
+                "Claims are not looked at; add these objects to have them judged.",
+            )
+        )
+    return bool(missing)
+
+
+def _without_volume_claims(pods: Iterable[Pod]) -> list[Pod]:
+    """Return the pods without their claims, which are named among what was not looked at."""
+    unclaimed: dict[PodSpec, PodSpec] = {}
+    shared: dict[PodSpec, PodSpec] = {}
+    found = []
+    for pod in pods:
+        if not pod.spec.volumes:
+            found.append(pod)
+            continue
+        spec = unclaimed.get(pod.spec)
+        if spec is None:
+            made = _strip_volume_claims(pod.spec)
+            spec = unclaimed[pod.spec] = shared.setdefault(made, made)
+        found.append(replace(pod, spec=spec))
+    return found
+
+
+def _strip_volume_claims(spec: PodSpec) -> PodSpec:
+    disks = named_disks(spec.volumes)
+    if len(disks) == len(spec.volumes):
+        return spec
+    fields = tuple(dict.fromkeys((*spec.fields, CLAIM_VOLUMES)))
+    return replace(spec, volumes=disks, fields=fields)
+
+
+def partition_pods(
+    pods: Iterable[Pod], rows: Mapping[str, int], devices: DraObjects
+) -> tuple[list[tuple[Pod, str]], list[Pod], list[tuple[Pod, str]]]:
+    """Return the pods that occupy a node, with its name, those that wait for one, and the others.
+
+    The others come with what they wait for; pods that are finished are in none of the lists. A pod
+    that is nominated to a node is among the first and the last: its place is kept for it, as Cluster
+    Autoscaler does, though it has still to wait.
+    """
+    placed: list[tuple[Pod, str]] = []
+    waiting: list[Pod] = []
+    apart: list[tuple[Pod, str]] = []
+    for pod in pods:
+        if pod.is_finished:
+            continue
+        if place := _assigned_node(pod):
+            placed.append((pod, place))
+        elif reason := _waits_for(pod) or waits_for_claims(pod, devices):
+            apart.append((pod, reason))
+        elif place := _nomination(pod, rows):
+            placed.append((pod, place))
+            apart.append((pod, f"waits for node {place}, to which the scheduler has nominated it"))
+        else:
+            waiting.append(pod)
+    return placed, waiting, apart
+
+
+def _assigned_node(pod: Pod) -> str:
+    """Return the node that the pod occupies: where it is bound, or is being bound.
+
+    A pod with a device allocation that is not bound yet holds it, unless the bind has failed or
+    the scheduler has put the pod back.
+    """
+    if pod.node_name:
+        return pod.node_name
+    fell_back = (
+        pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
+        or pod.scheduled_reason == "Unschedulable"
+    )
+    return "" if fell_back else pod.annotations.get(keys.NODE, "")
+
+
+def _nomination(pod: Pod, rows: Mapping[str, int]) -> str:
+    """Return the node that a waiting pod is nominated to, empty if it is none that is there."""
+    is_there = not _assigned_node(pod) and pod.nominated_node in rows
+    return pod.nominated_node if is_there else ""
+
+
+def _waits_for(pod: Pod) -> str:
+    """Return what an unbound pod waits for other than a node, or an empty text."""
+    if pod.is_terminating:
+        return "is being deleted"
+    if pre_enqueue(pod.spec) is not None:
+        return f"waits for scheduling gates: {' '.join(pod.spec.scheduling_gates)}"
+    if pod.is_daemon:
+        return "is a DaemonSet's pod, which new nodes do not help"
+    return ""
+
+
+def shares_of(
+    ledger: Ledger,
+    pod: Pod,
+    row: int,
+    families: Mapping[str, DeviceFamily],
+    problems: list[InputProblem],
+) -> tuple[tuple[str, tuple[DeviceShare, ...]], ...]:
+    """Return what the pod uses of its node's devices; a family that cannot tell closes the node."""
+    shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
+    for name, family in families.items():
+        answer = family.decode(pod)
+        if isinstance(answer, Rejection):
+            ledger.close(row, name, pod.uid, answer.text)
+            problems.append(_unreadable(pod, name, ledger.names[row], answer))
+        elif answer is not None and name in ledger.devices:
+            inventory = ledger.devices[name].inventory_at(row)
+            if inventory is not None:
+                shares.append((name, family.shares(answer, inventory)))
+    return tuple(shares)
+
+
+def _unreadable(pod: Pod, family: str, place: str, refusal: Rejection) -> InputProblem:
+    return InputProblem(
+        source="",
+        object=f"Pod/{pod.key}",
+        field="metadata.annotations",
+        message=f"{refusal.text}. Node {place} takes no {family} pods while this pod runs.",
+    )
+
+
+def can_evaluate_device_claims(
+    pods: Sequence[Pod], objects: DraObjects, problems: list[InputProblem]
+) -> bool:
+    """Return whether the input has what the pods' claims refer to; part of it is a problem."""
+    claiming = [pod for pod in pods if pod.spec.device_claims and not pod.is_finished]
+    if not claiming:
+        return True
+    if objects.is_empty:
+        return False
+    missing = list(_missing_dra_kinds(claiming, objects))
+    if missing:
+        problems.append(
+            InputProblem(
+                source="",
+                object="ResourceClaim",
+                field="",
+                message=f"Pods claim devices, but the input has no {' and no '.join(missing)} "
+                "object. Claims of devices are not looked at; add these objects to have them judged.",
+            )
+        )
+    return not missing
+
+
+def without_device_claims(pods: Iterable[Pod]) -> list[Pod]:
+    """Return the pods without their claims, which are named among what was not looked at."""
+    unclaimed: dict[PodSpec, PodSpec] = {}
+    found = []
+    for pod in pods:
+        if not pod.spec.device_claims:
+            found.append(pod)
+            continue
+        spec = unclaimed.get(pod.spec)
+        if spec is None:
+            fields = tuple(dict.fromkeys((*pod.spec.fields, RESOURCE_CLAIMS)))
+            spec = unclaimed[pod.spec] = replace(pod.spec, device_claims=(), fields=fields)
+        found.append(replace(pod, spec=spec))
+    return found
+
+
+def waits_for_claims(pod: Pod, objects: DraObjects) -> str:
+    """Return what a pod waits for because a claim of its is not there, or an empty text."""
+    fault = resolve_claims(pod, objects).fault
+    return f"waits for its claims: {fault}" if fault else ""
+
+
+def _missing_dra_kinds(pods: Sequence[Pod], objects: DraObjects) -> Iterable[str]:
+    named = [(pod, claim) for pod in pods for claim in pod.spec.device_claims]
+    if not objects.claims and any(_claim_exists(pod, claim) for pod, claim in named):
+        yield "ResourceClaim"
+    if not objects.templates and any(not _claim_exists(pod, claim) for pod, claim in named):
+        yield "ResourceClaimTemplate"
+    if not objects.classes:
+        yield "DeviceClass"
+    if not objects.slices:
+        yield "ResourceSlice"
+
+
+def _claim_exists(pod: Pod, claim: PodClaim) -> bool:
+    """Return whether the pod names a claim that is there, rather than one to be made."""
+    return bool(claim.claim) or any(name == claim.name for name, _ in pod.made_claims)

@@ -1,0 +1,81 @@
+"""The one table of device families: who answers for which accelerator."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.standard import StandardFamily
+from springtide.engine.placement.policy import PlacementPolicy, PolicyTable
+from springtide.model.device_model import DeviceModelOption
+from springtide.policies import fragmentation
+from springtide.vendors import ascend, hygon, nvidia
+
+
+class PlacementPolicies(msgspec.Struct, frozen=True, kw_only=True):
+    """The scheduler's own placement policies, for pods that name none (HAMi's flags).
+
+    Strictly, placements have HAMi's peculiarities too. `device_model` overrides the detection of
+    HAMi in offline commands.
+    """
+
+    node: str = "binpack"
+    device: str = "spread"
+    is_strict: bool = False
+    device_model: DeviceModelOption = "auto"
+
+
+RECOMMENDED_POLICIES: Final = PlacementPolicies(node=fragmentation.NAME, device=fragmentation.NAME)
+"""What packs best where pods stay; how it does where they go is in the documentation."""
+
+POLICIES: Final[Mapping[str, Callable[[Mapping[str, DeviceFamily]], PlacementPolicy]]] = {
+    fragmentation.NAME: fragmentation.FragmentationPolicy,
+}
+"""The policies beside those that are the families' own: `binpack`, `spread` and the like."""
+
+DeviceConfig = Mapping[str, object]
+"""HAMi's device configuration, decoded; empty where there is none."""
+
+
+def _standard(
+    family: type[StandardFamily], config: DeviceConfig, policies: PlacementPolicies
+) -> DeviceFamily:
+    return family.from_config(
+        config,
+        node_policy=policies.node,
+        device_policy=policies.device,
+        is_strict=policies.is_strict,
+    )
+
+
+FAMILIES: Mapping[str, Callable[[DeviceConfig, PlacementPolicies], DeviceFamily]] = {
+    nvidia.FAMILY.name: lambda config, policies: nvidia.Nvidia(
+        nvidia.config_from(config),
+        node_policy=policies.node,
+        device_policy=policies.device,
+        is_strict=policies.is_strict,
+    ),
+    ascend.FAMILY.name: lambda config, policies: ascend.Ascend(
+        ascend.config_from(config),
+        node_policy=policies.node,
+        device_policy=policies.device,
+        is_strict=policies.is_strict,
+    ),
+    hygon.HygonDcu.name: partial(_standard, hygon.HygonDcu),
+}
+
+
+def build_families(
+    config: DeviceConfig | None, policies: PlacementPolicies
+) -> dict[str, DeviceFamily]:
+    """Return every family, set up from HAMi's device configuration or with its defaults."""
+    return {name: make(config or {}, policies) for name, make in FAMILIES.items()}
+
+
+def policy_table(kinds: Mapping[str, DeviceFamily], policies: PlacementPolicies) -> PolicyTable:
+    """Return every policy that pods can name, with the scheduler's own for those that name none."""
+    return PolicyTable(
+        {name: make(kinds) for name, make in POLICIES.items()}, by_default=policies.node
+    )

@@ -1,0 +1,149 @@
+"""Whose rules judge a pod: the profile of the scheduler that it names.
+
+Without a configuration in the input everybody is judged by the default rules, and the resources of
+all device families are left to their scheduler extender. With one, a pod is judged by the profile of
+its `schedulerName`; pods of a scheduler that has none there are judged by the default rules, and the
+answer says so. A pod's device model may have the device resources counted all the same.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.scheduler.dra.selectors import DeviceSelectors
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.model.pod import Pod
+from springtide.model.pod_selectors import PodSelectors
+from springtide.model.problem import InputProblem
+from springtide.model.resource_claims import DraObjects
+from springtide.model.storage import StorageObjects
+from springtide.wire.configurations import SCHEDULER_KIND, LoadedSchedulerConfig
+
+UNSELECTED: Final = (
+    "The scheduler spreads pods by default that a service or their controller selects, but the input "
+    "has no Service, ReplicaSet, StatefulSet or Deployment; add them to have these pods spread."
+)
+
+
+class ClaimObjects(msgspec.Struct, frozen=True, kw_only=True):
+    """What pods can claim: volumes and devices, the latter found by their selectors."""
+
+    storage: StorageObjects
+    devices: DraObjects
+    selectors: DeviceSelectors
+
+    def framework(self, config: FrameworkConfig) -> Framework:
+        """Return the rules of a profile that judge claims by these objects."""
+        return Framework(config, self.storage, self.devices, self.selectors)
+
+
+class SchedulerFrameworks(msgspec.Struct, frozen=True, kw_only=True):
+    """The rules of each scheduler by name, and those of every other one.
+
+    `managed` are the resources that extenders manage, None where no configuration was given.
+    `spreading` are those that spread pods hard which state no constraint.
+    """
+
+    framework: Framework
+    by_name: Mapping[str, Framework] = {}
+    managed: frozenset[str] | None = None
+    spreading: frozenset[str] = frozenset()
+    problems: tuple[InputProblem, ...] = ()
+
+
+def build_schedulers(
+    given: LoadedSchedulerConfig | None, families: Mapping[str, DeviceFamily], objects: ClaimObjects
+) -> SchedulerFrameworks:
+    """Return whose rules judge, or raise InvalidDocument if the scheduler does not start.
+
+    All of them judge claims by the same objects.
+    """
+    managed = [name for family in families.values() for name in family.resource_names()]
+    if given is None:
+        return SchedulerFrameworks(framework=default_framework(managed, objects))
+    return schedulers_from_config(given, objects, managed)
+
+
+def schedulers_from_config(
+    given: LoadedSchedulerConfig, objects: ClaimObjects, device_resources: Iterable[str] = ()
+) -> SchedulerFrameworks:
+    """Return whose rules judge, or raise InvalidDocument if the scheduler does not start."""
+    # Imported late to keep start-up fast: few inputs have a scheduler configuration.
+    from springtide.engine.scheduler.profiles import (  # noqa: PLC0415
+        TOPOLOGY_SPREAD,
+        SchedulerSetupError,
+        build_scheduler,
+    )
+    from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, startup_error  # noqa: PLC0415
+
+    try:
+        scheduler = build_scheduler(given.configuration, CONSTRUCTION_VALIDATORS)
+    except SchedulerSetupError as error:
+        raise startup_error(given, error.path, error.text) from error
+    by_name = {profile.name: objects.framework(profile.framework) for profile in scheduler.profiles}
+    return SchedulerFrameworks(
+        framework=default_framework(
+            (*device_resources, *given.configuration.ignored_by_scheduler), objects
+        ),
+        by_name=by_name,
+        managed=frozenset(
+            each.name
+            for extender in given.configuration.extenders
+            for each in extender.managed_resources
+        ),
+        spreading=frozenset(
+            each.name
+            for each in scheduler.profiles
+            if any(constraint.is_hard for constraint in each.framework.default_spread)
+            and TOPOLOGY_SPREAD in (each.framework.filters or (TOPOLOGY_SPREAD,))
+        ),
+        problems=tuple(
+            _overridden_resources(given, index, each.replaced)
+            for index, each in enumerate(scheduler.profiles)
+            if each.replaced
+        ),
+    )
+
+
+def _overridden_resources(
+    given: LoadedSchedulerConfig, index: int, names: Iterable[str]
+) -> InputProblem:
+    return InputProblem(
+        source=given.origin.label,
+        object=SCHEDULER_KIND,
+        field=f"profiles[{index}].pluginConfig",
+        message=f"ignoredResources of NodeResourcesFit has no effect for {', '.join(names)}, because "
+        "kube-scheduler takes those of the extenders instead; add them to managedResources of an "
+        "extender, or to ignoredResourceGroups.",
+    )
+
+
+def default_framework(ignored: Iterable[str], objects: ClaimObjects) -> Framework:
+    """Return the default rules, without the resources that are left to extenders."""
+    return objects.framework(FrameworkConfig(ignored_resources=frozenset(ignored)))
+
+
+def scheduler_notes(
+    judges: SchedulerFrameworks, pods: Sequence[Pod], selecting: PodSelectors
+) -> tuple[str, ...]:
+    """Return what is worth knowing about whose rules judge these pods."""
+    strangers = Counter(
+        pod.spec.scheduler_name
+        for pod in pods
+        if judges.by_name and pod.spec.scheduler_name not in judges.by_name
+    )
+    notes = [_note(name, count) for name, count in sorted(strangers.items())]
+    if judges.spreading and not selecting.services and not selecting.controllers:
+        notes.append(UNSELECTED)
+    return tuple(notes)
+
+
+def _note(name: str, count: int) -> str:
+    who, whom = ("1 pod names", "it is") if count == 1 else (f"{count} pods name", "they are")
+    return (
+        f'{who} the scheduler "{name}", which has no profile in the scheduler configuration; '
+        f"{whom} judged by the default rules."
+    )

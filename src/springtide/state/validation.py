@@ -1,0 +1,279 @@
+"""What the input says that no API server would have taken, and names that lead nowhere.
+
+Rules judge such input in kube-scheduler's way: a term that does not parse is met by no node, a claim
+that is not there keeps its pod from every node. The plan stands, but whoever wrote the input did not
+mean it; so each finding is told with file, object, field and remedy, once for equal pods.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from springtide.base.formatting import join_truncated
+from springtide.base.selectors import (
+    LabelSelector,
+    MalformedSelectorError,
+    NodeSelectorTerm,
+    compile_selector,
+    label_selector,
+    term_errors,
+)
+from springtide.engine.scheduler.framework.volume_claims import held_claims
+from springtide.model.ledger import Ledger
+from springtide.model.pod import Container, Pod, PodSpec
+from springtide.model.pod_affinity import AffinityTerm
+from springtide.model.problem import InputProblem
+from springtide.model.resource_claims import ClaimContent, ExactRequest
+from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects, VolumeClaim
+from springtide.vendors.nvidia import geometries, mig
+from springtide.vendors.nvidia.config import FAMILY_NAME
+from springtide.wire.cel import CelEvaluator
+from springtide.wire.documents import DecodedInput
+
+SelectorField = tuple[str, str, Sequence[str]]
+"""An object, a field of it, and the expressions there."""
+
+
+OPERATORS: Final = ("Equal", "Exists", "Lt", "Gt")
+EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+BINDING_MODES: Final = ("Immediate", WAIT_FOR_FIRST_CONSUMER)
+REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
+API_REJECTS: Final = "No API server takes this; correct it."
+NO_NODE_MATCHES: Final = "No node meets it; correct it."
+
+FieldProblem = tuple[str, str]
+"""A field, and a sentence about it."""
+
+
+def validate_input(found: DecodedInput) -> Iterator[InputProblem]:
+    """Yield what is odd in the input, each with the file that its object stands in."""
+    for name, faults in _objects(found):
+        for field, message in faults:
+            source = found.sources.get(name, "")
+            yield InputProblem(source=source, object=name, field=field, message=message)
+
+
+def missing_node_notes(found: DecodedInput) -> tuple[str, ...]:
+    """Return what to say of pods that run on nodes which the input does not have."""
+    known = {node.name for node in found.nodes}
+    count = sum(
+        bool(pod.node_name) and pod.node_name not in known and not pod.is_finished
+        for pod in found.pods
+    )
+    if not count:
+        return ()
+    what = "1 pod runs on a node that is" if count == 1 else f"{count} pods run on nodes that are"
+    return (f"{what} not in the input. Give the Node objects as well.",)
+
+
+def _objects(found: DecodedInput) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
+    pods = (*found.pods, *found.manifests)
+    yield from _check_pods(pods)
+    for each in found.daemon_sets:
+        yield f"DaemonSet/{each.key}", _with_prefix("spec.template.spec", _check_spec(each.spec))
+    storage = found.storage
+    waiting = [pod for pod in pods if not pod.node_name and not pod.is_finished]
+    if storage.claims:
+        yield from _check_references(waiting, storage)
+    yield from _check_storage(storage)
+
+
+# Pods
+
+
+def _check_pods(pods: Iterable[Pod]) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
+    first: dict[int, Pod] = {}
+    counts = Counter(id(pod.spec) for pod in pods)
+    for pod in pods:
+        first.setdefault(id(pod.spec), pod)
+    for key, pod in first.items():
+        yield f"Pod/{pod.key}", _with_prefix("spec", _check_spec(pod.spec), others=counts[key] - 1)
+
+
+def _with_prefix(
+    path: str, faults: Iterable[FieldProblem], *, others: int = 0
+) -> Iterator[FieldProblem]:
+    also = f" So do {others} other pods." if others > 1 else " So does another pod." * others
+    return ((f"{path}.{field}", f"{message}{also}") for field, message in faults)
+
+
+def _check_spec(spec: PodSpec) -> Iterator[FieldProblem]:
+    for index, each in enumerate(spec.init_containers):
+        yield from _check_container(each, f"initContainers[{index}]")
+    for index, each in enumerate(spec.containers):
+        yield from _check_container(each, f"containers[{index}]")
+    for key, value in spec.node_selector:
+        yield from _check_selector(label_selector({key: value}), f'nodeSelector["{key}"]')
+    terms = f"affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms"
+    yield from _check_node_terms(spec.required_node_terms or (), terms)
+    yield from _check_tolerations(spec)
+    yield from _check_pod_affinity(spec)
+
+
+def _check_container(container: Container, path: str) -> Iterator[FieldProblem]:
+    for name, amount in container.requests:
+        if amount.nano < 0:
+            field = f'{path}.resources.requests["{name}"]'
+            yield field, f"{amount.canonical()} is below zero. {API_REJECTS}"
+
+
+def _check_tolerations(spec: PodSpec) -> Iterator[FieldProblem]:
+    for index, each in enumerate(spec.tolerations):
+        for field, value, allowed in (
+            ("operator", each.operator, OPERATORS),
+            ("effect", each.effect, EFFECTS),
+        ):
+            if value and value not in allowed:
+                what = f"{value!r} is none of {', '.join(allowed)}"
+                yield f"tolerations[{index}].{field}", f"{what}. {API_REJECTS}"
+
+
+def _check_pod_affinity(spec: PodSpec) -> Iterator[FieldProblem]:
+    asked = spec.neighbours
+    for index, each in enumerate(asked.spread):
+        path = f"topologySpreadConstraints[{index}].labelSelector"
+        yield from _check_selector(each.selector, path)
+    for path, terms in (
+        (f"affinity.podAffinity.{REQUIRED}", asked.affinity),
+        (f"affinity.podAntiAffinity.{REQUIRED}", asked.anti_affinity),
+        (f"affinity.podAffinity.{PREFERRED}", asked.preferred_affinity),
+        (f"affinity.podAntiAffinity.{PREFERRED}", asked.preferred_anti_affinity),
+    ):
+        yield from _check_pod_terms(terms, path)
+
+
+def _check_pod_terms(terms: Iterable[AffinityTerm], path: str) -> Iterator[FieldProblem]:
+    between = ".podAffinityTerm" if path.endswith(PREFERRED) else ""
+    for index, each in enumerate(terms):
+        term = f"{path}[{index}]{between}"
+        yield from _check_selector(each.selector, f"{term}.labelSelector")
+        yield from _check_selector(each.namespace_selector, f"{term}.namespaceSelector")
+
+
+# Storage
+
+
+def _check_references(
+    pods: Iterable[Pod], storage: StorageObjects
+) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
+    """Yield where the claims of waiting pods lead nowhere."""
+    seen: set[str] = set()
+    for pod in pods:
+        for key in held_claims(pod):
+            claim = storage.claims.get(key)
+            if claim is None:
+                yield (
+                    f"Pod/{pod.key}",
+                    iter([_absent("spec.volumes", "PersistentVolumeClaim", key)]),
+                )
+            elif key not in seen:
+                seen.add(key)
+                yield f"PersistentVolumeClaim/{key}", _check_claim(claim, storage)
+
+
+def _check_claim(claim: VolumeClaim, storage: StorageObjects) -> Iterator[FieldProblem]:
+    if claim.volume and storage.volumes and claim.volume not in storage.volumes:
+        yield _absent("spec.volumeName", "PersistentVolume", claim.volume)
+    is_known = not claim.class_name or claim.class_name in storage.classes
+    if not claim.is_bound and storage.classes and not is_known:
+        yield _absent("spec.storageClassName", "StorageClass", claim.class_name)
+
+
+def _absent(field: str, kind: str, name: str) -> FieldProblem:
+    return field, f"there is no {kind} {name!r} in the input; add it, or correct the name."
+
+
+def _check_storage(storage: StorageObjects) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
+    for key, claim in storage.claims.items():
+        yield f"PersistentVolumeClaim/{key}", _check_selector(claim.selector, "spec.selector")
+    for name, volume in storage.volumes.items():
+        path = "spec.nodeAffinity.required.nodeSelectorTerms"
+        yield f"PersistentVolume/{name}", _check_node_terms(volume.node_terms or (), path)
+    for name, each in storage.classes.items():
+        yield f"StorageClass/{name}", _check_binding_mode(each.binding_mode)
+    for capacity in storage.capacities:
+        name = f"CSIStorageCapacity/{capacity.namespace}/{capacity.name}"
+        yield name, _check_selector(capacity.nodes, "nodeTopology")
+
+
+def _check_binding_mode(mode: str | None) -> Iterator[FieldProblem]:
+    if mode not in BINDING_MODES:
+        what = "it is missing" if mode is None else f"{mode!r} is not allowed"
+        yield "volumeBindingMode", f"{what}; give {' or '.join(BINDING_MODES)}."
+
+
+# Selectors
+
+
+def _check_selector(selector: LabelSelector | None, path: str) -> Iterator[FieldProblem]:
+    try:
+        compile_selector(selector)
+    except MalformedSelectorError as fault:
+        yield path, f"{fault.reason}. {API_REJECTS}"
+
+
+def _check_node_terms(terms: Iterable[NodeSelectorTerm], path: str) -> Iterator[FieldProblem]:
+    for index, term in enumerate(terms):
+        for fault in term_errors(term, path=f"{path}[{index}]"):
+            field, _, what = fault.partition(": ")
+            yield field, f"{what}. {NO_NODE_MATCHES}"
+
+
+def missing_geometries(found: DecodedInput, ledger: Ledger) -> Iterator[InputProblem]:
+    """Yield one problem for all nodes whose cards depend on `knownMigGeometries`."""
+    columns = ledger.devices.get(FAMILY_NAME)
+    if found.device_config is not None or columns is None or columns.modes.known(mig.MODE) is None:
+        return
+    names = sorted(
+        name
+        for name, row in ledger.rows.items()
+        if (inventory := columns.inventory_at(row))
+        and any(map(geometries.uses_geometries, inventory.devices))
+    )
+    if names:
+        first = f"Node/{names[0]}"
+        yield InputProblem(
+            source=found.sources.get(first, ""),
+            object=first,
+            message=f"{geometries.MISSING}. Add it to the input to evaluate {join_truncated(names)}.",
+            is_blocking=True,
+        )
+
+
+def validate_device_selectors(
+    found: DecodedInput, selectors: CelEvaluator
+) -> Iterator[InputProblem]:
+    """Yield the selectors that do not compile, each with the file that its object stands in."""
+    if not any(each.spec.device_claims for each in (*found.pods, *found.manifests)):
+        return
+    for name, path, expressions in _device_selectors(found):
+        for index, expression in enumerate(expressions):
+            fault = selectors.fault_of(expression)
+            if fault is not None:
+                yield InputProblem(
+                    source=found.sources.get(name, ""),
+                    object=name,
+                    field=f"{path}.selectors[{index}].cel.expression",
+                    message=f"{fault}. No API server takes this; correct it.",
+                )
+
+
+def _device_selectors(found: DecodedInput) -> Iterator[SelectorField]:
+    objects = found.device_objects
+    for name, device_class in objects.classes.items():
+        yield f"DeviceClass/{name}", "spec", device_class.selectors
+    for key, claim in objects.claims.items():
+        yield from _claim_selectors(f"ResourceClaim/{key}", "spec", claim.content)
+    for key, template in objects.templates.items():
+        yield from _claim_selectors(f"ResourceClaimTemplate/{key}", "spec.spec", template.content)
+
+
+def _claim_selectors(name: str, path: str, content: ClaimContent) -> Iterator[SelectorField]:
+    for index, asked in enumerate(content.requests):
+        request = f"{path}.devices.requests[{index}]"
+        if isinstance(asked, ExactRequest):
+            yield name, f"{request}.exactly", asked.request.selectors
+            continue
+        for place, each in enumerate(asked.alternatives):
+            yield name, f"{request}.firstAvailable[{place}]", each.selectors

@@ -1,0 +1,71 @@
+"""How much of each card may be in use for it to serve a request: the checks of `fit` as ceilings."""
+
+from functools import lru_cache
+from typing import Final
+
+from springtide.engine.devices.containers import split_independent
+from springtide.engine.devices.fast_filter import FastFilter, RequestCeilings, UsageCeiling
+from springtide.engine.devices.order import MUTEX, has_token
+from springtide.engine.devices.trial import PERCENT
+from springtide.model.device import Device, Inventory
+from springtide.vendors.nvidia import mig
+from springtide.vendors.nvidia.cards import eligibility, requested_memory
+from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
+
+_CEILINGS_MAX: Final = 65_536
+
+
+def build_fast_filter(ask: NvidiaPodRequest) -> FastFilter | None:
+    """Return what judges nodes of any kind; None where cards of one kind may differ.
+
+    Where a quota bounds the ask, one card's use is not all that counts.
+    """
+    if ask.reads_ids or ask.allowance is not None:
+        return None
+    judged = independent_requests(ask)
+
+    def needed_of(inventory: Inventory) -> tuple[RequestCeilings, ...]:
+        return tuple(
+            RequestCeilings(count=request.count, ceilings=ceilings(ask, request, inventory))
+            for request in judged
+        )
+
+    return FastFilter(needed_of)
+
+
+def independent_requests(ask: NvidiaPodRequest) -> tuple[GpuRequest, ...]:
+    """Return the distinct requests that meet the node as it is."""
+    independent, _ = split_independent(ask.requests, ask.init_count, ask.sidecars)
+    return tuple(dict.fromkeys(independent))
+
+
+@lru_cache(maxsize=_CEILINGS_MAX)
+def ceilings(
+    ask: NvidiaPodRequest, request: GpuRequest, inventory: Inventory
+) -> tuple[UsageCeiling | None, ...]:
+    """Return up to what use each card serves one request of an ask, None where never."""
+    eligible = eligibility(ask, inventory)
+    is_short = request.count > len(eligible.in_order)
+    if is_short and not (eligible.has_mig and ask.accepts_mig):
+        return (None,) * len(inventory.devices)
+    is_mutex = has_token(ask.device_policy, MUTEX)
+    found: list[UsageCeiling | None] = [None] * len(inventory.devices)
+    for position in eligible.in_order:
+        if not eligible.codes[position]:
+            device = inventory.devices[position]
+            found[position] = _ceiling(request, device, is_mutex=is_mutex)
+    return tuple(found)
+
+
+def _ceiling(request: GpuRequest, device: Device, *, is_mutex: bool) -> UsageCeiling | None:
+    cores = min(request.cores, PERCENT)
+    is_alone = is_mutex or (cores == PERCENT and device.cores == PERCENT)
+    # A request without cores takes any card whose cores are not all in use.
+    cores_below = device.cores - (cores or min(device.cores, 1))
+    ceiling = UsageCeiling(
+        memory_mib=device.memory_mib - requested_memory(request, device),
+        cores=cores_below,
+        slots=0 if is_alone and device.slots > 0 else device.slots - 1,
+        weight=request.count if device.mode == mig.MODE else 1,
+    )
+    return None if min(ceiling.memory_mib, ceiling.cores, ceiling.slots) < 0 else ceiling

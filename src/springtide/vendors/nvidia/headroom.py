@@ -1,0 +1,150 @@
+"""How many equal pods many nodes take, for pods one of whose containers takes cards.
+
+Where cards of a set may serve more than once, sets are taken in rounds (`rounds`). What is left to
+placing one by one: pods with several containers that take cards, MIG cards, NUMA binding across NUMA
+nodes, the topology policy and chains of policies for several cards, and nodes that register an id twice.
+"""
+
+from typing import Final
+
+import numpy as np
+
+from springtide.engine.devices.family import ACCEPTED, DeviceHeadroom
+from springtide.engine.devices.headroom import (
+    PerDeviceUsage,
+    columns_after,
+    in_sets,
+    pods_per_device,
+    unknown_headroom,
+)
+from springtide.engine.devices.order import BINPACK, MUTEX, NUMA, TOPOLOGY_AWARE, has_token
+from springtide.engine.devices.trial import PERCENT
+from springtide.model.columns import Bool, Float32, Int32, Int64, Rows
+from springtide.model.device_columns import DeviceColumns
+from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
+from springtide.vendors.nvidia.vector import NvidiaCells, codes_of
+
+_SCALE: Final = np.float32(10)
+_NEVER: Final = np.iinfo(np.int64).min
+_FIELD_BITS: Final = 10
+_FIELD_MAX: Final = 1 << _FIELD_BITS
+
+
+def supports_rounds(ask: NvidiaPodRequest, cells: NvidiaCells) -> Bool:
+    """Return in which rows the order of cards can be followed.
+
+    That of chains and of the topology policy cannot, and cards of the bare type are compared with
+    the request added.
+    """
+    if "," in ask.device_policy or ask.device_policy in {NUMA, TOPOLOGY_AWARE}:
+        return np.zeros(len(cells.rows), np.bool_)
+    is_small = cells.is_candidate.shape[1] < _FIELD_MAX
+    has_place = (cells.numa >= 0) & (cells.numa < _FIELD_MAX)
+    found: Bool = ((has_place & ~cells.is_bare) | ~cells.is_candidate).all(axis=1) & is_small
+    return found
+
+
+def fill_in_rounds(
+    cells: NvidiaCells, portions: PerDeviceUsage, room: Int64, *, rows: Bool, size: int
+) -> Int64:
+    """Return how often each card is taken on the rows under the mask, and nothing on others."""
+    taken = np.zeros_like(room)
+    memory = np.broadcast_to(np.asarray(portions.memory, np.int64), room.shape)
+    cards = _CardOrder(cells, memory, cores=portions.cores)
+    left = room.copy()
+    while True:
+        rows = rows & ((left > 0).sum(axis=1) >= size)
+        open_rows = np.flatnonzero(rows)
+        if not len(open_rows):
+            return taken
+        keys = cards.keys(open_rows, taken[open_rows])
+        keys[left[open_rows] <= 0] = _NEVER
+        picked = np.argsort(keys, axis=1)[:, -size:]
+        taken[open_rows[:, None], picked] += 1
+        left[open_rows[:, None], picked] -= 1
+
+
+class _CardOrder:
+    """What the order of cards depends on, and how much of it one request takes."""
+
+    def __init__(self, cells: NvidiaCells, memory: Int64, *, cores: int) -> None:
+        self._cells = cells
+        self._policy = cells.ask.device_policy
+        self._weights = cells.ask.weights
+        self._memory = memory
+        self._cores = cores
+        has_all = (cells.slots_total > 0) & (cells.cores_total > 0) & (cells.memory_total > 0)
+        self._has_all: Bool = has_all
+        self._memory_used = cells.memory_total.astype(np.int64) - cells.memory_free
+        self._positions = np.arange(cells.numa.shape[1], dtype=np.int64)
+
+    def keys(self, rows: Int64, taken: Int64) -> Int64:
+        """Return a number a card: the largest is tried first."""
+        places = (self._cells.numa[rows].astype(np.int64) << _FIELD_BITS) + self._positions
+        return (self._ranks(rows, taken) << (2 * _FIELD_BITS)) + places
+
+    def _ranks(self, rows: Int64, taken: Int64) -> Int64:
+        if self._policy == MUTEX:
+            slots: Int64 = self._cells.slots_used[rows] + taken
+            return -slots
+        # Bits of floats that are not negative are in the order of the floats.
+        ranks = self._scores(rows, taken).view(np.int32).astype(np.int64)
+        return ranks if self._policy == BINPACK else -ranks
+
+    def _scores(self, rows: Int64, taken: Int64) -> Float32:
+        cells, weights = self._cells, self._weights
+        slots = _weighted_usage(
+            cells.slots_used[rows] + taken, cells.slots_total[rows], weights.slot
+        )
+        cores_used = cells.cores_used[rows] + taken * self._cores
+        cores = _weighted_usage(cores_used, cells.cores_total[rows], weights.core)
+        memory_used = self._memory_used[rows] + taken * self._memory[rows]
+        memory = _weighted_usage(memory_used, cells.memory_total[rows], weights.memory)
+        scores: Float32 = ((slots + cores) + memory) * _SCALE
+        scores[~self._has_all[rows]] = 0
+        return scores
+
+
+def _weighted_usage(used: Int64, total: Int32, weight: int) -> Float32:
+    """Return the weighted part in use, rounded to single precision at every step."""
+    whole = np.maximum(total, 1).astype(np.float32)
+    part = used.astype(np.float32) / whole
+    weighted: Float32 = (float(weight) * part.astype(np.float64)).astype(np.float32)
+    return weighted
+
+
+def fill(ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
+    """Return how many such pods these rows take until they refuse one."""
+    request = _only_request(ask)
+    if request is None:
+        return unknown_headroom(columns, rows)
+    cells = NvidiaCells(ask, columns, rows)
+    accepts: Bool = (codes_of(cells, request) == ACCEPTED) & cells.is_candidate
+    portions = PerDeviceUsage(
+        memory=cells.memory_asked(request.memory_mib, request.memory_pct or 0),
+        cores=min(request.cores, PERCENT),
+        cores_total=cells.cores_total,
+    )
+    taken = pods_per_device(cells, portions, accepts, is_mutex=has_token(ask.device_policy, MUTEX))
+    is_known = ~(columns.repeats[rows] | (accepts & cells.is_mig).any(axis=1))
+    if request.count > 1 or has_token(ask.device_policy, TOPOLOGY_AWARE):
+        is_known &= ~cells.spans_numa
+    if request.count > 1:
+        room = taken
+        taken, is_even = in_sets(room, accepts, size=request.count)
+        left = is_known & ~is_even & supports_rounds(ask, cells)
+        in_rounds = fill_in_rounds(cells, portions, room, rows=left, size=request.count)
+        taken = np.where(left[:, None], in_rounds, taken)
+        is_known &= is_even | left
+    return DeviceHeadroom(
+        counts=taken.sum(axis=1) // request.count,
+        is_known=is_known,
+        after=columns_after(columns, cells, portions, taken),
+    )
+
+
+def _only_request(ask: NvidiaPodRequest) -> GpuRequest | None:
+    """Return the one request of a pod whose other containers ask for nothing."""
+    requests = [request for request in ask.requests if request is not None]
+    is_app = not any(ask.requests[: ask.init_count])
+    return requests[0] if len(requests) == 1 and is_app and requests[0].count > 0 else None

@@ -1,0 +1,120 @@
+"""How a pod writes down that it wants cards: container resources and annotations."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from springtide.base.quantity import from_int
+from springtide.engine.devices.containers import long_running
+from springtide.engine.devices.family import DevicePortion, PodResources
+from springtide.engine.devices.filters import type_matches, type_ok
+from springtide.engine.devices.reducible_requests import (
+    ReducibleKind,
+    ReducibleRequest,
+    find_reducible,
+)
+from springtide.engine.devices.trial import PERCENT
+from springtide.model.device import Device
+from springtide.model.pod import Pod
+from springtide.model.rejection import Rejection
+from springtide.vendors.nvidia.cards import mode_ok, requested_memory
+from springtide.vendors.nvidia.config import FAMILY_NAME, NvidiaConfig
+from springtide.vendors.nvidia.request import AVOID_TYPES, USE_TYPES, NvidiaPodRequest
+
+
+def to_pod_resources(portion: DevicePortion, config: NvidiaConfig) -> PodResources | Rejection:
+    """Return how a pod asks for these cards; a Refusal if the configuration has no name for it."""
+    # Rounded up, so that no less is asked than is meant.
+    memory = -(-portion.memory_mib // max(config.memory_factor, 1))
+    asked = (
+        ("devices", config.count_name, portion.count),
+        ("device memory", config.memory_name, memory),
+        ("device cores", config.cores_name, portion.cores),
+    )
+    for what, name, amount in asked:
+        if amount and not name:
+            return Rejection(
+                rule=FAMILY_NAME,
+                reasons=(f"the device configuration of {FAMILY_NAME} has no resource for {what}",),
+                is_unresolvable=True,
+            )
+    requests = tuple(sorted((name, from_int(amount)) for _, name, amount in asked if amount))
+    return PodResources(requests=requests, annotations=_type_annotations(portion))
+
+
+def _type_annotations(portion: DevicePortion) -> tuple[tuple[str, str], ...]:
+    """Return what keeps other cards away: a name also matches every longer one that contains it."""
+    # Where there are no others, no pod has to say which.
+    if not portion.types or not portion.other_types:
+        return ()
+    names = [name.upper() for name in portion.types]
+    longer = [
+        other for other in portion.other_types if any(name in other.upper() for name in names)
+    ]
+    avoid = ((AVOID_TYPES, ",".join(longer)),) if longer else ()
+    return (*avoid, (USE_TYPES, ",".join(portion.types)))
+
+
+def reducible_requests_of(pod: Pod, config: NvidiaConfig) -> tuple[ReducibleRequest, ...]:
+    """Return the wishes of a pod whose ask makes sense.
+
+    Whoever asks for a whole card gets all its cores (admission sees to it), and no longer does once
+    a part of the card is asked for.
+    """
+    found = find_reducible(pod, _reducible_resources(config))
+    return tuple(replace(each, whole_only="") if _is_partial_card(each) else each for each in found)
+
+
+def _is_partial_card(wish: ReducibleRequest) -> bool:
+    return wish.kind is ReducibleKind.MEMORY_PART and wish.asked < PERCENT
+
+
+def _reducible_resources(config: NvidiaConfig) -> Iterator[ReducibleRequest]:
+    """Yield the wishes that can be made."""
+    marker = config.count_name
+    yield ReducibleRequest(
+        kind=ReducibleKind.MEMORY,
+        resource=config.memory_name,
+        marker=marker,
+        default=config.default_memory_mib or None,
+        factor=max(config.memory_factor, 1),
+    )
+    yield ReducibleRequest(
+        kind=ReducibleKind.MEMORY_PART,
+        resource=config.percentage_name,
+        marker=marker,
+        default=None if config.default_memory_mib else PERCENT,
+        overruled_by=config.memory_name,
+        whole_only=config.cores_name,
+    )
+    yield ReducibleRequest(
+        kind=ReducibleKind.CORES,
+        resource=config.cores_name,
+        marker=marker,
+        least=0,
+        default=config.default_cores,
+    )
+    yield ReducibleRequest(kind=ReducibleKind.DEVICES, resource=config.count_name, marker=marker)
+
+
+def portion_of(ask: NvidiaPodRequest, device: Device) -> DevicePortion | None:
+    """Return what the ask takes of each card like this one, None if it takes none like it."""
+    if not _suits(ask, device):
+        return None
+    init = [each for each in ask.requests[: ask.init_count] if each is not None]
+    together = long_running(ask.requests, ask.init_count, ask.sidecars) or init[:1]
+    return DevicePortion(
+        count=sum(each.count for each in together),
+        memory_mib=max(requested_memory(each, device) for each in together),
+        cores=max(min(each.cores, PERCENT) for each in together),
+    )
+
+
+def _suits(ask: NvidiaPodRequest, device: Device) -> bool:
+    if not device.is_healthy or device.is_cordoned:
+        return False
+    return (
+        type_matches(FAMILY_NAME, device.type)
+        and type_ok(device.type, use=ask.use_types, avoid=ask.avoid_types)
+        and mode_ok(ask, device.mode)
+    )

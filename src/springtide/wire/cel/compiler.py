@@ -1,0 +1,59 @@
+"""Compiles an expression: into a program, or into the reason why there is none."""
+
+import re
+from collections.abc import Mapping
+from functools import partial
+from typing import Final
+
+from cel_expr_python import cel
+
+from springtide.model.resource_slices import DeviceSelectorError
+from springtide.wire.cel import checking, environment, limits, messages, serialization
+from springtide.wire.cel.declarations import DEVICE_FIELDS
+from springtide.wire.cel.program import CelProgram, CompileFailure
+from springtide.wire.cel.rewriter import rewrite_expression
+
+# The checker knows the fields of a device as variables, and a variable cannot be asked for.
+_PRESENCE: Final = re.compile(rf"\bhas\(\s*device\s*\.\s*(?:{'|'.join(DEVICE_FIELDS)})\s*\)")
+
+
+def compile_expression(text: str) -> CelProgram | CompileFailure:
+    """Compile an expression."""
+    reason = limits.length_error(text)
+    if reason is not None:
+        return CompileFailure(reason)
+    try:
+        serialized = environment.checker().compile(_PRESENCE.sub(_as_true, text)).serialize()
+    except RuntimeError as error:
+        return CompileFailure(messages.format_compile_error(str(error)))
+    return _build_program(text, serialization.decode_checked(serialized))
+
+
+def _build_program(
+    text: str, expression: serialization.CheckedExpression
+) -> CelProgram | CompileFailure:
+    reason = checking.validate_expression(text, expression)
+    if reason is not None:
+        return CompileFailure(reason)
+    found = rewrite_expression(expression)
+    program = environment.evaluator().deserialize(serialization.encode_parsed(found.root))
+    return CelProgram(partial(_evaluate, program), tuple(sorted(found.variables)))
+
+
+def _evaluate(program: cel.Expression, variables: Mapping[str, object]) -> bool:
+    try:
+        value = program.eval(data=variables)
+    except RuntimeError as error:
+        raise DeviceSelectorError(messages.format_runtime_error(str(error))) from error
+    kind = value.type()
+    if kind == environment.BOOL:
+        return bool(value.value())
+    if environment.is_error(value):
+        raise DeviceSelectorError(messages.format_runtime_error(str(value.value())))
+    raise DeviceSelectorError(
+        f"CEL result of type {kind.name().lower()} could not be converted to bool"
+    )
+
+
+def _as_true(presence: re.Match[str]) -> str:
+    return "true".ljust(len(presence[0]))

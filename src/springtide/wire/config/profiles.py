@@ -1,0 +1,345 @@
+"""DeviceProfile documents: from a file or from the cluster, the same form.
+
+Of the status of a profile that is used to decide only two things count: `lastVerified`, the devices that
+real nodes last registered, and whether it is degraded. What cannot be true is refused with the name of
+the field, and an invalid profile decides nothing.
+"""
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+import msgspec
+
+from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
+from springtide.base.errors import SpringtideError
+from springtide.base.labels import is_subdomain
+from springtide.model.device import Device, MigPlacement, MigProfile
+from springtide.model.device_profile import (
+    ConditionType,
+    DeviceProfile,
+    FamilyDevices,
+    ProfileCondition,
+    ProfileMismatch,
+    ProfileStatus,
+    StoredProfile,
+    with_unknown_numa,
+)
+from springtide.wire import strict
+from springtide.wire.config.device_schema import MIG, UNKNOWN, DeviceEntry, GeometryEntry
+from springtide.wire.config.fields import (
+    DEVICES_MAX,
+    ENTRIES_MAX,
+    INT32_MAX,
+    NAME_CHARS_MAX,
+    PLACEMENTS_MAX,
+    SHAPES_MAX,
+)
+from springtide.wire.config.profile_schema import (
+    API_VERSION,
+    DURATION_CHARS_MAX,
+    KIND,
+    ProfileDocument,
+    ProfileMetadata,
+    ProfileStatusEntry,
+)
+from springtide.wire.config.selector import to_selector
+from springtide.wire.k8s.decode_cache import decode_untyped, without_nulls
+from springtide.wire.origin import Origin
+from springtide.wire.validation import FieldPath
+
+DEFAULT_MODES: Final = {"NVIDIA": "hami-core"}
+"""Vendors whose device plugin registers a mode, and the one unless it is told otherwise."""
+
+
+def read_device_profile(value: Any, *, origin: Origin) -> DeviceProfile:
+    """Return the profile, or raise InvalidDocument for the first fault."""
+    document = strict.read(value, ProfileDocument, origin=origin)
+    return _profile(document, _status(document.status, origin), origin)
+
+
+def decode_stored_profile(data: msgspec.Raw) -> StoredProfile:
+    """Return a profile as it is stored, or raise if not even its name can be read."""
+    header = msgspec.json.decode(data, type=_Header).metadata
+    origin = Origin(source=f"{KIND}/{header.name}")
+    value = _plain(data)
+    # What was said before is known even of a profile that cannot be read, and the other way round.
+    status = _status_of(value.pop("status", {}), origin)
+    profile, fault = None, ""
+    try:
+        profile = _profile(strict.read(value, ProfileDocument, origin=origin), status, origin)
+    except SpringtideError as refused:
+        fault = str(refused).removeprefix(f"{origin.source}: ")
+    return StoredProfile(
+        name=header.name,
+        uid=header.uid,
+        generation=header.generation,
+        version=header.resource_version,
+        profile=profile,
+        fault=fault,
+        status=status,
+    )
+
+
+class _Header(msgspec.Struct, frozen=True):
+    metadata: ProfileMetadata
+
+
+def _plain(data: msgspec.Raw) -> dict[str, Any]:
+    value = without_nulls(decode_untyped(data))
+    assert isinstance(value, dict)
+    # The items of a list need not say what they are.
+    return {"apiVersion": API_VERSION, "kind": KIND, **value}
+
+
+def _status_of(value: object, origin: Origin) -> ProfileStatus:
+    try:
+        return _status(strict.read(value, ProfileStatusEntry, origin=origin), origin)
+    except SpringtideError:
+        return ProfileStatus()
+
+
+def _profile(document: ProfileDocument, status: ProfileStatus, origin: Origin) -> DeviceProfile:
+    spec = document.spec
+    if not document.metadata.name:
+        raise origin.fault(("metadata", "name"), "the name is empty; give the profile one.")
+    if not is_subdomain(document.metadata.name):
+        reason = (
+            f'"{document.metadata.name}" is no name of an object; write lower case letters, digits, '
+            '"-" and ".", with a letter or digit at both ends.'
+        )
+        raise origin.fault(("metadata", "name"), reason)
+    if not spec.devices:
+        raise origin.fault(("spec", "devices"), "the list is empty; describe at least one device.")
+    generation = document.metadata.generation
+    is_current = status.verified_generation in (None, generation)
+    return DeviceProfile(
+        name=document.metadata.name,
+        selector=to_selector(spec.node_selector, origin=origin, path=("spec", "nodeSelector")),
+        devices=to_devices(spec.devices, origin=origin, path=("spec", "devices")),
+        # What was seen of an earlier version of the profile says nothing about this one.
+        last_verified=status.last_verified if is_current else (),
+        homogeneity=spec.homogeneity,
+        on_mismatch=spec.on_mismatch,
+        registration_timeout_s=_timeout_s(spec.registration_timeout, origin),
+        degraded=_degraded(status, generation),
+    )
+
+
+def _timeout_s(text: str, origin: Origin) -> float:
+    try:
+        found_ns = parse_duration_ns(text) if len(text) <= DURATION_CHARS_MAX else 0
+    except MalformedDurationError:
+        found_ns = 0
+    if found_ns <= 0:
+        reason = f'"{text[:DURATION_CHARS_MAX]}" is not a duration above 0; write one like 10m.'
+        raise origin.fault(("spec", "registrationTimeout"), reason)
+    return found_ns / SECOND_NS
+
+
+def _degraded(status: ProfileStatus, generation: int) -> str:
+    return next(
+        (
+            each.message or each.reason
+            for each in status.conditions
+            if each.type == ConditionType.DEGRADED
+            and each.status == "True"
+            and each.observed_generation == generation
+        ),
+        "",
+    )
+
+
+def _status(read: ProfileStatusEntry, origin: Origin) -> ProfileStatus:
+    return ProfileStatus(
+        conditions=tuple(
+            ProfileCondition(
+                type=each.type,
+                status=each.status,
+                reason=each.reason,
+                message=each.message,
+                observed_generation=each.observed_generation,
+                changed=each.last_transition_time,
+            )
+            for each in read.conditions
+        ),
+        observed_generation=read.observed_generation,
+        observed_nodes=read.observed_nodes,
+        verified_nodes=read.verified_nodes,
+        mismatched_nodes=read.mismatched_nodes,
+        mismatches=tuple(
+            ProfileMismatch(node=each.node, reason=each.reason, message=each.message)
+            for each in read.mismatches
+        ),
+        last_verified=to_devices(
+            read.last_verified.devices,
+            origin=origin,
+            path=("status", "lastVerified", "devices"),
+        ),
+        verified_generation=read.last_verified.generation,
+    )
+
+
+def to_devices(
+    entries: tuple[DeviceEntry, ...], *, origin: Origin, path: FieldPath
+) -> FamilyDevices:
+    """Return the devices by family, or raise InvalidDocument for what cannot be true."""
+    if len(entries) > ENTRIES_MAX:
+        reason = f"{len(entries)} entries are more than {ENTRIES_MAX}; put equal devices together."
+        raise origin.fault(path, reason)
+    families: dict[str, list[Device]] = {}
+    total = 0
+    for index, entry in enumerate(entries):
+        validate_device_entry(entry, origin=origin, path=(*path, index))
+        total += entry.count
+        if total > DEVICES_MAX:
+            reason = f"{total} devices on one node are more than {DEVICES_MAX}; correct it."
+            raise origin.fault((*path, index, "count"), reason)
+        devices = families.setdefault(entry.vendor, [])
+        devices += _expand(entry, first=len(devices))
+    return tuple((family, tuple(devices)) for family, devices in families.items())
+
+
+def validate_device_entry(entry: DeviceEntry, *, origin: Origin, path: FieldPath) -> None:
+    """Raise InvalidDocument for the first field of an entry that cannot be true."""
+    for field, reason in (*_name_errors(entry), *_size_errors(entry), *_topology_errors(entry)):
+        raise origin.fault((*path, *field), reason)
+
+
+FieldViolation = tuple[FieldPath, str]
+
+
+def _name_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
+    if not entry.vendor:
+        yield ("vendor",), "the vendor is empty; name the device family, such as NVIDIA."
+    if not entry.type:
+        yield ("type",), "the type is empty; write it as the device plugin registers it."
+    for field, word in (("vendor", entry.vendor), ("type", entry.type)):
+        if len(word) > NAME_CHARS_MAX:
+            yield (field,), f"it is longer than {NAME_CHARS_MAX} characters; correct it."
+
+
+def _size_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
+    if not 1 <= entry.count <= DEVICES_MAX:
+        reason = f"{entry.count} is not between 1 and {DEVICES_MAX}; say how many a node has."
+        yield ("count",), reason
+    sizes = {"slots": entry.slots, "memoryMiB": entry.memory_mib, "cores": entry.cores}
+    for field, number in sizes.items():
+        if number < 0:
+            yield (field,), f"{number} is below 0; give the size of one device."
+        if number > INT32_MAX:
+            yield (field,), f"{number} is more than a device plugin can register; correct it."
+
+
+def _topology_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
+    for field, given in (("numa", entry.numa), ("network", entry.network)):
+        if len(given) not in {0, 1, entry.count}:
+            reason = (
+                f"{len(given)} values for {entry.count} devices; give one a device, or one for all."
+            )
+            yield (field,), reason
+    if any(not UNKNOWN <= each <= INT32_MAX for each in entry.numa):
+        yield (
+            ("numa",),
+            "a NUMA node is below -1; they are counted from 0, and -1 is an unknown one.",
+        )
+    if any(not 0 <= each <= INT32_MAX for each in entry.network):
+        yield ("network",), "a network is below 0 or too large; give its number."
+    is_square = len(entry.links) == entry.count and all(
+        len(row) == entry.count for row in entry.links
+    )
+    if entry.links and not is_square:
+        reason = f"this is not a table of {entry.count} rows with {entry.count} scores each; make it one."
+        yield ("links",), reason
+    if any(not 0 <= score <= INT32_MAX for row in entry.links for score in row):
+        yield ("links",), "a score is below 0 or too large; correct it."
+    yield from _geometry_errors(entry)
+
+
+def _geometry_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
+    shapes = entry.mig_geometries
+    if entry.mode == MIG and not shapes:
+        yield ("migGeometries",), "mode mig needs at least one instance shape; list them."
+    if entry.mode != MIG and shapes:
+        reason = (
+            "instance shapes belong to mode mig, and mode is "
+            f"{entry.mode or 'not given'}; change one of them."
+        )
+        yield ("migGeometries",), reason
+    if len(shapes) > SHAPES_MAX:
+        yield ("migGeometries",), f"{len(shapes)} shapes are more than {SHAPES_MAX}; correct it."
+    for index, each in enumerate(shapes):
+        if not _is_valid_geometry(each):
+            reason = "a name is empty, a size below 1 or a placement below 0; correct the shape."
+            yield ("migGeometries", index), reason
+
+
+def _is_valid_geometry(shape: GeometryEntry) -> bool:
+    places = shape.placements
+    numbers = (
+        *(shape.memory_mib - 1, shape.slices - 1, shape.cores),
+        *(number for place in places for number in (place.start, place.size - 1)),
+    )
+    return (
+        1 <= len(shape.name) <= NAME_CHARS_MAX
+        and 1 <= len(places) <= PLACEMENTS_MAX
+        and all(0 <= number < INT32_MAX for number in numbers)
+    )
+
+
+def _expand(entry: DeviceEntry, *, first: int) -> list[Device]:
+    profiles = tuple(_mig_profile(each) for each in entry.mig_geometries)
+    return [
+        _with_numa(
+            Device(
+                id=_id(first + position),
+                index=first + position,
+                slots=entry.slots,
+                memory_mib=entry.memory_mib,
+                cores=entry.cores,
+                type=entry.type,
+                mode=DEFAULT_MODES.get(entry.vendor, "") if entry.mode is None else entry.mode,
+                is_healthy=True,
+                mig_profiles=profiles,
+                links=_links(entry, position, first=first),
+                network=_at(entry.network, position),
+            ),
+            _at(entry.numa, position) or 0,
+        )
+        for position in range(entry.count)
+    ]
+
+
+def _with_numa(device: Device, numa: int) -> Device:
+    if numa == UNKNOWN:
+        return with_unknown_numa(device, device.index)
+    return msgspec.structs.replace(device, numa=numa)
+
+
+def _id(position: int) -> str:
+    return f"template-{position}"
+
+
+def _at(given: tuple[int, ...], position: int) -> int | None:
+    """Return the value of one device: its own, or that of all; None if nothing is given."""
+    if not given:
+        return None
+    return given[position if len(given) > 1 else 0]
+
+
+def _links(entry: DeviceEntry, position: int, *, first: int) -> tuple[tuple[str, int], ...]:
+    if not entry.links:
+        return ()
+    scores = enumerate(entry.links[position])
+    return tuple((_id(first + other), score) for other, score in scores if other != position)
+
+
+def _mig_profile(entry: GeometryEntry) -> MigProfile:
+    return MigProfile(
+        name=entry.name,
+        memory_mib=entry.memory_mib,
+        cores=entry.cores,
+        slices=entry.slices,
+        placements=tuple(
+            MigPlacement(start=each.start, size=each.size) for each in entry.placements
+        ),
+    )

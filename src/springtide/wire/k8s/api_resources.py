@@ -1,0 +1,172 @@
+"""What is read from a live cluster: kinds with their places in the API, and nothing else.
+
+The table is the whole list, so that whoever grants the rights can see it: no Secrets, no Events. Of
+ConfigMaps only those that carry the label of HAMi's scheduler, and Cluster Autoscaler's status, are
+requested.
+"""
+
+from typing import Final
+
+import msgspec
+
+from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
+from springtide.wire.k8s.kinds import is_supported_kind
+from springtide.wire.pools import STATUS_CONFIG_MAP, is_pool_kind
+
+
+class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
+    """One kind of object. `versions` are the known ones, preferred first; discovery adds newer ones.
+
+    Without the `is_essential` ones there is no answer at all. An `is_optional` one is there
+    only if somebody installed or enabled it, so its absence is nothing to speak of.
+    """
+
+    kind: str
+    plural: str
+    group: str = ""
+    versions: tuple[str, ...] = ("v1",)
+    selector: str = ""
+    field_selector: str = ""
+    is_essential: bool = False
+    is_optional: bool = False
+
+    @property
+    def name(self) -> str:
+        """Return what a role calls it: `storageclasses.storage.k8s.io`."""
+        return f"{self.plural}.{self.group}" if self.group else self.plural
+
+    def path(self, version: str, namespace: str = "") -> str:
+        """Return where the API has the objects of this kind, of all namespaces or of one."""
+        root = f"/apis/{self.group}/{version}" if self.group else f"/api/{version}"
+        return (
+            f"{root}/namespaces/{namespace}/{self.plural}" if namespace else f"{root}/{self.plural}"
+        )
+
+
+STORAGE: Final = "storage.k8s.io"
+CLAIMS: Final = "resource.k8s.io"
+CLAIM_VERSIONS: Final = ("v1", "v1beta2", "v1beta1")
+SPRINGTIDE_GROUP: Final = "springtide.io"
+HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
+"""What HAMi's chart writes on the ConfigMaps of its scheduler, whatever the release is called."""
+
+
+def _custom(group: str, kind: str, versions: tuple[str, ...]) -> ApiResource:
+    return ApiResource(
+        kind=kind, plural=f"{kind.lower()}s", group=group, versions=versions, is_optional=True
+    )
+
+
+QUEUED_WORKLOADS: Final = (
+    *(_custom(row.group, row.kind, row.versions) for row in TABLE),
+    ApiResource(kind="Job", plural="jobs", group="batch"),
+)
+"""Workloads that can wait for capacity without having any pod."""
+
+RESOURCES: Final = (
+    ApiResource(kind="Node", plural="nodes", is_essential=True),
+    ApiResource(kind="Pod", plural="pods", is_essential=True),
+    ApiResource(kind="Namespace", plural="namespaces"),
+    ApiResource(kind="ResourceQuota", plural="resourcequotas"),
+    ApiResource(kind="Service", plural="services"),
+    ApiResource(kind="ReplicationController", plural="replicationcontrollers"),
+    ApiResource(kind="ReplicaSet", plural="replicasets", group="apps"),
+    ApiResource(kind="StatefulSet", plural="statefulsets", group="apps"),
+    ApiResource(kind="DaemonSet", plural="daemonsets", group="apps"),
+    *QUEUED_WORKLOADS,
+    *(_custom(group, kind, ("v1alpha1",)) for group, kind in RUNTIME_KINDS),
+    ApiResource(kind="PriorityClass", plural="priorityclasses", group="scheduling.k8s.io"),
+    ApiResource(kind="RuntimeClass", plural="runtimeclasses", group="node.k8s.io"),
+    ApiResource(kind="PodDisruptionBudget", plural="poddisruptionbudgets", group="policy"),
+    ApiResource(kind="PersistentVolumeClaim", plural="persistentvolumeclaims"),
+    ApiResource(kind="PersistentVolume", plural="persistentvolumes"),
+    ApiResource(kind="StorageClass", plural="storageclasses", group=STORAGE),
+    ApiResource(kind="CSINode", plural="csinodes", group=STORAGE),
+    ApiResource(kind="CSIDriver", plural="csidrivers", group=STORAGE),
+    ApiResource(kind="CSIStorageCapacity", plural="csistoragecapacities", group=STORAGE),
+    ApiResource(kind="VolumeAttachment", plural="volumeattachments", group=STORAGE),
+    ApiResource(
+        kind="ResourceClaim", plural="resourceclaims", group=CLAIMS, versions=CLAIM_VERSIONS
+    ),
+    ApiResource(
+        kind="ResourceClaimTemplate",
+        plural="resourceclaimtemplates",
+        group=CLAIMS,
+        versions=CLAIM_VERSIONS,
+    ),
+    ApiResource(
+        kind="ResourceSlice", plural="resourceslices", group=CLAIMS, versions=CLAIM_VERSIONS
+    ),
+    ApiResource(kind="DeviceClass", plural="deviceclasses", group=CLAIMS, versions=CLAIM_VERSIONS),
+    ApiResource(
+        kind="Workload",
+        plural="workloads",
+        group="scheduling.k8s.io",
+        versions=("v1alpha1",),
+        is_optional=True,
+    ),
+    ApiResource(
+        kind="PodGroup",
+        plural="podgroups",
+        group="scheduling.k8s.io",
+        versions=("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"),
+        is_optional=True,
+    ),
+    ApiResource(
+        kind="PodGroup",
+        plural="podgroups",
+        group="scheduling.x-k8s.io",
+        versions=("v1alpha1",),
+        is_optional=True,
+    ),
+    ApiResource(
+        kind="PodGroup",
+        plural="podgroups",
+        group="scheduling.volcano.sh",
+        versions=("v1beta1",),
+        is_optional=True,
+    ),
+    ApiResource(
+        kind="DeviceTaintRule",
+        plural="devicetaintrules",
+        group=CLAIMS,
+        versions=("v1", "v1beta2", "v1alpha3"),
+        is_optional=True,
+    ),
+    ApiResource(kind="ConfigMap", plural="configmaps", selector=HAMI_SELECTOR),
+    ApiResource(
+        kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={STATUS_CONFIG_MAP}"
+    ),
+    _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
+    _custom("cluster.x-k8s.io", "MachineDeployment", ("v1beta2", "v1beta1")),
+    _custom("cluster.x-k8s.io", "MachinePool", ("v1beta2", "v1beta1")),
+    ApiResource(
+        kind="NodeGroups",
+        plural="nodegroups",
+        group=SPRINGTIDE_GROUP,
+        versions=("v1alpha1",),
+        is_optional=True,
+    ),
+    ApiResource(
+        kind="DeviceProfile",
+        plural="deviceprofiles",
+        group=SPRINGTIDE_GROUP,
+        versions=("v1alpha1",),
+        is_optional=True,
+    ),
+)
+
+FILE_ONLY_KINDS: Final = frozenset({("apps", "Deployment")})
+"""Kinds that are not listed in a live cluster, where their ReplicaSets represent them."""
+
+
+def planning_resources() -> tuple[ApiResource, ...]:
+    """Return the resources that decide something in this version."""
+    return tuple(
+        each
+        for each in RESOURCES
+        if is_supported_kind(each.group, each.kind)
+        or is_pool_kind(each.group, each.kind)
+        or each.group == SPRINGTIDE_GROUP
+        or each.kind == "ConfigMap"
+    )

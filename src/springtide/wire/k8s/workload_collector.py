@@ -1,0 +1,83 @@
+"""Collects the workloads of an input, their runtimes, and the workloads that are not supported."""
+
+import re
+from collections.abc import Iterable, Iterator
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.model.pod import Pod
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.table import RUNTIME_KINDS
+from springtide.wire.k8s.kinds import DECODERS, group_of
+from springtide.wire.k8s.pods import to_owner
+from springtide.wire.k8s.workloads import (
+    Replicated,
+    WorkloadEntry,
+    WorkloadKey,
+    kind_of,
+    namespace_of,
+)
+
+_GROUPS = {kind: group for group, kind in DECODERS}
+_NAMESPACE = re.compile(r"[a-z0-9-]*")
+CONFLICT = "it is given twice with different specs, and the first one counts. Remove one of them."
+
+
+class WorkloadCollector:
+    """The workloads read so far."""
+
+    def __init__(self) -> None:
+        self.entries: dict[WorkloadKey, WorkloadEntry] = {}
+        self.runtimes: dict[WorkloadKey, schema.CustomResource] = {}
+        self.unsupported: list[tuple[str, schema.CustomResource]] = []
+
+    def keep(
+        self, read: Replicated | schema.CustomResource, source: str, raw: msgspec.Raw | None
+    ) -> bool:
+        """Keep an object and return False for a duplicate; raises MalformedObject.
+
+        A manifest updates the stored workload of the same name, whichever is read first.
+        """
+        kind, metadata = kind_of(read), read.metadata
+        if not metadata.name:
+            raise MalformedObjectError("metadata.name", f"the {kind} has no name; give it one.")
+        if not _NAMESPACE.fullmatch(metadata.namespace):
+            reason = "this is not a valid namespace; use lower-case letters, digits and dashes."
+            raise MalformedObjectError("metadata.namespace", reason)
+        group = group_of(read.api_version) or _GROUPS[kind]
+        key = WorkloadKey(group, kind, namespace_of(metadata), metadata.name)
+        if isinstance(read, schema.CustomResource) and (group, kind) in RUNTIME_KINDS:
+            return self.runtimes.setdefault(key, read) is read
+        new = WorkloadEntry(key, read, source, metadata.uid, raw)
+        old = self.entries.setdefault(key, new)
+        if old.is_manifest != new.is_manifest:
+            self.entries[key] = replace(old if old.is_manifest else new, uid=old.uid or new.uid)
+            return True
+        if old is not new and old.is_manifest and old.read.spec != read.spec:
+            raise MalformedObjectError("", CONFLICT)
+        return old is new
+
+    def dropped(self, pods: Iterable[Pod]) -> Iterator[tuple[str, schema.CustomResource]]:
+        """Yield the unsupported workloads that no pod, child or parent in the input represents."""
+        others = [each.read.metadata for each in self.entries.values()]
+        others += [read.metadata for _, read in self.unsupported]
+        uids = {each.uid for each in others}
+        owners = {pod.owner.uid for pod in pods if pod.owner is not None}
+        owners |= {owner.uid for each in others for owner in each.owner_references}
+        for source, read in self.unsupported:
+            uid, parent = read.metadata.uid, to_owner(read.metadata)
+            has_parent = parent is not None and (parent.uid in uids or parent.kind == "Pod")
+            # A stored CronJob needs no capacity between its runs.
+            if not uid or not (uid in owners or has_parent or read.kind == "CronJob"):
+                yield source, read
+
+
+def unsupported_kind(kind: str) -> MalformedObjectError:
+    """Return the error for a workload whose kind is not supported."""
+    return MalformedObjectError(
+        "kind",
+        f"{kind} runs pods, but is not a supported workload kind; "
+        "pass its pod template as a Job or Deployment instead.",
+    )

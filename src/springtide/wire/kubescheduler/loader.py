@@ -1,0 +1,66 @@
+"""A configuration in the input: read, validated, and where it stands for later complaints."""
+
+from typing import Final, NoReturn
+
+import msgspec
+
+from springtide.wire.configurations import LoadedSchedulerConfig
+from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.kubescheduler.decoder import GROUP, VERSION, from_json
+from springtide.wire.kubescheduler.json_tree import SchedulerConfigError
+from springtide.wire.kubescheduler.validation import REMOVED_PLUGINS, validate_configuration
+from springtide.wire.kubescheduler.violations import ConfigViolation
+from springtide.wire.origin import Origin
+
+_V1BETA2: Final = f"{GROUP}/v1beta2"
+_OLDER: Final = (_V1BETA2, f"{GROUP}/v1beta3")
+_REMOVED: Final = (*REMOVED_PLUGINS, "SelectorSpread")
+
+
+def read(data: bytes, *, origin: Origin) -> LoadedSchedulerConfig:
+    """Return the configuration that a document states, or raise InvalidDocument."""
+    try:
+        configuration = from_json(convert_to_v1(data), is_yaml=origin.document is not None)
+    except SchedulerConfigError as fault:
+        raise origin.fault(fault.path, f"kube-scheduler refuses this: {fault.text}") from fault
+    found = validate_configuration(configuration)
+    if found:
+        _raise_violations(found, origin)
+    return LoadedSchedulerConfig(configuration=configuration, origin=origin)
+
+
+def _raise_violations(found: tuple[ConfigViolation, ...], origin: Origin) -> NoReturn:
+    """Raise the first fault at its place; the others are told with it."""
+    first, *others = found
+    also = "".join(f"; {each.text}" for each in others)
+    raise origin.fault(first.path, f"kube-scheduler refuses this: {first.reason}{also}")
+
+
+def startup_error(
+    given: LoadedSchedulerConfig, path: tuple[str | int, ...], text: str
+) -> InvalidDocumentError:
+    """Return the fault of a configuration with which kube-scheduler does not start."""
+    return given.origin.fault(path, f"kube-scheduler does not start with this: {text}")
+
+
+def convert_to_v1(data: bytes) -> bytes:
+    """Return a JSON configuration as v1; any other version is left to the decoder."""
+    document = msgspec.json.decode(data)
+    if not isinstance(document, dict) or document.get("apiVersion") not in _OLDER:
+        return data
+    if document["apiVersion"] == _V1BETA2:
+        document.pop("healthzBindAddress", None)
+        document.pop("metricsBindAddress", None)
+    return msgspec.json.encode(_convert(document, ""))
+
+
+def _convert(value: object, key: str) -> object:
+    if isinstance(value, dict):
+        return {name: _convert(each, name) for name, each in value.items()}
+    if isinstance(value, list):
+        return [_convert(each, "") for each in value if not _is_removed_plugin(each)]
+    return f"{GROUP}/{VERSION}" if key == "apiVersion" and value in _OLDER else value
+
+
+def _is_removed_plugin(value: object) -> bool:
+    return isinstance(value, dict) and value.get("name") in _REMOVED

@@ -1,0 +1,66 @@
+"""Faults of fields, each with its path and kube-scheduler's complete text."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.base.labels import label_key_errors
+from springtide.base.selectors import field_errors
+from springtide.model.plugin_arguments import Duration
+from springtide.wire.validation import FieldPath, format_path
+
+
+class ConfigViolation(msgspec.Struct, frozen=True, kw_only=True):
+    """What is wrong with the field at this path; the text begins with the path."""
+
+    path: FieldPath
+    text: str
+
+    @property
+    def reason(self) -> str:
+        """Return the text without the path."""
+        return self.text.removeprefix(f"{format_path(self.path)}: ")
+
+
+Violations = Iterator[ConfigViolation]
+
+_REQUIRED: Final = "Required value"
+
+
+def invalid(path: FieldPath, value: str | int | Duration, why: str) -> ConfigViolation:
+    """Return the fault of a value that cannot be."""
+    told = str(value) if isinstance(value, int) else field_errors.go_quote(str(value))
+    return make_violation(path, f"Invalid value: {told}: {why}")
+
+
+def unsupported(path: FieldPath, value: str, supported: Sequence[str]) -> ConfigViolation:
+    """Return the fault of a value outside an enumeration."""
+    return ConfigViolation(
+        path=path, text=field_errors.unsupported(format_path(path), value, supported)
+    )
+
+
+def required(path: FieldPath, why: str = "") -> ConfigViolation:
+    """Return the fault of a value that is missing."""
+    return make_violation(path, f"{_REQUIRED}: {why}" if why else _REQUIRED)
+
+
+def duplicate(path: FieldPath, value: str) -> ConfigViolation:
+    """Return the fault of a value that is given twice."""
+    return make_violation(path, f"Duplicate value: {field_errors.go_quote(value)}")
+
+
+def forbidden(path: FieldPath, why: str) -> ConfigViolation:
+    """Return the fault of a value that must not be given."""
+    return make_violation(path, f"Forbidden: {why}")
+
+
+def make_violation(path: FieldPath, what: str) -> ConfigViolation:
+    """Return a fault in words of its own."""
+    return ConfigViolation(path=path, text=f"{format_path(path)}: {what}")
+
+
+def validate_label_name(path: FieldPath, name: str) -> Violations:
+    """Yield what keeps a text from being the name of a label."""
+    return (invalid(path, name, fault) for fault in label_key_errors(name))

@@ -1,0 +1,174 @@
+"""Annotations: those that decide something, with other names inside and otherwise as they are.
+
+What device plugins write there are small formats of their own; ids of devices are changed in place,
+and everything that can be counted stays. Annotations that nobody reads are left out.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+import msgspec
+
+from springtide.wire.snapshot import workloads
+from springtide.wire.snapshot.pseudonyms import Pseudonyms
+from springtide.wire.snapshot.words import is_amount, is_key_known, is_value, word_set
+
+Rewrite = Callable[[str, Pseudonyms], str]
+
+_IDS: Final = word_set("id uuid gpuuuid miguuid")
+# What a device is called by its maker, and how it is cut.
+_MODEL_FIELDS: Final = word_set("type mode profile name devicevendor temp")
+# In lower case: Go's JSON decoder ignores case.
+_FIELDS: Final = (
+    _IDS
+    | _MODEL_FIELDS
+    | word_set("""
+    index count devmem devcore numa health score custominfo networkid migprofiles migtemplate
+    memory memorymb core cores slot slots slicecount placement placements start size
+    containerindex deviceindex gpuinstanceid computeinstanceid
+""")
+)
+_TOKEN: Final = re.compile(r"""[^\s,;:=\[\]{}"]+""")
+_HANDSHAKE: Final = re.compile(r"(Requesting|Reported|Deleted)([_ ][0-9.-]{10} [0-9:]{8})?")
+# The device configuration can define further chips, whose names are part of these keys.
+_CHIP_KEY: Final = re.compile(
+    r"(hami\.io/(?:node-register-|node-handshake-))(.+)()"
+    r"|(hami\.io/(?:no-)?use-)(.+)(-uuid)"
+    r"|(hami\.io/)(.+)(-devices-allocated|-devices-to-allocate)"
+)
+_DEVICE_KEYS: Final = (
+    r"(?:[a-z0-9-]+\.)*(?:hami\.io|(?:nvidia|huawei|enflame|metax-tech)\.com)/.*|hami-vnpu-core"
+)
+
+
+def anonymize_annotations(annotations: Mapping[str, Any], names: Pseudonyms) -> dict[str, Any]:
+    """Return the annotations that decide something."""
+    kept = {}
+    for key, value in annotations.items():
+        if (rewrite := _rule(key)) and (new_key := _key(key, names)):
+            kept[new_key] = rewrite(value, names) if isinstance(value, str) else type(value)()
+    return kept
+
+
+def _key(key: str, names: Pseudonyms) -> str | None:
+    if is_key_known(key):
+        return key
+    found = _CHIP_KEY.fullmatch(key)
+    if found is None:
+        return None
+    before, chip, after = (each for each in found.groups() if each is not None)
+    return f"{before}{names.model(chip)}{after}"
+
+
+def _rule(key: str) -> Rewrite | None:
+    for pattern, rewrite in _RULES:
+        if pattern.fullmatch(key):
+            return rewrite
+    return _name if key in workloads.KEYS else None
+
+
+def _name(text: str, names: Pseudonyms) -> str:
+    return names.text(text)
+
+
+def _model(text: str, names: Pseudonyms) -> str:
+    return names.model(text)
+
+
+def _number(text: str, names: Pseudonyms) -> str:
+    return text if is_amount(text) else names.text(text)
+
+
+def _handshake(text: str, names: Pseudonyms) -> str:
+    found = _HANDSHAKE.match(text)
+    return found[0] if found else names.text(text)
+
+
+def _ids(text: str, names: Pseudonyms) -> str:
+    """Rewrite ids that are separated by commas; blanks around them stay."""
+    return ",".join(
+        part.replace(part.strip(), names.device(part.strip())) if part.strip() else part
+        for part in text.split(",")
+    )
+
+
+def _records(text: str, names: Pseudonyms) -> str:
+    """Rewrite records of a device each: JSON, or fields of which the first is its id."""
+    if text.lstrip().startswith(("[", "{")):
+        return _json(text, names)
+    return ";".join(
+        ":".join(_record(part, names) for part in segment.split(":")) for segment in text.split(";")
+    )
+
+
+def _record(text: str, names: Pseudonyms) -> str:
+    first, *rest = text.split(",")
+    if not rest:
+        return names.text(text)
+    fields = (each if is_value(each) or is_amount(each) else names.model(each) for each in rest)
+    return ",".join([names.device(first), *fields])
+
+
+def _json(text: str, names: Pseudonyms) -> str:
+    try:
+        return msgspec.json.encode(_plain(msgspec.json.decode(text), "", names)).decode()
+    except (msgspec.DecodeError, RecursionError):
+        # It stays as unreadable as it is, with other words.
+        return _tokens(text, names)
+
+
+def _plain(value: Any, field: str, names: Pseudonyms) -> Any:
+    if isinstance(value, dict):
+        if field == "score":
+            return {names.device(key): _plain(each, "", names) for key, each in value.items()}
+        allowed = (key for key in value if key.lower() in _FIELDS)
+        return {key: _plain(value[key], key.lower(), names) for key in allowed}
+    if isinstance(value, list):
+        return [_plain(each, field, names) for each in value]
+    if not isinstance(value, str):
+        return value
+    if field in _MODEL_FIELDS:
+        return names.model(value)
+    return names.device(value) if field in _IDS else names.text(value)
+
+
+def _words(text: str, names: Pseudonyms) -> str:
+    """Rewrite a text of which only that is known: it is about devices."""
+    if text.lstrip().startswith(("[", "{")):
+        return _json(text, names)
+    return _tokens(text, names)
+
+
+def _tokens(text: str, names: Pseudonyms) -> str:
+    return _TOKEN.sub(lambda found: _word(found[0], names), text)
+
+
+def _word(word: str, names: Pseudonyms) -> str:
+    return word if word in _FIELDS or word == "template" else names.text(word)
+
+
+_RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
+    (re.compile(pattern), rewrite)
+    for pattern, rewrite in (
+        (r"hami\.io/vgpu-node", _name),
+        (r".+/node-.*(register|score).*", _records),
+        (r".+(devices-allocated|devices-to-allocate|-allocations)", _records),
+        (r".+/(use|nouse|no-use)-.*(uuid|UUID)", _ids),
+        (r"hami\.io/device-cordon", _ids),
+        (r".+/(use|nouse|no-use)-.*type", _model),
+        (r"hami\.io/node-handshake.*", _handshake),
+        (r"hami\.io/.*-time", _number),
+        (_DEVICE_KEYS, _words),
+        (r"springtide\.io/.*", _name),
+        (r"cluster-autoscaler\.kubernetes\.io/.*", _name),
+        (
+            r"volume(\.beta)?\.kubernetes\.io/(storage-class|selected-node|storage-provisioner)",
+            _name,
+        ),
+        (r"pv\.kubernetes\.io/bind-completed|pv\.kubernetes\.io/bound-by-controller", _name),
+        (r"pv\.kubernetes\.io/provisioned-by", _name),
+        (r"kubernetes\.io/config\.(mirror|source)", _name),
+        (r"(scheduling\.)?(k8s\.io|x-k8s\.io|volcano\.sh)/.*", _name),
+    )
+)

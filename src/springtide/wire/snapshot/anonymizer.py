@@ -1,0 +1,234 @@
+"""Anonymises objects: fields outside the allowlist are dropped, words outside it are replaced.
+
+A word gets the same pseudonym everywhere, so references and selectors still match.
+"""
+
+import re
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from functools import cache
+from typing import Any, Final
+
+import msgspec
+
+from springtide.wire import catalog, priorities, yaml
+from springtide.wire.configurations import DEVICE_CONFIG_KEY
+from springtide.wire.errors import DocumentError
+from springtide.wire.snapshot import annotation_rules, fields
+from springtide.wire.snapshot.expressions import ExpressionAnonymizer
+from springtide.wire.snapshot.objects import Object
+from springtide.wire.snapshot.pseudonyms import Pseudonyms
+from springtide.wire.snapshot.survey import Survey
+from springtide.wire.snapshot.words import is_amount, is_key_known
+
+_QUOTA_PREFIX: Final = re.compile(r"((?:limits\.|requests\.)?)(.*)", re.DOTALL)
+_DEVICE_CLASS: Final = "deviceclass.resource.kubernetes.io/"
+_MODEL_KEYS: Final = (".product", "/accelerator", "/gke-accelerator")
+_INSTANCE_KEY: Final = re.compile(r"/instance-|/capacity-?[tT]ype$|/compute-type$")
+_CAPACITY_TYPES: Final = ("spot", "on-demand", "reserved", "SPOT", "ON_DEMAND", "auto", "fargate")
+_ZONE_KEYS: Final = ("kubernetes.io/zone", "kubernetes.io/region")
+
+_URL: Final = re.compile(r"(?P<scheme>https?)://(?P<host>[^/]*).*", re.DOTALL)
+_INSUFFICIENT: Final = re.compile(r"Insufficient ([\w.-]+/[\w.-]*\w)")
+_PLACEHOLDER_SCHEME: Final = "nobody://"
+_MALFORMED: Final = "["
+
+
+class LabelAnonymizer:
+    """Maps equal labels to equal labels. `compared_keys` are those that selectors read as numbers."""
+
+    def __init__(self, names: Pseudonyms, compared_keys: Container[str]) -> None:
+        self._names = names
+        self._compared_keys = compared_keys
+
+    def key(self, key: str) -> str:
+        """Return a label key, a resource name or the entry of a quota."""
+        prefix, name = _QUOTA_PREFIX.findall(key)[0]
+        if name.startswith(_DEVICE_CLASS):
+            return f"{prefix}{_DEVICE_CLASS}{self._names.text(name.removeprefix(_DEVICE_CLASS))}"
+        return key if is_key_known(key) else f"{prefix}{self._names.key(name)}"
+
+    def value(self, key: str, value: object) -> object:
+        """Return the value of a label. One of another type stays invalid but loses its content."""
+        if not isinstance(value, str):
+            return type(value)()
+        if key in self._compared_keys and is_amount(value):
+            return value
+        if _INSTANCE_KEY.search(key):
+            return self.instance_text(value)
+        if key.endswith(_MODEL_KEYS) and is_key_known(key):
+            return self._names.model(value)
+        if key.endswith(_ZONE_KEYS):
+            # The label of a regional volume lists several zones.
+            return "__".join(map(self._names.text, value.split("__")))
+        return self._names.text(value)
+
+    def instance_text(self, word: str) -> str:
+        """Return an instance type or attribute; those that the catalog generates must be kept."""
+        return word if word in _instance_words() else self._names.text(word)
+
+
+@cache
+def _instance_words() -> frozenset[str]:
+    types = catalog.instance_types()
+    attributes = (str(value) for each in types.values() for value in each.attributes().values())
+    return frozenset({*types, *attributes, *_CAPACITY_TYPES})
+
+
+def anonymize_objects(objects: Sequence[Object], names: Pseudonyms) -> list[Object]:
+    """Return the objects with only allowed fields and words."""
+    survey = Survey(objects)
+    survey.assign(names)
+    anonymizer = _Anonymizer(names, survey)
+    return [anonymizer.rewrite(each) for each in objects]
+
+
+class _Anonymizer:
+    """Walks through objects and chooses the rule for each value by its field."""
+
+    def __init__(self, names: Pseudonyms, survey: Survey) -> None:
+        self._names = names
+        self._survey = survey
+        self._labels = LabelAnonymizer(names, survey.compared_keys)
+        self._cel = ExpressionAnonymizer(names, survey.attributes)
+        self._rules: Mapping[str | tuple[str, str], Callable[[str], str]] = {
+            **dict.fromkeys(fields.KEYS, self._labels.key),
+            **dict.fromkeys(fields.AMOUNTS, self._amount),
+            **dict.fromkeys(fields.MODELS, names.model),
+            **dict.fromkeys(("image", "names", "reference"), self._image),
+            **dict.fromkeys(("matchAttribute", "distinctAttribute"), self._cel.attribute),
+            **dict.fromkeys(("string", "strings"), self._cel.string),
+            **dict.fromkeys(("request", "requests"), self._request),
+            **{(each, "name"): self._labels.key for each in fields.RESOURCE_LISTS},
+            **{(each, "name"): self._enumerated for each in fields.PLUGIN_LISTS},
+            **{(each, "name"): names.model for each in fields.MODEL_LISTS},
+            ("devices", "type"): names.model,
+            "instanceType": self._labels.instance_text,
+            "scopeName": self._enumerated,
+            "ignoredResourceGroups": names.domain,
+            "uid": names.uid,
+            "urlPrefix": self._url,
+            "expression": self._cel.expression,
+            "providerID": self._provider_id,
+            "providerIdPattern": self._provider_pattern,
+        }
+
+    def rewrite(self, value: Object) -> Object:
+        """Return one anonymised object."""
+        return self._config_map(value) if value.get("kind") == "ConfigMap" else self._map(value)
+
+    def _map(self, value: Object, field: str = "") -> Object:
+        result: Object = {}
+        key = value.get("key")
+        for name, each in value.items():
+            if name == "values" and isinstance(each, list):
+                result[name] = [self._labels.value(str(key), item) for item in each]
+            elif name == "value" and ("key" in value or "operator" in value):
+                result[name] = self._labels.value(str(key), each)
+            elif name == "message" and (short := _INSUFFICIENT.findall(str(each))):
+                # Shows that kube-scheduler counts these resources, which selects the device model.
+                result[name] = ", ".join(f"Insufficient {self._labels.key(it)}" for it in short)
+            elif name in fields.ALLOWED:
+                result[name] = self._value(each, name, field)
+        return result
+
+    def _value(self, value: Any, field: str, parent: str) -> Any:
+        if isinstance(value, str):
+            is_name = field.endswith(("name", "Name", "namespace", "namespaces", "Names"))
+            rule = self._rules.get(field, self._names.text if is_name else self._enumerated)
+            return self._rules.get((parent, field), rule)(value)
+        if isinstance(value, list):
+            return [
+                self._map(each, field)
+                if isinstance(each, dict)
+                else self._value(each, field, parent)
+                for each in value
+            ]
+        return self._nested(value, field, parent) if isinstance(value, dict) else value
+
+    def _nested(self, value: Object, field: str, parent: str) -> Object:
+        """Return a map inside an object; its keys may be fields or user text."""
+        if field == "annotations":
+            return annotation_rules.anonymize_annotations(value, self._names)
+        if field in fields.LABELS and not value.keys() & fields.SELECTORS:
+            labels = self._labels
+            return {labels.key(key): labels.value(key, each) for key, each in value.items()}
+        rename = self._key_rule(value, field, parent)
+        if rename is None:
+            return self._map(value, field)
+        return {rename(key): self._value(each, "value", field) for key, each in value.items()}
+
+    def _key_rule(self, value: Object, field: str, parent: str) -> Callable[[str], str] | None:
+        if (parent, field) == ("capacity", "requests"):
+            return self._cel.attribute
+        is_flat = not any(isinstance(each, dict | list) for each in value.values())
+        if field in fields.QUANTITIES and is_flat:
+            return self._labels.key
+        if field in fields.ATTRIBUTES and "requests" not in value:
+            return self._cel.attribute
+        return self._names.text if field in fields.NAMED else None
+
+    def _enumerated(self, word: str) -> str:
+        return word if word in fields.ENUMERATED else self._names.text(word)
+
+    def _amount(self, word: str) -> str:
+        return word if is_amount(word) else self._names.text(word)
+
+    def _request(self, word: str) -> str:
+        """Return the name of a DRA request, which may be `request/subrequest`."""
+        return "/".join(map(self._names.text, word.split("/")))
+
+    def _url(self, word: str) -> str:
+        found = _URL.fullmatch(word)
+        if found is None:
+            return self._names.text(word)
+        return f"{found['scheme']}://{self._names.domain(found['host'])}"
+
+    def _image(self, word: str) -> str:
+        """Return the image's name: with a tag, as where the scheduler compares them."""
+        has_tag = ":" in word.rpartition("/")[2]
+        return f"{self._names.name(word if has_tag else f'{word}:latest', 'image')}:1"
+
+    def _provider_id(self, word: str) -> str:
+        return f"{_PLACEHOLDER_SCHEME}{self._names.name(word)}"
+
+    def _provider_pattern(self, pattern: str) -> str:
+        """Return a pattern that matches the same nodes by their new IDs."""
+        try:
+            chosen = [each for each in self._survey.provider_ids if re.fullmatch(pattern, each)]
+        except re.error:
+            chosen = []
+        return (
+            "|".join(re.escape(self._provider_id(each)) for each in chosen) or _PLACEHOLDER_SCHEME
+        )
+
+    def _config_map(self, value: Object) -> Object:
+        result = self._map({key: each for key, each in value.items() if key != "data"})
+        data = value.get("data")
+        result["data"] = entries = {}
+        for position, (key, text) in enumerate(data.items() if isinstance(data, dict) else ()):
+            name, rewrite = f"config-{position}.yaml", self._configurations
+            if key == DEVICE_CONFIG_KEY:
+                name = key
+            elif key == priorities.KEY and priorities.text_of(value) is not None:
+                result["metadata"]["name"] = priorities.CONFIG_MAP
+                name, rewrite = key, self._priorities
+            try:
+                documents = map(msgspec.json.encode, rewrite(str(text)))
+                entries[name] = b"\n---\n".join(documents).decode()
+            except DocumentError:
+                entries[name] = _MALFORMED
+        return result
+
+    def _configurations(self, text: str) -> Iterable[object]:
+        return (self._value(each.value, "", "") for each in yaml.load_documents(text.encode(), ""))
+
+    def _priorities(self, text: str) -> Iterable[object]:
+        """Replace the patterns of the priority expander with the groups that they match."""
+        yield {
+            priority: [
+                f"^{re.escape(self._names.text(group))}$"
+                for group in self._survey.groups
+                if any(re.search(each, group) for each in patterns)
+            ]
+            for priority, patterns in priorities.read(text).rules
+        }

@@ -1,0 +1,146 @@
+"""Made-up names: the same one for the same word, everywhere, and none that tells the word.
+
+A name is a keyed digest of the word, so that nobody without the key can try words out, and everybody
+with it gets the same names again. Where a form counts (ids, addresses, keys of labels) it is kept.
+"""
+
+import hashlib
+import hmac
+import ipaddress
+import re
+import uuid
+from base64 import b32encode
+from bisect import bisect
+from collections.abc import Callable, Container, Iterable
+from typing import Final
+
+from springtide.wire.snapshot.words import PART, is_address, is_key_known, is_model, is_value
+
+LENGTH: Final = 10
+# `GPU-` and the like, then the id, then the place of an instance inside its card.
+_DEVICE: Final = re.compile(
+    r"(?P<kind>(?:GPU|MIG|DCU|MLU|XPU|NPU)-)?(?P<id>[^\[]*)(?P<place>\[[0-9-]{1,7}\])?"
+)
+_RESERVED_NETWORK: Final = int(ipaddress.IPv4Address("240.0.0.0"))
+_HOSTS: Final = 1 << 28
+# Ranks start with a letter that sorts on the same side of the namespaces that keep their names.
+_KEPT_NAMESPACES: Final = ("default", "kube-system")
+_RANK_LETTERS: Final = "aen"
+
+
+class Pseudonyms:
+    """The pseudonyms of one key.
+
+    Planning breaks ties by name. With `keeps_order`, a pseudonym starts with the rank of its word,
+    so ties are broken alike, but it then depends on the other words of the input.
+    """
+
+    def __init__(self, key: bytes, *, keeps_order: bool = False) -> None:
+        self._key = key
+        self._keeps_order = keeps_order
+        self._given: dict[str, str] = {}
+        self._taken: set[str] = set()
+        self._ranks: dict[str, str] = {}
+
+    @property
+    def given(self) -> dict[str, str]:
+        """Return every word with what took its place."""
+        return dict(self._given)
+
+    def rank(self, words: Iterable[str], *, pods: Container[str]) -> None:
+        """Record the order of words; among `pods`, worker-2 comes before worker-10."""
+        if not self._keeps_order:
+            return
+        ordered = sorted(
+            (word for word in words if not is_value(word)),
+            key=lambda word: (word.rstrip("0123456789") if word in pods else word, len(word), word),
+        )
+        width = len(str(len(ordered)))
+        for index, word in enumerate(ordered):
+            self._ranks[word] = f"{_RANK_LETTERS[bisect(_KEPT_NAMESPACES, word)]}{index:0{width}}-"
+
+    def know(self, word: str, prefix: str) -> None:
+        """Give a word a pseudonym that shows what it names, unless the word is public."""
+        if not is_value(word):
+            self.name(word, prefix)
+
+    def derive(self, word: str, pseudonym: str) -> None:
+        """Set a pseudonym that is built from other pseudonyms."""
+        if not is_value(word):
+            self._given[word] = pseudonym
+
+    def join(self, *parts: str) -> None:
+        """Keep a name that consists of other names and dashes in that form."""
+        self.derive("-".join(parts), "-".join(map(self.text, parts)))
+
+    def text(self, word: str) -> str:
+        """Return a name or a label value: itself if it is public, else its pseudonym."""
+        if is_value(word):
+            return word
+        return self._given.get(word) or (
+            self.address(word) if is_address(word) else self.name(word)
+        )
+
+    def name(self, word: str, prefix: str = "x") -> str:
+        """Return the name of a word, fit for objects, hosts and values of labels."""
+        rank = self._ranks.get(word, "")
+        return self._once(word, lambda digest: f"{rank}{prefix}-{_letters(digest)}")
+
+    def identifier(self, word: str) -> str:
+        """Return a pseudonym of only letters and digits."""
+        return self._once(f"identifier {word}", lambda digest: f"x{_letters(digest)}")
+
+    def model(self, text: str) -> str:
+        """Return a device model part by part, because HAMi matches substrings in any case."""
+        return PART.sub(
+            lambda part: part[0] if is_model(part[0]) else self.identifier(part[0].lower()), text
+        )
+
+    def key(self, word: str) -> str:
+        """Return the key of a label or the name of a resource, with a domain if it has one."""
+        domain, slash, _ = word.rpartition("/")
+        before = f"{self.domain(domain)}/" if slash else ""
+        return self._once(word, lambda digest: f"{before}key-{_letters(digest)}")
+
+    def domain(self, word: str) -> str:
+        """Return a domain: itself if it is public, else its pseudonym."""
+        if is_key_known(word):
+            return word
+        return self._once(word, lambda digest: f"d-{_letters(digest)}.example")
+
+    def uid(self, word: str) -> str:
+        """Return an id in the form of the API's."""
+        return word and self._once(word, lambda digest: str(uuid.UUID(bytes=digest[:16])))
+
+    def device(self, word: str) -> str:
+        """Return the id of a device: how it starts and a place inside the card stay."""
+        matched = _DEVICE.fullmatch(word)
+        if matched is None or not matched["id"]:
+            return self.name(word) if word else word
+        kind, place = matched["kind"] or "", matched["place"] or ""
+        card = word.removesuffix(place)
+        return self._once(card, lambda digest: kind + str(uuid.UUID(bytes=digest[:16]))) + place
+
+    def address(self, word: str) -> str:
+        """Return an address that belongs to nobody."""
+        return self._once(word, _address)
+
+    def _once(self, word: str, make: Callable[[bytes], str]) -> str:
+        made = self._given.get(word)
+        round_ = 0
+        while made is None:
+            digest = hmac.digest(self._key, f"{round_} {word}".encode(), hashlib.sha256)
+            candidate = make(digest)
+            if candidate not in self._taken:
+                made = self._given[word] = candidate
+                self._taken.add(candidate)
+            round_ += 1
+        return made
+
+
+def _letters(digest: bytes) -> str:
+    return b32encode(digest).decode().lower()[:LENGTH]
+
+
+def _address(digest: bytes) -> str:
+    return str(ipaddress.IPv4Address(_RESERVED_NETWORK + int.from_bytes(digest) % _HOSTS))

@@ -1,0 +1,259 @@
+"""Sites in Kubernetes: over an API server in this process, in virtual time, and over a real one.
+
+A member's pod is made with its store, and nobody starts it: who writes on it does run. What a store reaches
+goes through a gate that may be shut.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from springtide.base.clock import Clock
+from springtide.edge.cluster import (
+    CONFIG_MAPS,
+    LEASES,
+    PODS,
+    Cluster,
+    ClusterUnreachableError,
+    ConnectionLostError,
+    MetadataPatch,
+    NotFoundError,
+    ObjectRef,
+    pod_ref,
+)
+from springtide.edge.kube import InformerTiming, KubeCluster
+from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiStream, ApiTransport, Query
+from springtide.edge.machine import MachineWallClock, SeededRng
+from springtide.model.config_map import ConfigMap
+from springtide.replicas.store import CONFIRM_S, Store
+from springtide.replicas.store.kubernetes import (
+    KubernetesStore,
+    KubernetesStoreConfig,
+    KubernetesStoreTiming,
+)
+from springtide.replicas.wire.pods import ANNOTATION
+from springtide.wire.k8s.api_resources import ApiResource
+from tests.support.fakes.kube_api import DirectTransport, KubeApi
+from tests.support.fakes.object_store import ObjectStore
+from tests.support.fakes.virtual_time import LoopClock, run
+from tests.support.harness.stores import BackendFactory, BackendTraits
+
+WORKLOAD: Final = "chat"
+SELECTOR: Final = f"app={WORKLOAD}"
+CREATED: Final = 201
+MARKS: Final = ("hpa_scaling_target", "hpa_scaling_ready")
+
+
+class GatedTransport:
+    """A transport that may be shut: then nothing comes through, and what was on its way breaks off."""
+
+    def __init__(self, inner: ApiTransport) -> None:
+        self._inner = inner
+        self._shut = asyncio.Event()
+
+    def shut(self) -> None:
+        """Let nothing through."""
+        self._shut.set()
+
+    def open(self) -> None:
+        """Let everything through again."""
+        self._shut.clear()
+
+    async def send(self, request: ApiRequest) -> ApiResponse:
+        """Return the whole answer."""
+        self.check()
+        answer = await self._inner.send(request)
+        self.check()
+        return answer
+
+    def check(self) -> None:
+        """Raise Unreachable if it is shut."""
+        if self._shut.is_set():
+            raise ClusterUnreachableError("Nothing comes through the gate.")
+
+    @asynccontextmanager
+    async def stream(self, path: str, query: Query) -> AsyncIterator[ApiStream]:
+        """Open an answer that goes on."""
+        self.check()
+        async with self._inner.stream(path, query) as stream:
+            yield _GatedStream(stream, self._shut)
+
+
+class _GatedStream:
+    def __init__(self, stream: ApiStream, shut: asyncio.Event) -> None:
+        self.status = stream.status
+        self.retry_after = stream.retry_after
+        self._stream = stream
+        self._shut = shut
+
+    async def chunk(self) -> bytes:
+        """Return what came next, unless the gate is shut first."""
+        chunk = asyncio.ensure_future(self._stream.chunk())
+        shut = asyncio.ensure_future(self._shut.wait())
+        try:
+            await asyncio.wait((chunk, shut), return_when=asyncio.FIRST_COMPLETED)
+            if shut.done() or self._shut.is_set():
+                raise ConnectionLostError("The gate was shut.")
+            return chunk.result()
+        finally:
+            for each in (chunk, shut):
+                each.cancel()
+            await asyncio.gather(chunk, shut, return_exceptions=True)
+
+
+class KubernetesBackend:
+    """A `Site` in one namespace, but for how it is compacted."""
+
+    def __init__(
+        self, transport: ApiTransport, *, namespace: str, traits: BackendTraits, clock: Clock
+    ) -> None:
+        self.traits = traits
+        self._transport = transport
+        self._namespace = namespace
+        self._clock = clock
+        self._gates: dict[str, list[GatedTransport]] = {}
+        self._cut: set[str] = set()
+        self._admin = self._cluster(transport)
+
+    async def store(self, name: str) -> Store:
+        """Return a store for the member of this name, whose pod there is from now on."""
+        if name not in self._gates:
+            await self._create(a_pod(name))
+        gate = GatedTransport(self._transport)
+        self._gates.setdefault(name, []).append(gate)
+        if name in self._cut:
+            gate.shut()
+        pace = KubernetesStoreTiming(
+            clock=self._clock,
+            calendar=MachineWallClock(),
+            rng=SeededRng(len(name)),
+            confirm_s=self.traits.confirm_s,
+        )
+        return KubernetesStore(self._cluster(gate), self._access(name), pace=pace)
+
+    async def kill(self, name: str) -> None:
+        """Take its pod away."""
+        await self._admin.delete(pod_ref(self._namespace, name), grace_s=0)
+
+    async def cut(self, name: str) -> None:
+        """Shut its gates."""
+        self._cut.add(name)
+        for each in self._gates.get(name, []):
+            each.shut()
+
+    async def heal(self, name: str) -> None:
+        """Open its gates."""
+        self._cut.discard(name)
+        for each in self._gates.get(name, []):
+            each.open()
+
+    async def stop(self) -> None:
+        """Shut all gates."""
+        for name in self._gates:
+            await self.cut(name)
+
+    async def start(self) -> None:
+        """Open all gates."""
+        for name in self._gates:
+            await self.heal(name)
+
+    async def wipe(self) -> None:
+        """Lose what was ever written, as by a backup from before the first member came."""
+        access = self._access("any")
+        lease = ObjectRef(resource=LEASES, namespace=self._namespace, name=access.names.lock)
+        for target in (access.status, access.records, access.values, lease):
+            with suppress(NotFoundError):
+                await self._admin.delete(target)
+        bare = MetadataPatch(labels=dict.fromkeys(MARKS), annotations={ANNOTATION: None})
+        for name in self._gates:
+            with suppress(NotFoundError):
+                await self._admin.patch(pod_ref(self._namespace, name), bare)
+
+    async def damage(self, text: bytes) -> None:
+        """Write it in the status' place."""
+        target, data = self._access("any").status, {"status": text.decode()}
+        try:
+            await self._admin.patch_data(target, data)
+        except NotFoundError:
+            made = ConfigMap(namespace=target.namespace, name=target.name, data=data)
+            await self._admin.create_config_map(made)
+
+    async def erase(self) -> None:
+        """Delete the status' text."""
+        with suppress(NotFoundError):
+            await self._admin.patch_data(self._access("any").status, {"status": None})
+
+    async def writes(self) -> int:
+        """Return the latest version of anything of ours."""
+        kinds = (PODS, CONFIG_MAPS, LEASES)
+        return max([await self._version(each) for each in kinds])
+
+    async def _version(self, resource: ApiResource) -> int:
+        path = resource.path("v1", self._namespace)
+        answer = await self._transport.send(ApiRequest(method="GET", path=path))
+        items = msgspec.json.decode(answer.body)["items"] or []
+        return max((int(each["metadata"]["resourceVersion"]) for each in items), default=0)
+
+    async def _create(self, made: Mapping[str, Any]) -> None:
+        path = PODS.path("v1", self._namespace)
+        answer = await self._transport.send(ApiRequest(method="POST", path=path, body=made))
+        assert answer.status == CREATED, answer.body
+
+    def _access(self, name: str) -> KubernetesStoreConfig:
+        return KubernetesStoreConfig(
+            namespace=self._namespace,
+            pod=name,
+            workload=WORKLOAD,
+            selector=SELECTOR,
+            ordinals_start=0,
+        )
+
+    def _cluster(self, transport: ApiTransport) -> Cluster:
+        return KubeCluster(transport, waiting=InformerTiming(clock=self._clock, rng=SeededRng(1)))
+
+
+def a_pod(name: str) -> Mapping[str, Any]:
+    """Return the pod of a member."""
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "labels": {"app": WORKLOAD}},
+        "spec": {"containers": [{"name": "main", "image": "image"}]},
+        "status": {"phase": "Pending"},
+    }
+
+
+class FakeApiBackend(KubernetesBackend):
+    """A site over an API server in this process."""
+
+    def __init__(self) -> None:
+        self._objects = ObjectStore()
+        super().__init__(
+            DirectTransport(KubeApi(self._objects)),
+            namespace="t",
+            clock=LoopClock(),
+            traits=BackendTraits(
+                patience_s=120.0,
+                member_ttl_s=15.0,
+                lock_ttl_ms=15_000,
+                confirm_s=CONFIRM_S,
+                has_leases=False,
+            ),
+        )
+
+    async def compact(self) -> bool:
+        """Forget how everything came about."""
+        self._objects.forget()
+        return True
+
+
+@asynccontextmanager
+async def _site(_: Path) -> AsyncIterator[FakeApiBackend]:
+    yield FakeApiBackend()
+
+
+KUBERNETES = BackendFactory(name="kubernetes", site=_site, run=run)

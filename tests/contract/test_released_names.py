@@ -1,0 +1,75 @@
+"""The module paths and top-level names of release 0.1.0 stay importable.
+
+Each test uses its own process: old paths, once imported, would no longer warn in other tests.
+"""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+
+def run_python(program, *arguments):
+    done = subprocess.run(
+        [sys.executable, "-c", program, *arguments], capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stderr
+    return done
+
+
+def test_every_released_name_resolves():
+    program = """
+import importlib, sys, warnings
+warnings.simplefilter("ignore")
+for line in open(sys.argv[1]):
+    path, *names = line.split()
+    module = importlib.import_module(path)
+    for name in names:
+        if not hasattr(module, name):
+            print(path, name)
+"""
+    assert run_python(program, Path(__file__).with_name("released_names.txt")).stdout == ""
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("base.clock import Calendar", "base.clock import WallClock"),
+        ("engine.live import Live", "engine.extender import DeviceScheduler"),
+        ("replicas.ownership import owner_of", "replicas import owner_of"),
+    ],
+)
+def test_an_old_name_is_the_same_object_and_warns_at_the_callers_line(old, new):
+    done = run_python(f"from springtide.{old} as a\nfrom springtide.{new} as b\nprint(a is b)")
+
+    assert done.stdout == "True\n"
+    assert "<string>:1: DeprecationWarning" in done.stderr
+    assert "<string>:2" not in done.stderr
+
+
+def test_patching_through_an_old_path_reaches_the_new_module():
+    program = """
+from unittest import mock
+from springtide.replicas.member import ownership
+with mock.patch("springtide.replicas.ownership.owner_of", "patched"):
+    print(ownership.owner_of)
+print(callable(ownership.owner_of))
+"""
+    assert run_python(program).stdout == "patched\nTrue\n"
+
+
+def test_an_unknown_name_is_still_an_import_error():
+    with pytest.raises(ImportError, match="missing"):
+        from springtide.base import missing  # noqa: F401, PLC0415
+
+
+def test_current_modules_do_not_load_the_alias_table():
+    program = """
+import importlib, pkgutil, sys, springtide
+for module in pkgutil.walk_packages(springtide.__path__, "springtide."):
+    if "_compat" not in module.name:
+        importlib.import_module(module.name)
+print("springtide._compat.aliases" in sys.modules)
+"""
+    assert run_python(program).stdout == "False\n"

@@ -1,0 +1,33 @@
+"""Unusable device registrations are logged once, and counted under a readable reason."""
+
+from tests.support.builders.records import REGISTRATION
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.harness.extender import NODES, FakeCluster, run, running_extender, until
+
+
+def test_unusable_registrations_are_logged_when_first_seen() -> None:
+    world = FakeCluster()
+    world.add_node("n1")
+    world.add_node("n2")
+
+    def annotate(node: str, key: str, value: str) -> None:
+        world.store.merge(NODES, "", node, {"metadata": {"annotations": {key: value}}})
+
+    annotate("n1", REGISTRATION, "[{nonsense, a/b")
+    annotate("n1", "hami.io/node-biren-register", "DCU-0")
+
+    async def work() -> None:
+        async with running_extender(MemoryCluster(world.store)) as extender:
+            log = extender.log
+            annotate("n1", "unrelated", "change")
+            annotate("n2", REGISTRATION, "[{")
+            await until(lambda: len(log.of("registration_unreadable")) > 1)
+            await extender.filter(world.add_pod("p", gpu=1), "n1")
+
+        assert [each["node"] for each in log.of("registration_unreadable")] == ["n1", "n2"]
+        assert str(log.of("registration_unreadable")[0]["message"]).count(REGISTRATION) == 1
+        (unsupported,) = log.of("unsupported_devices")
+        assert "Biren GPU" in str(unsupported["message"])
+        assert log.of("filter")[0]["reasons"] == {"device registration malformed": 1}
+
+    run(work())

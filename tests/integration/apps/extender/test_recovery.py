@@ -1,0 +1,148 @@
+"""Over HTTP: the extender recovers from repeated, failed and throttled scheduling calls."""
+
+import asyncio
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from springtide.edge.cluster import ApiServerError, ClusterError, ObjectRef, ThrottledError
+from springtide.edge.machine import MachineWallClock
+from springtide.engine.extender import DeviceSchedulerSettings, node_lock
+from springtide.wire import yaml
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.fakes.object_store import Object
+from tests.support.harness.extender import (
+    LOCK,
+    NODES,
+    PODS,
+    FakeCluster,
+    new_scheduler,
+    run,
+    running_extender,
+    until,
+)
+
+CASES = Path(__file__).parents[3] / "cases"
+
+
+class FailingBindings(MemoryCluster):
+    """A cluster that responds to the first binding requests with errors."""
+
+    def __init__(self, world: FakeCluster, *errors: ClusterError) -> None:
+        super().__init__(world.store)
+        self.errors = list(errors)
+
+    async def bind(self, pod: ObjectRef, node: str) -> None:
+        if self.errors:
+            raise self.errors.pop(0)
+        await super().bind(pod, node)
+
+
+def load_case(name: str) -> FakeCluster:
+    world = FakeCluster()
+    for document in yaml.load_documents((CASES / name / "cluster.yaml").read_bytes(), name):
+        body: Object = msgspec.to_builtins(document.value)
+        kind = NODES if body["kind"] == "Node" else PODS
+        world.store.create(kind, body["metadata"].get("namespace", ""), body)
+    return world
+
+
+def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> None:
+    world = FakeCluster()
+    world.add_node("n1")
+    first, second = world.add_pod("a", gpu=1), world.add_pod("b", gpu=1)
+
+    async def work() -> None:
+        async with running_extender(MemoryCluster(world.store)) as extender:
+            await extender.filter(first, "n1")
+            await extender.bind(first, "n1")
+            await extender.filter(second, "n1")
+            abandoned = asyncio.create_task(extender.bind(second, "n1"))
+            await until(lambda: extender.process.scheduling.binds)
+
+            await extender.filter(second, "n1")
+
+            assert extender.process.scheduling.binds == 0
+            assert "cancelled" in await abandoned
+            world.allocate("n1")
+            assert await extender.bind(second, "n1") == ""
+
+    run(work())
+
+
+@pytest.mark.parametrize("writes_at_bind", [True, False])
+def test_a_failed_bind_releases_its_cards(*, writes_at_bind: bool) -> None:
+    world = load_case("failed-bind-keeps-cards")
+    first, other = (world.store.read(PODS, "ml", name) for name in ("first", "other"))
+    live = new_scheduler(DeviceSchedulerSettings(writes_at_bind=writes_at_bind))
+
+    async def work() -> None:
+        async with running_extender(
+            FailingBindings(world, ApiServerError("500")), live=live
+        ) as extender:
+            await extender.filter(first, "gpu-1")
+
+            assert await extender.bind(first, "gpu-1") == "500"
+            assert (await extender.filter(other, "gpu-1"))["NodeNames"] == ["gpu-1"]
+
+    run(work())
+
+
+def test_a_lock_does_not_expire_during_allocation() -> None:
+    world = load_case("lock-expires-during-allocation")
+    old = node_lock.encode(MachineWallClock().unix_s() - 7 * 60, ("ml", "slow"))
+    world.store.merge(NODES, "", "gpu-1", {"metadata": {"annotations": {LOCK: old}}})
+    pod = world.store.read(PODS, "ml", "next")
+    live = new_scheduler(DeviceSchedulerSettings(single_wait_s=0))
+
+    async def work() -> None:
+        async with running_extender(MemoryCluster(world.store), live=live) as extender:
+            await extender.filter(pod, "gpu-1")
+
+            assert (await extender.bind(pod, "gpu-1")).endswith("node lock contention")
+            assert world.lock("gpu-1") == old
+
+    run(work())
+
+
+@pytest.mark.parametrize(
+    ("count", "retry_after_s", "error"), [(10, 0.001, ""), (11, 0.001, "429"), (1, 3600, "429")]
+)
+def test_a_throttled_binding_is_retried_within_limits(
+    count: int, retry_after_s: float, error: str
+) -> None:
+    world = FakeCluster()
+    world.add_node("n1")
+    pod = world.add_pod("p", gpu=1)
+    cluster = FailingBindings(world, *[ThrottledError("429", retry_after_s)] * count)
+
+    async def work() -> None:
+        async with running_extender(cluster) as extender:
+            await extender.filter(pod, "n1")
+
+            assert await extender.bind(pod, "n1") == error
+
+    run(work())
+
+
+@pytest.mark.parametrize("name", ["p", "missing"])
+def test_a_reservation_for_an_unknown_uid_is_released(name: str) -> None:
+    world = FakeCluster()
+    world.add_node("n1")
+    metadata = {"name": name, "namespace": "team", "uid": "unknown"}
+    pod = {**world.add_pod("p", gpu=1), "metadata": metadata}
+    live = new_scheduler(DeviceSchedulerSettings(writes_at_bind=True))
+
+    async def work() -> None:
+        async with running_extender(MemoryCluster(world.store), live=live) as extender:
+            scheduling = extender.process.scheduling
+            assert (await extender.filter(pod, "n1"))["NodeNames"] == ["n1"]
+
+            scheduling.ask(live.tick(now_s=scheduling.now_s() + 3))
+            await extender.settled()
+
+            assert not live.ledger.holdings
+            assert "unknown" not in live.tracking.waiting
+
+    run(work())

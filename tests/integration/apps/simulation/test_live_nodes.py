@@ -1,0 +1,73 @@
+"""Existing nodes are evaluated with their live allocations, and nothing is reserved."""
+
+import asyncio
+from pathlib import Path
+from typing import Any, Never
+
+from msgspec.structs import replace
+
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.harness.extender import NODE, NODES, PODS, FakeCluster, run, until
+from tests.support.harness.simulation_server import RunningSimulator, simulator
+from tests.support.harness.simulation_service import A10, Json, body, fitting, node, pod, reasons
+
+ALLOCATED = "hami.io/vgpu-devices-allocated"
+LARGE = pod(gpu=1, gpumem=20_000)
+
+
+def occupy(world: FakeCluster, name: str, allocation: str = "GPU-a,NVIDIA,20000,0:;") -> Json:
+    world.add_node(name, A10)
+    holder = pod(name, annotations={NODE: name, ALLOCATED: allocation}, gpu=1, gpumem=20_000)
+    holder["spec"]["nodeName"] = name
+    return world.store.create(PODS, "team", holder)
+
+
+async def evaluate(server: RunningSimulator, requested: Json, *names: str) -> Json:
+    nodes = [node(name, A10) for name in names]
+    return await server.say("POST", "/filter-simulation", body(requested, *nodes))
+
+
+def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path) -> None:
+    world = FakeCluster()
+    holder = occupy(world, "full")
+    occupy(world, "garbled", "GPU-a,NVIDIA,much,0:;")
+    world.add_node("free", A10)
+    world.add_node("sick", replace(A10, is_healthy=False))
+    names = ("full", "garbled", "free", "sick", "template")
+
+    async def work() -> None:
+        async with simulator(tmp_path, cluster=MemoryCluster(world.store)) as server:
+            first = await evaluate(server, LARGE, *names)
+            assert fitting(first) == ["free", "template"]
+            assert first["FailedNodes"]["full"] == "1/1 CardInsufficientMemory"
+            assert "unreadable" in reasons(first)["garbled"]
+            assert first["allocations"]["free"][ALLOCATED] == "GPU-a,NVIDIA,20000,0:;"
+
+            assert fitting(await evaluate(server, holder, "full")) == ["full"]
+            emptied = body(LARGE, node("full", A10, standing=[]))
+            assert fitting(await server.say("POST", "/filter-simulation", emptied)) == ["full"]
+            assert await evaluate(server, LARGE, *names) == first
+
+            world.store.delete(PODS, "team", "full", {})
+            world.store.delete(NODES, "", "sick", {})
+            assert list(reasons(await evaluate(server, LARGE, *names))) == ["garbled"]
+
+    run(work())
+
+
+def test_nothing_is_answered_before_the_pods_are_listed(tmp_path: Path) -> None:
+    class WithoutPods(MemoryCluster):
+        async def follow(self, kind: Any, deliver: Any, **options: Any) -> Never:
+            if kind.resource.plural == "pods":
+                await asyncio.Event().wait()
+            await super().follow(kind, deliver, **options)
+
+    async def work() -> None:
+        async with simulator(tmp_path, cluster=WithoutPods(FakeCluster().store)) as server:
+            await until(lambda: server.log.of("profiles"))
+            probe = await server.ask("GET", "/readyz")
+
+            assert b"[-]pods-synced" in probe.body
+            assert not server.process.ready.is_set()
+
+    run(work())

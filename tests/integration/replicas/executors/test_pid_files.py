@@ -1,0 +1,84 @@
+"""Births: one process is told from others of its id, and a lock lives as long as who inherited it."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from springtide.replicas.executors import StateDirectoryError, lock_state_directory, pid_files
+from springtide.replicas.executors.pid_files import ProcessIdentity
+
+
+def own_birth(path: Path) -> ProcessIdentity:
+    """Return the record of this very process."""
+    path.write_text(f"{pid_files.boot_id()}\n{Path('/proc/self/stat').read_text()}")
+    found = pid_files.read_identity(path)
+    assert found is not None
+    return found
+
+
+def test_a_process_is_known_by_its_start_and_not_by_its_id_alone(tmp_path: Path) -> None:
+    birth = own_birth(tmp_path / "1.born")
+
+    assert birth.pid == os.getpid()
+    assert pid_files.is_running(birth)
+    assert not pid_files.is_running(replace(birth, started=birth.started + 1))
+    assert not pid_files.is_running(replace(birth, boot="another"))
+    assert not pid_files.is_running(replace(birth, pid=2**22 + 1))
+
+
+def test_a_process_that_has_ended_and_was_not_waited_for_does_not_live(tmp_path: Path) -> None:
+    child = subprocess.Popen(["true"])
+    os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
+    record = tmp_path / "1.born"
+    record.write_text(f"{pid_files.boot_id()}\n{Path(f'/proc/{child.pid}/stat').read_text()}")
+
+    birth = pid_files.read_identity(record)
+
+    assert birth is not None
+    assert not pid_files.is_running(birth)
+    child.wait()
+
+
+@pytest.mark.parametrize("text", ["", "boot", "boot\n", "boot\n12 (sh) R 1", "boot\nx (a) b) R 1"])
+def test_a_record_that_is_not_whole_is_none(tmp_path: Path, text: str) -> None:
+    record = tmp_path / "1.born"
+    record.write_text(text)
+
+    assert pid_files.read_identity(record) is None
+    assert pid_files.read_identity(tmp_path / "2.born") is None
+
+
+def test_a_lock_is_held_by_who_inherited_it(tmp_path: Path) -> None:
+    path = tmp_path / "1.lock"
+    with pid_files.try_lock(path) as lock:
+        assert lock is not None
+        child = subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=(lock,))
+
+    assert pid_files.is_locked(path)
+    with pid_files.try_lock(path) as second:
+        assert second is None
+    child.communicate()
+    assert not pid_files.is_locked(path)
+    assert not pid_files.is_locked(tmp_path / "2.lock")
+
+
+def test_one_has_a_folder_at_a_time(tmp_path: Path) -> None:
+    folder = tmp_path / "state"
+
+    with (
+        lock_state_directory(folder),
+        pytest.raises(StateDirectoryError, match="Another executor has"),
+        lock_state_directory(folder),
+    ):
+        raise AssertionError("nobody comes here")
+    with lock_state_directory(folder):
+        pass
+    (tmp_path / "file").touch()
+    with (
+        pytest.raises(StateDirectoryError, match="cannot be used"),
+        lock_state_directory(tmp_path / "file"),
+    ):
+        raise AssertionError("nobody comes here")

@@ -1,0 +1,234 @@
+"""Devices, slices and claims for tests: every builder takes only what a test is about."""
+
+from collections.abc import Mapping, Sequence
+
+from springtide.base import quantity
+from springtide.base.taints import Taint
+from springtide.engine.scheduler.dra.requests import PreparedClaim, prepare_claim
+from springtide.model.pod import Pod, PodClaim, PodSpec
+from springtide.model.resource_claims import (
+    ClaimAllocation,
+    ClaimContent,
+    ClaimDeviceRequest,
+    ClaimedDevice,
+    ClaimRequest,
+    ClaimTemplate,
+    DeviceConstraint,
+    DraObjects,
+    ExactRequest,
+    FirstAvailableRequest,
+    ResourceClaim,
+)
+from springtide.model.resource_slices import (
+    AttributeValue,
+    CapacityRequestPolicy,
+    CounterSet,
+    DeviceCapacity,
+    DeviceClass,
+    DeviceProperties,
+    DeviceSelectorError,
+    NodeScope,
+    ResourceSlice,
+    SliceDevice,
+)
+
+DRIVER = "gpu.example.com"
+CLASS = DeviceClass(name="gpu")
+
+
+class AttributeSelectors:
+    """Selectors for tests: `model=a100` compares an attribute, which a device must have."""
+
+    def __init__(self) -> None:
+        self.asked = 0
+
+    def matches(self, expression: str, device: DeviceProperties) -> bool:
+        """Return whether the attribute has this value, or raise SelectorFault if there is none."""
+        self.asked += 1
+        name, _, wanted = expression.partition("=")
+        value = device.attributes.get(f"{DRIVER}/{name}")
+        if value is None:
+            raise DeviceSelectorError(f"no such key: {name}")
+        return str(value) == wanted
+
+
+def dra_device(
+    name: str,
+    attributes: Mapping[str, AttributeValue] | None = None,
+    *,
+    capacity: Mapping[str, str] | None = None,
+    policy: CapacityRequestPolicy | None = None,
+    takes: Mapping[str, str] | None = None,
+    taints: Sequence[Taint] = (),
+    scope: NodeScope | None = None,
+    is_shared: bool = False,
+    binds: bool = False,
+    conditions: Sequence[str] = (),
+) -> SliceDevice:
+    """Return a device; what it takes is of the counter set `set`."""
+    sizes = sorted((capacity or {}).items())
+    return SliceDevice(
+        name=name,
+        attributes=tuple(
+            sorted((f"{DRIVER}/{key}", each) for key, each in (attributes or {}).items())
+        ),
+        capacity=tuple(
+            DeviceCapacity(name=key, value=quantity.parse(size), policy=policy)
+            for key, size in sizes
+        ),
+        consumes=(counters(takes),) if takes else (),
+        taints=tuple(taints),
+        scope=scope,
+        allows_multiple=is_shared,
+        binds_to_node=binds,
+        binding_conditions=tuple(conditions),
+    )
+
+
+def counters(amounts: Mapping[str, str], name: str = "set") -> CounterSet:
+    """Return a counter set."""
+    return CounterSet(
+        name, tuple((key, quantity.parse(each)) for key, each in sorted(amounts.items()))
+    )
+
+
+def resource_slice(
+    *devices: SliceDevice,
+    node: str = "a",
+    pool: str = "",
+    name: str = "",
+    generation: int = 1,
+    count: int = 1,
+    scope: NodeScope | None = None,
+    shared: Mapping[str, str] | None = None,
+    is_per_device: bool = False,
+) -> ResourceSlice:
+    """Return a slice of a pool that is named for its node."""
+    own = None if is_per_device else NodeScope(node_name=node)
+    return ResourceSlice(
+        name=name or f"{pool or node}-{generation}",
+        driver=DRIVER,
+        pool=pool or node,
+        generation=generation,
+        slice_count=count,
+        scope=scope or own,
+        is_per_device=is_per_device,
+        devices=devices,
+        shared_counters=(counters(shared),) if shared else (),
+    )
+
+
+def request(
+    name: str = "r",
+    count: int = 1,
+    *,
+    selector: str = "",
+    mode: str = "ExactCount",
+    capacity: Mapping[str, str] | None = None,
+    admin: bool = False,
+    class_name: str = "gpu",
+) -> ClaimDeviceRequest:
+    """Return a request for devices."""
+    return ClaimDeviceRequest(
+        name=name,
+        class_name=class_name,
+        selectors=(selector,) if selector else (),
+        mode=mode,
+        count=count,
+        admin_access=admin,
+        capacity=tuple(
+            (key, quantity.parse(each)) for key, each in sorted((capacity or {}).items())
+        ),
+    )
+
+
+def first_of(*alternatives: ClaimDeviceRequest, name: str = "r") -> FirstAvailableRequest:
+    """Return a request that is met by the first of these that can be."""
+    return FirstAvailableRequest(name, alternatives)
+
+
+def content(
+    *requests: ClaimDeviceRequest | FirstAvailableRequest,
+    constraints: Sequence[DeviceConstraint] = (),
+) -> ClaimContent:
+    """Return what a claim asks for."""
+    wanted: list[ClaimRequest] = [
+        each if isinstance(each, FirstAvailableRequest) else ExactRequest(each) for each in requests
+    ]
+    return ClaimContent(requests=tuple(wanted), constraints=tuple(constraints))
+
+
+def wanted(
+    *requests: ClaimDeviceRequest | FirstAvailableRequest,
+    constraints: Sequence[DeviceConstraint] = (),
+) -> PreparedClaim:
+    """Return a claim that is ready to be searched for, of the class `gpu`."""
+    asked = content(*requests, constraints=constraints)
+    return prepare_claim("default/mine", asked, {CLASS.name: CLASS})
+
+
+def same(attribute: str, *requests: str) -> DeviceConstraint:
+    """Return the constraint that devices agree on an attribute."""
+    return DeviceConstraint(attribute=f"{DRIVER}/{attribute}", requests=requests)
+
+
+def distinct(attribute: str, *requests: str) -> DeviceConstraint:
+    """Return the constraint that devices all differ in an attribute."""
+    return DeviceConstraint(attribute=f"{DRIVER}/{attribute}", is_distinct=True, requests=requests)
+
+
+def claim_allocation(*devices: str, pool: str = "a", admin: bool = False) -> ClaimAllocation:
+    """Return an allocation of devices of a pool."""
+    return ClaimAllocation(
+        tuple(
+            ClaimedDevice(request="r", driver=DRIVER, pool=pool, device=each, admin_access=admin)
+            for each in devices
+        )
+    )
+
+
+def share(device: str, pool: str = "a", **amounts: str) -> ClaimAllocation:
+    """Return an allocation of a share of a device."""
+    consumed = tuple((key, quantity.parse(each)) for key, each in sorted(amounts.items()))
+    use = ClaimedDevice(request="r", driver=DRIVER, pool=pool, device=device, consumed=consumed)
+    return ClaimAllocation((use,))
+
+
+def claim(
+    name: str = "mine",
+    asked: ClaimContent | None = None,
+    *,
+    allocation: ClaimAllocation | None = None,
+    users: Sequence[str] = (),
+) -> ResourceClaim:
+    """Return a claim for one device, unless something else is asked."""
+    return ResourceClaim(
+        namespace="default",
+        name=name,
+        uid=name,
+        content=asked or content(request()),
+        allocation=allocation,
+        reserved_for=tuple(users),
+    )
+
+
+def pod_with_claims(*claims: str, template: str = "", name: str = "pending") -> Pod:
+    """Return a pod with these claims, and one that is made from a template."""
+    named = [PodClaim(name=each, claim=each) for each in claims]
+    if template:
+        named.append(PodClaim(name=template, template=template))
+    spec = PodSpec(device_claims=tuple(named))
+    return Pod(namespace="default", name=name, uid=name, spec=spec)
+
+
+def objects(
+    *found: ResourceClaim | ResourceSlice | DeviceClass | ClaimTemplate,
+) -> DraObjects:
+    """Return these device objects, and the class `gpu`."""
+    classes = [CLASS, *(each for each in found if isinstance(each, DeviceClass))]
+    return DraObjects(
+        claims={each.key: each for each in found if isinstance(each, ResourceClaim)},
+        templates={each.key: each for each in found if isinstance(each, ClaimTemplate)},
+        classes={each.name: each for each in classes},
+        slices={each.name: each for each in found if isinstance(each, ResourceSlice)},
+    )

@@ -1,0 +1,151 @@
+"""Configurations, workloads and autoscalers for tests of the objects that are made for them."""
+
+from typing import Any, Final
+
+import msgspec
+
+from springtide.replicas.apps.manifests import (
+    LintFinding,
+    ManifestOptions,
+    find_workload,
+    lint,
+    resolve_options,
+)
+from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.wire.config.replicas import read_replicas
+from springtide.replicas.wire.workload_schema import WorkloadManifest
+from springtide.replicas.wire.workloads import ScalingObjects, SourcedObject, read_scaling_objects
+from springtide.wire.origin import Origin
+from springtide.wire.source import InputSource
+
+Json = dict[str, Any]
+
+NAMESPACE: Final = "game"
+ORIGIN: Final = Origin(source="replicas.yaml")
+CHOSEN: Final = ManifestOptions(namespace=NAMESPACE, selector={"matchLabels": {"app": "chat"}})
+HOOK: Final = {"httpGet": {"path": "/hpa/prestop?timeout=155", "port": "metrics"}}
+
+
+def configuration(**fields: Any) -> Json:
+    """Return a configuration that an autoscaler can be made of, with these fields in the place of its own."""
+    return {
+        "apiVersion": "springtide.io/v1alpha1",
+        "kind": "ReplicasConfiguration",
+        "workload": {"name": "chat"},
+        "controller": {"enabled": True},
+        "replicas": {"min": 2, "max": 40},
+        "schedule": {"startDelay": "60s", "period": "65s", "scalingDelay": "60s"},
+        "metrics": {"enabled": True, "pullInterval": "20s", "pullRetryInterval": "5s"},
+        **fields,
+    }
+
+
+def settings(**fields: Any) -> ReplicaSettings:
+    """Return the settings of such a configuration."""
+    return read_replicas(configuration(**fields), origin=ORIGIN)
+
+
+def chosen(choices: ManifestOptions = CHOSEN, **fields: Any) -> ManifestOptions:
+    """Return settled choices, with these fields in the place of their own."""
+    return resolve_options(msgspec.structs.replace(choices, **fields), settings(), None)
+
+
+def container(**fields: Any) -> Json:
+    """Return the container of a member that nothing is wrong with."""
+    return {
+        "name": "chat",
+        "image": "registry.invalid/chat:1",
+        "ports": [{"name": "metrics", "containerPort": 9100}],
+        "env": [
+            {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+            {
+                "name": "POD_NAMESPACE",
+                "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}},
+            },
+        ],
+        "lifecycle": {"preStop": HOOK},
+        **fields,
+    }
+
+
+def workload(
+    kind: str = "StatefulSet", *, pod: Json | None = None, labels: Json | None = None, **spec: Any
+) -> Json:
+    """Return a workload that nothing is wrong with, with these parts in the place of its own."""
+    own = {"serviceName": "chat", "podManagementPolicy": "Parallel"}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": kind,
+        "metadata": {"name": "chat", "namespace": NAMESPACE},
+        "spec": {
+            **(own if kind == "StatefulSet" else {}),
+            "selector": {"matchLabels": {"app": "chat"}},
+            "template": {
+                "metadata": {"labels": {"app": "chat", **(labels or {})}},
+                "spec": {
+                    "serviceAccountName": "chat",
+                    "terminationGracePeriodSeconds": 185,
+                    "containers": [container()],
+                    **(pod or {}),
+                },
+            },
+            **spec,
+        },
+    }
+
+
+def metric(name: str, *, target: Json | None = None, labels: Json | None = None) -> Json:
+    """Return a metric of an autoscaler."""
+    return {
+        "type": "External",
+        "external": {
+            "metric": {
+                "name": name,
+                "selector": {"matchLabels": labels or {"hpa_target_name": "chat"}},
+            },
+            "target": target or {"type": "AverageValue", "averageValue": "1"},
+        },
+    }
+
+
+def scaler(name: str = "chat", *, of: str = "chat", **spec: Any) -> Json:
+    """Return an autoscaler that nothing is wrong with, with these parts in the place of its own."""
+    rules = {"tolerance": "0", "selectPolicy": "Disabled"}
+    return {
+        "apiVersion": "autoscaling/v2",
+        "kind": "HorizontalPodAutoscaler",
+        "metadata": {"name": name, "namespace": NAMESPACE},
+        "spec": {
+            "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": of},
+            "minReplicas": 2,
+            "maxReplicas": 40,
+            "metrics": [metric("hpa_expect_replicas"), metric("hpa_stateful_index")],
+            "behavior": {"scaleUp": rules, "scaleDown": rules},
+            **spec,
+        },
+    }
+
+
+def read(*objects: Json) -> ScalingObjects:
+    """Return objects as they are read from a file."""
+    data = b"---\n".join(msgspec.json.encode(each) + b"\n" for each in objects)
+    return read_scaling_objects([InputSource("installed.yaml", data)])
+
+
+def lint_objects(
+    *objects: Json, choices: ManifestOptions | None = None, **fields: Any
+) -> tuple[tuple[LintFinding, ...], ManifestOptions]:
+    """Return what is wrong with objects, and the choices by which they were judged."""
+    known, scaled = settings(**fields), read(*objects)
+    target: SourcedObject[WorkloadManifest] | None = None
+    given = choices or (ManifestOptions() if scaled.workloads else CHOSEN)
+    if scaled.workloads:
+        target = find_workload(scaled, known, given.namespace)
+    whole = resolve_options(given, known, target)
+    return lint(scaled, known, whole, target=target, origin=ORIGIN), whole
+
+
+def rules(*objects: Json, choices: ManifestOptions | None = None, **fields: Any) -> list[str]:
+    """Return the rules and places of what is wrong."""
+    findings, _ = lint_objects(*objects, choices=choices, **fields)
+    return [f"{each.rule} {each.where}" for each in findings]

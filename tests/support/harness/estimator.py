@@ -1,0 +1,94 @@
+"""Asking the estimator in tests: a template, batches of pods, bounds."""
+
+from collections.abc import Sequence
+
+from springtide.base.resource_names import is_extended_resource
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.batches import PodBatch, batch_pods
+from springtide.engine.scaleup.estimation_context import prepare_estimate
+from springtide.engine.scaleup.estimator import NodeEstimate, estimate
+from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThreshold
+from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
+from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.engine.templates.builder import NodeTemplate, TemplateSource
+from springtide.model.device import Device, Inventory
+from springtide.model.ledger import Ledger
+from springtide.model.node import Node
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+from springtide.vendors.nvidia import Nvidia
+from tests.support.builders.records import group, node
+
+NVIDIA = Nvidia()
+FAMILIES = {NVIDIA.name: NVIDIA}
+
+
+class ManualClock:
+    """A clock that moves when it is told to."""
+
+    def __init__(self) -> None:
+        self.now_s = 0.0
+
+    def monotonic_s(self) -> float:
+        """Return the seconds so far."""
+        return self.now_s
+
+
+def template(of: Node, *, pods: Sequence[Pod] = (), devices: Sequence[Device] = ()) -> NodeTemplate:
+    """Return a template of this node, with the pods that run on it and its cards."""
+    inventory = Inventory(NVIDIA.name, tuple(devices))
+    return NodeTemplate(
+        group=group("group"),
+        node=of,
+        source=TemplateSource.INPUT,
+        inventories=((NVIDIA.name, inventory),) if devices else (),
+        pods=tuple(pods),
+    )
+
+
+def tables_of(ledger: Ledger) -> ClassTables:
+    """Return the tables of a ledger whose NVIDIA resources no node needs to have."""
+    managed = frozenset(name for name in NVIDIA.resource_names() if is_extended_resource(name))
+    return ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=managed)), FAMILIES)
+
+
+def run_estimate(
+    asked: NodeTemplate,
+    items: Sequence[Sequence[Pod]],
+    *,
+    nodes_max: int = 0,
+    fastpath: bool = False,
+    existing: int = 1,
+    settled: int = 0,
+) -> NodeEstimate:
+    """Return the estimate for these batches; `settled` nodes came after the templates were asked."""
+    overlay = Overlay(Ledger())
+    for index in range(existing):
+        overlay.add_node(node(f"old-{index}", cpu="100m", pods=0))
+    found = batched(items)
+    start = prepare_estimate(
+        asked, tables_of(overlay.ledger), overlay, [each.pod_class for each in found]
+    )
+    for index in range(settled):
+        overlay.add_node(node(f"settled-{index}", cpu="100m", pods=0))
+    with overlay.trial():
+        answer = estimate(found, start, limiter(nodes_max), fastpath=fastpath)
+    overlay.ledger.check()
+    return answer
+
+
+def batched(items: Sequence[Sequence[Pod]]) -> list[PodBatch]:
+    """Return each list of equal pods as one batch."""
+    classifier = PodClassifier(FAMILIES, keys=referenced_label_keys(pods[0].spec for pods in items))
+    return [PodBatch(classifier.classify(pods[0]), tuple(pods)) for pods in items]
+
+
+def in_batches(pods: Sequence[Pod]) -> list[Sequence[Pod]]:
+    """Return the pods of each batch, as a plan would part them."""
+    return [each.pods for each in batch_pods(pods, PodClassifier(FAMILIES))]
+
+
+def limiter(nodes_max: int = 0) -> EstimationLimiter:
+    """Return a limiter of nodes whose time stands still."""
+    return EstimationLimiter([EstimationThreshold(nodes_max)], ManualClock())

@@ -1,0 +1,138 @@
+"""A real etcd for tests, one of its own each: `make controlplane` builds it, or the system has one."""
+
+import asyncio
+import shutil
+import urllib.error
+import urllib.request
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from springtide.model.scheduler_config import ExtenderTLSConfig
+from springtide.replicas.store.etcd import EtcdConfig
+from springtide.replicas.store.etcd.api import Fields, TxnResponse, get, txn
+from springtide.replicas.store.etcd.gateway import EtcdGateway
+from tests.support.harness.ports import free_port
+from tests.support.harness.processes import Processes
+from tools.controlplane.build import VARIABLE, find_binaries
+
+NAME: Final = "etcd"
+START_S: Final = 30.0
+ANSWER_S: Final = 5.0
+MISSING: Final = (
+    f"There is no etcd: run `make controlplane`, or name a folder with one in {VARIABLE}"
+)
+
+
+def program() -> str | None:
+    """Return the path of an etcd, if there is one."""
+    folder = find_binaries((NAME,))
+    return str(folder / NAME) if folder else shutil.which(NAME)
+
+
+class EtcdOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """More options, and how the operator is known."""
+
+    options: tuple[str, ...] = ()
+    tls: ExtenderTLSConfig | None = None
+
+
+class _Any(msgspec.Struct, frozen=True):
+    """An answer of which nothing is wanted."""
+
+
+class Etcd:
+    """A running one, and what an operator does with it."""
+
+    def __init__(self, processes: Processes, folder: Path, given: EtcdOptions) -> None:
+        self.data = folder / "etcd"
+        self.port, self._peer = free_port(), free_port()
+        self.url = f"{'https' if given.tls else 'http'}://127.0.0.1:{self.port}"
+        self._processes = processes
+        self._more = given.options
+        self._probe = free_port()
+        self.hand = EtcdGateway(EtcdConfig(endpoints=(self.url,), tls=given.tls))
+
+    async def start(self) -> None:
+        """Start it, and wait until it is ready."""
+        if NAME in self._processes.names:
+            self._processes.again(NAME)
+        else:
+            self._processes.start(NAME, self._command())
+        health = f"http://127.0.0.1:{self._probe}/health"
+        await asyncio.to_thread(
+            self._processes.wait_until,
+            lambda: _answers(health),
+            "ready",
+            name=NAME,
+            limit_s=START_S,
+        )
+
+    async def stop(self) -> None:
+        """Stop it."""
+        await asyncio.to_thread(self._processes.stop, NAME)
+
+    async def wipe(self) -> None:
+        """Lose its disk."""
+        await self.stop()
+        await asyncio.to_thread(shutil.rmtree, self.data)
+        await self.start()
+
+    async def tell(self, path: str, fields: Fields) -> None:
+        """Ask for something whose answer does not matter."""
+        await self.hand.ask(path, fields, _Any)
+
+    async def do(self, *operations: Fields) -> TxnResponse:
+        """Do operations as one."""
+        return await self.hand.ask("/v3/kv/txn", txn(operations), TxnResponse)
+
+    async def revision(self) -> int:
+        """Return the revision of now."""
+        return (await self.do(get("/"))).header.revision
+
+    async def compact(self) -> None:
+        """Forget all that was before now."""
+        fields = {"revision": str(await self.revision()), "physical": True}
+        await self.tell("/v3/kv/compaction", fields)
+
+    def _command(self) -> list[str]:
+        path = program()
+        assert path is not None
+        peers = f"http://127.0.0.1:{self._peer}"
+        return [
+            path,
+            f"--data-dir={self.data}",
+            f"--listen-client-urls={self.url}",
+            f"--advertise-client-urls={self.url}",
+            f"--listen-peer-urls={peers}",
+            f"--initial-advertise-peer-urls={peers}",
+            f"--initial-cluster=default={peers}",
+            f"--listen-metrics-urls=http://127.0.0.1:{self._probe}",
+            "--heartbeat-interval=20",
+            "--election-timeout=200",
+            "--log-level=warn",
+            *self._more,
+        ]
+
+
+@asynccontextmanager
+async def running_etcd(folder: Path, given: EtcdOptions = EtcdOptions()) -> AsyncIterator[Etcd]:  # noqa: B008
+    """Run one as long as the block."""
+    with Processes(folder / "logs") as processes:
+        etcd = Etcd(processes, folder, given)
+        try:
+            await etcd.start()
+            yield etcd
+        finally:
+            await etcd.hand.close()
+
+
+def _answers(url: str) -> bool:
+    try:
+        with urllib.request.urlopen(url, timeout=ANSWER_S) as response:
+            return b"true" in response.read()
+    except (OSError, urllib.error.URLError):
+        return False

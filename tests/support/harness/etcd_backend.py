@@ -1,0 +1,123 @@
+"""The site in a real etcd: each member's store goes over a line of its own."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+from springtide.edge.machine import SeededRng
+from springtide.replicas.model.workload import WorkloadIdentity
+from springtide.replicas.store import Store
+from springtide.replicas.store.etcd import EtcdConfig, EtcdStore, EtcdTiming
+from springtide.replicas.store.etcd.api import delete, put
+from springtide.replicas.wire.etcd_keys import KeyScope, workload_keys
+from tests.support.fakes.tcp_proxy import ProxyMode, TcpProxy, tcp_proxy
+from tests.support.harness.etcd import MISSING, Etcd, program, running_etcd
+from tests.support.harness.stores import BackendFactory, BackendTraits, StoreEvents
+
+PACE = EtcdTiming(member_ttl_s=3.0, confirm_s=1.0, again_s_min=0.1, again_s_max=0.4)
+TIMEOUT_S = 20.0
+SERVICES = "/atapp/services/"
+WORKLOAD = WorkloadIdentity(
+    name="chat", kind="StatefulSet", api_version="apps/v1", environment="prod"
+)
+KEYS = workload_keys(KeyScope(workload=WORKLOAD))
+
+
+class EtcdBackend:
+    """A `Site` over a real etcd."""
+
+    def __init__(self, etcd: Etcd, stack: AsyncExitStack) -> None:
+        self.etcd = etcd
+        self._stack = stack
+        self._lines: dict[str, TcpProxy] = {}
+        self.traits = BackendTraits(
+            patience_s=TIMEOUT_S,
+            member_ttl_s=PACE.member_ttl_s,
+            lock_ttl_ms=3_000,
+            confirm_s=PACE.confirm_s,
+        )
+
+    async def store(self, name: str) -> Store:
+        """Return a store that goes over the line of this member."""
+        port = (await self._line(name)).port
+        access = EtcdConfig(endpoints=(f"http://127.0.0.1:{port}",), timeout_s=2.0, pace=PACE)
+        store = EtcdStore(access, WORKLOAD, rng=SeededRng(port))
+        return await self._stack.enter_async_context(store)
+
+    async def kill(self, name: str) -> None:
+        """Nobody keeps its lease alive any more."""
+
+    async def cut(self, name: str) -> None:
+        """Refuse connections."""
+        (await self._line(name)).turn(ProxyMode.REFUSE)
+
+    async def heal(self, name: str) -> None:
+        """Let it in again."""
+        (await self._line(name)).turn(ProxyMode.PASS)
+
+    async def stop(self) -> None:
+        """Stop the server."""
+        await self.etcd.stop()
+
+    async def start(self) -> None:
+        """Start the server again."""
+        await self.etcd.start()
+
+    async def wipe(self) -> None:
+        """Lose its disk."""
+        await self.etcd.wipe()
+
+    async def compact(self) -> bool:
+        """Forget what was before now."""
+        await self.etcd.compact()
+        return True
+
+    async def damage(self, text: bytes) -> None:
+        """Write it as the status."""
+        await self.etcd.do(put(KEYS.status, text))
+
+    async def erase(self) -> None:
+        """Delete the status."""
+        await self.etcd.do(delete(KEYS.status))
+
+    async def writes(self) -> int:
+        """Return the revision."""
+        return await self.etcd.revision()
+
+    async def _line(self, name: str) -> TcpProxy:
+        if name not in self._lines:
+            made = await self._stack.enter_async_context(tcp_proxy(self.etcd.port))
+            self._lines[name] = made
+        return self._lines[name]
+
+
+@asynccontextmanager
+async def _site(folder: Path) -> AsyncIterator[EtcdBackend]:
+    async with running_etcd(folder) as etcd, AsyncExitStack() as stack:
+        yield EtcdBackend(etcd, stack)
+
+
+ETCD = BackendFactory(
+    name="etcd", site=_site, run=asyncio.run, missing="" if program() else MISSING
+)
+
+
+@asynccontextmanager
+async def watching_store(store: EtcdStore) -> AsyncIterator[StoreEvents]:
+    """Follow a store as long as the block, and close it."""
+    heard = StoreEvents(TIMEOUT_S)
+    async with store:
+        task = asyncio.create_task(store.follow(heard))
+        try:
+            yield heard
+        finally:
+            task.cancel()
+            await asyncio.wait([task])
+
+
+def store_at(*endpoints: str, is_observing: bool = False, **facts: Any) -> EtcdStore:
+    """Return a store at these endpoints."""
+    access = EtcdConfig(endpoints=endpoints, **{"timeout_s": 1.0, "pace": PACE, **facts})
+    return EtcdStore(access, WORKLOAD, rng=SeededRng(1), is_observing=is_observing)

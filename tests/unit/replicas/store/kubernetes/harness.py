@@ -1,0 +1,138 @@
+"""Stores of one workload over an API server in this process, in virtual time, for what its contract leaves open."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from typing import Any, TypeVar
+
+from msgspec.structs import replace
+
+from springtide.edge.kube import InformerTiming, KubeCluster
+from springtide.edge.machine import MachineWallClock, SeededRng
+from springtide.replicas.store import StoreEvent
+from springtide.replicas.store.kubernetes import (
+    KubernetesStore,
+    KubernetesStoreConfig,
+    KubernetesStoreTiming,
+)
+from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
+from tests.support.fakes.object_store import ApiStatusError, Object, ObjectStore
+from tests.support.fakes.virtual_time import LoopClock, run
+
+T = TypeVar("T", bound=StoreEvent)
+
+NAMESPACE = "t"
+PODS = ("", "pods")
+CONFIG_MAPS = ("", "configmaps")
+LEASES = ("coordination.k8s.io", "leases")
+STATUS = "chat-hpa-status"
+LEADER = "chat-hpa-leader"
+ACCESS = KubernetesStoreConfig(
+    namespace=NAMESPACE, pod="chat-0", workload="chat", selector="app=chat", ordinals_start=0
+)
+
+
+class FakeNamespace:
+    """A namespace with the pods of a workload."""
+
+    def __init__(self) -> None:
+        self.objects = ObjectStore()
+        self.api = KubeApi(self.objects)
+
+    def store(self, pod: str = "chat-0", **said: Any) -> KubernetesStore:
+        """Return the store of the process in a pod, which is made if it is not there."""
+        if (NAMESPACE, pod) not in self.objects.objects[PODS]:
+            self.pod(pod)
+        clock = LoopClock()
+        return KubernetesStore(
+            KubeCluster(
+                DirectTransport(self.api), waiting=InformerTiming(clock=clock, rng=SeededRng(1))
+            ),
+            replace(ACCESS, pod=pod, **said),
+            pace=KubernetesStoreTiming(clock=clock, calendar=MachineWallClock(), rng=SeededRng(1)),
+        )
+
+    def pod(self, name: str, **said: Any) -> None:
+        """Make a pod that runs."""
+        made = {
+            "metadata": {"name": name, "labels": {"app": "chat"}, **said},
+            "status": {"phase": "Running"},
+        }
+        self.objects.create(PODS, NAMESPACE, made)
+
+    def read_pod(self, name: str = "chat-0") -> Object:
+        """Return a pod."""
+        return self.objects.read(PODS, NAMESPACE, name)
+
+    def change_pod(self, patch: Object, name: str = "chat-0") -> None:
+        """Change a pod, as somebody else."""
+        self.objects.merge(PODS, NAMESPACE, name, patch)
+
+    def lease(self) -> Object:
+        """Return what the Lease says."""
+        spec: Object = self.objects.read(LEASES, NAMESPACE, LEADER)["spec"]
+        return spec
+
+    def drop_lease(self) -> None:
+        """Delete the Lease, as an operator might."""
+        self.objects.delete(LEASES, NAMESPACE, LEADER, {})
+
+    def texts(self) -> dict[str, str]:
+        """Return the texts beside the status."""
+        found: dict[str, str] = self.objects.read(CONFIG_MAPS, NAMESPACE, STATUS)["data"]
+        return found
+
+    def refuse(self, path: str, code: int, *, times: int) -> None:
+        """Answer so the next times that something under this path is asked for."""
+        reasons = {403: "Forbidden", 409: "Conflict", 500: "InternalError"}
+        reply: ApiReply = status(ApiStatusError(code, reasons[code], "refused as ordered"))
+        self.api.scripted += [(path, reply)] * times
+
+    def hang(self, path: str, *, times: int) -> None:
+        """Answer nothing the next times that something under this path is asked for."""
+        self.api.scripted += [(path, ApiReply(hangs=True))] * times
+
+    def writes(self) -> list[ReceivedRequest]:
+        """Return what was asked for that changes something."""
+        return [each for each in self.api.asked if each.method != "GET"]
+
+
+class ReceivedEvents:
+    """What a follower was told."""
+
+    def __init__(self) -> None:
+        self.all: list[StoreEvent] = []
+
+    def of(self, kind: type[T], *, since: int = 0) -> list[T]:
+        """Return all of a kind."""
+        return [each for each in self.all[since:] if isinstance(each, kind)]
+
+    @property
+    def mark(self) -> int:
+        """How much was told so far."""
+        return len(self.all)
+
+
+@asynccontextmanager
+async def watching(
+    store: KubernetesStore, *, settle_s: float = 1.0
+) -> AsyncIterator[ReceivedEvents]:
+    """Follow a store as long as the block, which begins when it has settled."""
+    told = ReceivedEvents()
+    task = asyncio.create_task(store.follow(told.all.append))
+    try:
+        await asyncio.sleep(settle_s)
+        yield told
+    finally:
+        assert not task.done(), f"it ended by itself: {task}"
+        task.cancel()
+        await asyncio.wait([task])
+
+
+def run_scenario(scene: Callable[[FakeNamespace], Coroutine[Any, Any, None]]) -> None:
+    """Play a scene in virtual time."""
+
+    async def whole() -> None:
+        await scene(FakeNamespace())
+
+    run(whole())

@@ -1,0 +1,74 @@
+"""The ConfigMap of values: its bounds, and what several workloads cannot share."""
+
+import asyncio
+
+import pytest
+
+from springtide.edge.cluster import CONFIG_MAPS, ObjectRef
+from springtide.edge.kube import InformerTiming, KubeCluster
+from springtide.edge.machine import SeededRng
+from springtide.replicas.model.values import VALUE_BYTES_MAX, ValueFolder, ValueKey
+from springtide.replicas.store import StoreDeniedError, StoreLimitError
+from springtide.replicas.store.kubernetes.values import MAP_BYTES_MAX, ValuesMap, check_owned
+from tests.support.fakes.kube_api import DirectTransport, KubeApi
+from tests.support.fakes.object_store import ObjectStore
+from tests.support.fakes.virtual_time import LoopClock, run
+
+ROOMS = ValueFolder(name="rooms")
+TARGET = ObjectRef(resource=CONFIG_MAPS, namespace="t", name="chat-hpa-values")
+
+
+def a_map() -> ValuesMap:
+    waiting = InformerTiming(clock=LoopClock(), rng=SeededRng(1))
+    return ValuesMap(KubeCluster(DirectTransport(KubeApi(ObjectStore())), waiting=waiting), TARGET)
+
+
+def test_all_values_together_fit_into_one_object() -> None:
+    async def work() -> None:
+        values, text = a_map(), "x" * VALUE_BYTES_MAX
+        room = MAP_BYTES_MAX // VALUE_BYTES_MAX - 1
+        for number in range(room):
+            await values.put(ValueKey(ValueFolder(name=f"rooms{number % 3}"), str(number)), text)
+
+        with pytest.raises(StoreLimitError, match="chat-hpa-values"):
+            await values.put(ValueKey(ROOMS), text)
+        await values.put(ValueKey(ValueFolder(name="rooms0"), "0"), "short")
+        await values.put(ValueKey(ROOMS), text[:-100])
+
+    run(work())
+
+
+def test_many_that_write_at_once_lose_nothing() -> None:
+    async def work() -> None:
+        values = a_map()
+        keys = [ValueKey(ROOMS, str(number)) for number in range(8)]
+        done = await asyncio.gather(*(values.put(each, "1") for each in keys))
+
+        config = await values.read()
+        assert config is not None
+        assert len(config.data) == len(set(done)) == len(keys)
+
+    run(work())
+
+
+def test_what_is_equal_is_not_written_again() -> None:
+    async def work() -> None:
+        values = a_map()
+        first = await values.put(ValueKey(ROOMS), "1")
+
+        assert await values.put(ValueKey(ROOMS), "1") == first
+        assert await values.put(ValueKey(ROOMS, "none"), "") == first
+
+    run(work())
+
+
+def test_what_several_workloads_would_share_is_denied_with_the_remedy() -> None:
+    async def work() -> None:
+        shared = ValueFolder(name="regions", has_target=False)
+
+        with pytest.raises(StoreDeniedError, match=r"regions.*etcd"):
+            check_owned(shared)
+        with pytest.raises(StoreDeniedError, match=r"regions.*etcd"):
+            await a_map().put(ValueKey(shared), "1")
+
+    run(work())
