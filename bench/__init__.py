@@ -1,1 +1,1 @@
-"""Benchmarks: one file a question, each figure measured in the run that prints it."""
+"""Benchmarks, one per module. Run them with `make bench`."""

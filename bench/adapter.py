@@ -1,8 +1,8 @@
-"""How many answers a second does an adapter give on one core, and what does it ask of others for them?
+"""Throughput and latency of the metrics adapter, and its load on Prometheus.
 
-The process is whole, over TLS and behind a front proxy, with the stand-in API server and Prometheus of the
-tests: a thousand workloads of ten members with two metrics. The caller is in the same process, so that an
-answer's share of the CPU is less than what is measured.
+The adapter runs with TLS and front-proxy authentication against a fake API server and Prometheus:
+1,000 workloads of ten members with two metrics. The client shares the process, so the CPU time per
+request is an upper bound.
 """
 
 import asyncio
@@ -34,19 +34,18 @@ WORKLOADS: Final = 1_000
 MEMBERS: Final = 10
 ANSWERS: Final = 8_000
 REFRESH_S: Final = 0.5
-"""Ten times as often as is usual, so that a short measurement has its share of new tables."""
+"""Ten times the usual rate, so that a short run includes cache refreshes."""
 WARM: Final = 200
 
 
 class CachingPrometheus(FakePrometheus):
-    """Answers from what it has answered before: what a query takes is not ours."""
+    """Caches query results to keep their evaluation out of the measurement."""
 
     def __init__(self) -> None:
         super().__init__()
         self._kept: dict[str, PromReply] = {}
 
     def reply(self, form: Mapping[str, list[str]]) -> PromReply:
-        """Return the answer to a query."""
         query = form["query"][0]
         self.asked.append(query)
         if query not in self._kept:
@@ -55,7 +54,6 @@ class CachingPrometheus(FakePrometheus):
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what answers take, and what they cost others."""
     with tempfile.TemporaryDirectory() as folder, prometheus(CachingPrometheus()) as api:
         _export(api)
         yield from asyncio.run(_run(Path(folder), api))
@@ -65,7 +63,7 @@ def _export(api: FakePrometheus) -> None:
     for workload in range(WORKLOADS):
         for member in range(MEMBERS):
             place = {"member": f"w{workload}-{member}", "target": f"w{workload}"}
-            # In the future, so that they stay new as long as the measurement.
+            # Future timestamps keep the samples fresh for the whole run.
             api.put_member(E, MEMBERS, age_s=-3600, **place)
             api.put_member(S, member + 1, age_s=-3600, **place)
 
@@ -89,14 +87,16 @@ async def _figures(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]
     gc.collect()
     reset_peak()
     begun_s, cpu_s, queries = time.perf_counter(), time.process_time(), len(api.asked)
-    taken = sorted(await time_requests(adapter, [paths[i % len(paths)] for i in range(ANSWERS)]))
+    latencies = sorted(
+        await time_requests(adapter, [paths[i % len(paths)] for i in range(ANSWERS)])
+    )
     wall_s, spent_s = time.perf_counter() - begun_s, time.process_time() - cpu_s
     pages = sorted(await time_requests(adapter, [f"{ROOT}", "/apis"] * 100))
     how = f"{ANSWERS:,} answers about {WORKLOADS:,} workloads with {MEMBERS} members, over TLS"
     return [
         Figure("answers", ANSWERS / spent_s, "/s", f"by CPU, the caller's included; {how}"),
-        Figure("half", taken[len(taken) // 2] * 1e3, "ms", how),
-        Figure("99 of 100", taken[len(taken) * 99 // 100] * 1e3, "ms", how),
+        Figure("half", latencies[len(latencies) // 2] * 1e3, "ms", how),
+        Figure("99 of 100", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
         Figure(
             "queries", (len(api.asked) - queries) / wall_s, "/s", f"{wall_s:.1f} s of questions"
         ),
@@ -108,20 +108,20 @@ async def _figures(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]
 
 
 async def time_requests(adapter: RunningAdapter, paths: list[str]) -> list[float]:
-    """Return how long each takes, one after the other on one connection."""
+    """Return the latency of each request, sent sequentially on one connection."""
     listener = adapter.calls
     reader, writer = await asyncio.open_connection(
         listener.host, listener.port, ssl=adapter.pki.front_proxy(), server_hostname="localhost"
     )
-    taken = []
+    latencies = []
     for path in paths:
         begun_s = time.perf_counter()
         writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n{HPA}\r\n".encode())
         head = await reader.readuntil(b"\r\n\r\n")
         size = int(head.lower().partition(b"content-length:")[2].split(b"\r\n")[0])
         await reader.readexactly(size)
-        taken.append(time.perf_counter() - begun_s)
+        latencies.append(time.perf_counter() - begun_s)
         assert head.startswith(b"HTTP/1.1 200"), head
     writer.close()
     await writer.wait_closed()
-    return taken
+    return latencies

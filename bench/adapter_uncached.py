@@ -1,7 +1,7 @@
-"""How long does an answer take for which a real Prometheus is asked first? A thousand workloads of ten members.
+"""Adapter latency on a cache miss, with a real Prometheus and 1,000 workloads.
 
-What is in the table of a metric counts for no time at all here, so that every answer waits for a query of its own,
-while all workloads are queried behind it again and again. Without `prometheus` on the path nothing is measured.
+Cache entries expire immediately, so every request waits for its own query while the background
+refresh runs continuously. Requires `prometheus` on PATH.
 """
 
 import asyncio
@@ -26,7 +26,6 @@ SCRAPE: Final = "5s"
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what answers take that wait for Prometheus."""
     program = shutil.which("prometheus")
     if program is None:
         return

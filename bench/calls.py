@@ -1,7 +1,6 @@
-"""How long does a filter call over HTTP take, from the first byte of the request to the last of the answer?
+"""Latency of /filter over HTTP, from the first request byte to the last response byte.
 
-The process is whole but for the API server, which takes every patch at once. The caller is in the same
-process and has its pods written before, so that its share is that of sending and waiting.
+Only the API server is faked. The client shares the process and encodes its requests in advance.
 """
 
 import asyncio
@@ -32,20 +31,17 @@ WHOLE_NODE_BYTES: Final = 14_000
 
 
 class NoOpCluster(MemoryCluster):
-    """An API server that has nothing to tell and takes everything."""
+    """An empty cluster that accepts and discards patches and events."""
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
-        """Take it."""
         del target, change
         return "1"
 
     async def record(self, occurrence: KubeEvent) -> None:
-        """Take it."""
         del occurrence
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what calls take, by names and with whole nodes."""
     for nodes, named in PEER_MS:
         yield from asyncio.run(_by_names(nodes, named))
         gc.collect()
@@ -55,12 +51,12 @@ def measure() -> Iterator[Figure]:
 async def _by_names(nodes: int, named: int) -> list[Figure]:
     world = SchedulerFixture(nodes)
     bodies = [body(index, NodeNames=world.called(named)) for index in range(CALLS + WARM_CALLS)]
-    taken = sorted((await time_filter_calls(world, bodies))[WARM_CALLS:])
+    latencies = sorted((await time_filter_calls(world, bodies))[WARM_CALLS:])
     name = f"{nodes:,} nodes, {named:,} named"
     how = f"{CALLS:,} calls; HAMi's filter takes {PEER_MS[nodes, named]} ms without HTTP"
     return [
-        Figure(f"{name}, half", taken[len(taken) // 2] * 1e3, "ms", how),
-        Figure(f"{name}, 99 of 100", taken[len(taken) * 99 // 100] * 1e3, "ms", how),
+        Figure(f"{name}, half", latencies[len(latencies) // 2] * 1e3, "ms", how),
+        Figure(f"{name}, 99 of 100", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
     ]
 
 
@@ -73,12 +69,12 @@ async def _full_nodes() -> list[Figure]:
     how = f"best of {len(bodies)}, {size:.0f} MB"
     pause = LoopStallMonitor()
     async with _serving(world) as listener:
-        # By another thread, because to send so much keeps a loop from everybody else, too.
-        taken = [
+        # Send from another thread: writing this much would itself stall the event loop.
+        latencies = [
             await pause.during(asyncio.to_thread(_time_post, listener, each)) for each in bodies
         ]
     return [
-        Figure("5,000 whole nodes", min(taken), "s", how),
+        Figure("5,000 whole nodes", min(latencies), "s", how),
         Figure(
             "longest pause of the loop meanwhile",
             min(pause.longest_s) * 1e3,
@@ -89,13 +85,13 @@ async def _full_nodes() -> list[Figure]:
 
 
 class LoopStallMonitor:
-    """For how long the loop has kept others waiting in each of some calls, by its thread's own time."""
+    """Records the longest event loop stall during each call, in thread CPU time."""
 
     def __init__(self) -> None:
         self.longest_s: list[float] = []
 
     async def during(self, work: Coroutine[object, object, float]) -> float:
-        """Return what work comes to, and look at the time at every turn meanwhile."""
+        """Await `work`, sampling the clock on every loop iteration."""
         task = asyncio.create_task(work)
         longest_s, before_s = 0.0, time.thread_time()
         while not task.done():
@@ -107,7 +103,7 @@ class LoopStallMonitor:
 
 
 def _time_post(listener: Listener, sent: bytes) -> float:
-    """Return how long one call takes on a connection of its own."""
+    """Return the latency of one call on a new connection."""
     with socket.create_connection((listener.host, listener.port)) as connection:
         begun = time.perf_counter()
         connection.sendall(_head(sent))
@@ -125,21 +121,21 @@ def _head(sent: bytes) -> bytes:
 
 
 def body(index: int, **nodes: object) -> bytes:
-    """Return the body of a filter call about a pod and these nodes."""
+    """Return the body of a filter request."""
     pod = pod_object(f"p{index}", gpu=1, gpumem=100 + index % 7)
     pod["metadata"]["uid"] = f"called-{index}"
     return msgspec.json.encode({"Pod": pod, **nodes})
 
 
 async def time_filter_calls(world: SchedulerFixture, bodies: list[bytes]) -> list[float]:
-    """Return how long each call takes, one after the other on one connection."""
+    """Return the latency of each call, sent sequentially on one connection."""
     async with _serving(world) as listener:
         return await _timed(listener, bodies)
 
 
 @asynccontextmanager
 async def _serving(world: SchedulerFixture) -> AsyncIterator[Listener]:
-    """Run an extender that knows the world while the block is entered."""
+    """Run an extender on the fixture's scheduler."""
     process = ExtenderServer(
         NoOpCluster(ObjectStore()),
         world.live,
@@ -162,17 +158,17 @@ async def _serving(world: SchedulerFixture) -> AsyncIterator[Listener]:
 
 async def _timed(listener: Listener, bodies: list[bytes]) -> list[float]:
     reader, writer = await asyncio.open_connection(listener.host, listener.port)
-    taken = []
+    latencies = []
     for sent in bodies:
         begun = time.perf_counter()
         writer.write(_head(sent))
         writer.write(sent)
         head = await reader.readuntil(b"\r\n\r\n")
         answer = await reader.readexactly(int(head.rpartition(b"content-length: ")[2].split()[0]))
-        taken.append(time.perf_counter() - begun)
+        latencies.append(time.perf_counter() - begun)
         assert answer.endswith(b'"Error":""}'), answer
     writer.close()
-    return taken
+    return latencies
 
 
 def _discard_log(event: str, *, is_fault: bool = False, **facts: object) -> None:

@@ -1,11 +1,10 @@
-"""How much of what is asked for finds no place while pods come and go?
+"""Share of GPU demand that each policy rejects under pod churn.
 
-Pods of the public trace come at random, so many that they would fill 95 % of all GPUs if each found a
-place, and each stays as long as chance has it (exponentially). One that fits nowhere when it comes is
-refused. The first lifetimes, in which the cluster fills, do not count. `prod` goes through the live path;
-the published policies are those of `springtide.policies.published`.
+Pods of the public trace arrive at random, at an offered load of 95% of all GPUs, with exponentially
+distributed lifetimes. A pod that does not fit on arrival is rejected. The warm-up is excluded.
+`prod` uses the production placement path; the baselines are in `springtide.policies.published`.
 
-`python bench/churn.py [TRACE [LOAD [SEEDS]]]` prints the means for one trace and load over several seeds.
+`python bench/churn.py [TRACE [LOAD [SEEDS]]]` prints means over several seeds.
 """
 
 import heapq
@@ -44,7 +43,7 @@ BASELINES = ("fgd", "bestfit", "first-fit")
 
 
 class Placer(Protocol):
-    """Something that places pods of a workload and takes them back."""
+    """Places and removes the pods of a workload."""
 
     def place(self, pod: int, uid: int) -> bool: ...
 
@@ -52,14 +51,14 @@ class Placer(Protocol):
 
 
 class ChurnResult(NamedTuple):
-    """What is refused of all that is asked of GPUs, and what is allocated on average, in per cent."""
+    """Rejected GPU demand and mean allocation, in percent."""
 
     refused_pct: float
     allocated_pct: float
 
 
 class PublishedPlacer:
-    """A published policy on a cluster that pods leave."""
+    """A published policy, extended with pod removal."""
 
     def __init__(self, found: TraceWorkload, name: str, seed: int) -> None:
         self._shapes = [shape_of(pod) for pod in found.pods]
@@ -72,7 +71,7 @@ class PublishedPlacer:
         self._held: dict[int, tuple[int, int, tuple[int, ...]]] = {}
 
     def place(self, pod: int, uid: int) -> bool:
-        """Place a pod of the list, if it fits."""
+        """Place a pod and return whether it fit."""
         shape = self._shapes[pod]
         scores = self._tables.scores(shape)
         row = self._placing.chosen(scores)
@@ -85,7 +84,6 @@ class PublishedPlacer:
         return True
 
     def leave(self, uid: int) -> None:
-        """Take a pod off its node."""
         pod, row, devices = self._held.pop(uid)
         shape, state = self._shapes[pod], self._state
         state.cpu_free[row] += shape.cpu_milli
@@ -102,7 +100,6 @@ class PublishedPlacer:
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what each policy refuses on the default list."""
     for name in ("prod", *BASELINES):
         found = run_churn("default", name, seed=42, load=LOAD)
         how = f"{found.allocated_pct:.2f} % of all GPUs allocated, at a load of {LOAD:.0%}"
@@ -110,7 +107,6 @@ def measure() -> Iterator[Figure]:
 
 
 def run_churn(trace: str, name: str, *, seed: int, load: float) -> ChurnResult:
-    """Return what becomes of a stream of pods under a policy."""
     found = seeded_workload(openb_nodes(), openb_pods(trace), seed=seed, tune=0)
     path: Placer
     if name == "prod":

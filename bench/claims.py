@@ -1,7 +1,7 @@
-"""How many pods a second get the devices that they claim? 500 and 5,000 nodes x 8 devices, and new nodes.
+"""DRA allocation throughput on 500 and 5,000 nodes x 8 devices, and on new nodes.
 
-Every device has attributes of its own, as real drivers publish them. kube-scheduler's own benchmark of
-pods with claim templates asks for 40 to 80 pods a second on 500 nodes.
+Every device has unique attributes, as with real drivers. kube-scheduler's benchmark for claim
+templates requires 40 to 80 pods/s on 500 nodes.
 """
 
 import json
@@ -29,7 +29,6 @@ RNG: Rng = FirstRng()
 
 
 def measure() -> Iterator[Figure]:
-    """Yield pods a second for pods that fit, on two sizes of clusters, and for pods that do not."""
     for name, nodes, pods in (
         ("500 nodes", 500, 1_000),
         ("5,000 nodes", 5_000, 1_000),

@@ -1,4 +1,4 @@
-"""Generated clusters, as `kubectl get nodes,pods -A -o json` prints them. Seeded, so repeatable."""
+"""Seeded synthetic clusters in the format of `kubectl get nodes,pods -A -o json`."""
 
 import json
 import random
@@ -35,7 +35,7 @@ def registration(index: int, memory_mib: int, kind: str, cards: int) -> str:
 
 
 def node(index: int, groups: int, *, cards: int = 8, images: int = 50) -> Json:
-    """Return one node of group `index mod groups`, as full as real ones are."""
+    """Return a realistically sized node of group `index mod groups`."""
     group = index % groups
     name, kind, memory = CARDS[group % len(CARDS)]
     hostname = f"gpu-{name}-{index:05d}"
@@ -122,7 +122,7 @@ def pod(index: int, ask: Json, *, placed: tuple[str, str] | None, memory_mib: in
 
 
 def shapes(count: int, *, seed: int = 7) -> list[Json]:
-    """Return distinct asks: device memory, device cores, cpu and memory."""
+    """Return distinct requests for device memory, device cores, CPU and memory."""
     rng = random.Random(seed)
     return [
         {
@@ -145,9 +145,9 @@ def dump(
     groups: int,
     placed_share: float = 0.05,
 ) -> bytes:
-    """Return a whole cluster as one JSON list.
+    """Return a cluster as a JSON List.
 
-    The first two placed pods a card hold `placed_share` of its memory each; the rest hold none.
+    The first two pods on each card use `placed_share` of its memory each; the rest use none.
     """
     asks = shapes(shape_count)
     items = [node(index, groups) for index in range(nodes)]

@@ -1,4 +1,4 @@
-"""How long does a person wait? Whole commands, the best of ten."""
+"""Wall time of CLI commands, including start-up; best of ten."""
 
 import subprocess
 import sys
@@ -15,7 +15,6 @@ COMMANDS = {
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the time of each command as a multiple of starting an interpreter that does nothing."""
     program = str(Path(sys.executable).with_name("springtide"))
     bare_s = _best([sys.executable, "-c", "pass"])
     for name, arguments in COMMANDS.items():

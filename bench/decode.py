@@ -1,4 +1,4 @@
-"""How fast are API objects read? 1,000 and 5,000 full nodes, with images and conditions."""
+"""Decoding speed for 1,000 and 5,000 nodes with images and conditions."""
 
 import json
 from collections.abc import Iterator
@@ -16,7 +16,6 @@ from springtide.wire.source import InputSource
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the rate of the typed pass alone and of the whole way to records and to a ledger."""
     data = _listed(5_000)
     size = len(data) / 1e6
     typed = cpu_s(lambda: LIST_DECODER.decode(data), repeat=3)

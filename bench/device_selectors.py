@@ -1,4 +1,4 @@
-"""How many devices a second does a selector judge? 8,000 different ones, and the first expression of all."""
+"""CEL selector throughput on 8,000 distinct devices, and the library's load time."""
 
 import subprocess
 import sys
@@ -22,7 +22,6 @@ EXPRESSIONS = {
 
 
 def measure() -> Iterator[Figure]:
-    """Yield devices a second for three expressions, and milliseconds to load the library."""
     devices = [_device(index) for index in range(DEVICES)]
     for name, expression in EXPRESSIONS.items():
         rate = DEVICES / _evaluation_s(expression, devices)

@@ -1,10 +1,9 @@
-"""How many pods a second are bound on a real control plane, and how much of the time is ours?
+"""Bind throughput on a real control plane, and the extender's share of the cost.
 
-An unmodified etcd, API server, controller manager and kube-scheduler with raised client limits call the
-extender in a process of its own; device plugins answer at once. All of it shares the cores of this
-machine, so beside the rates it is told what CPU each program takes for a pod, and how fast pods without
-devices go, which nobody asks the extender about. Pods come from several threads, and are counted from the
-first that is asked for to the last that is bound.
+Unmodified Kubernetes components, with raised client rate limits, call the extender in a separate
+process. Device plugins respond immediately. Because all share this machine's cores, the benchmark
+also reports CPU per pod for each process, and a baseline without devices that bypasses the
+extender. Time runs from the first create request to the last bind.
 """
 
 import os
@@ -37,11 +36,11 @@ from tests.support.harness.ports import free_port
 
 SIZES: Final = ((50, 500), (500, 1_000))
 PEER: Final = {(50, 500): 36, (500, 1_000): 17}
-"""Pods a second that HAMi's scheduler binds here."""
+"""Pods per second bound by HAMi's scheduler in the same setup."""
 PLAIN: Final = "no devices"
 LIMIT_S: Final = 300.0
 WARM_PODS: Final = 50
-"""Pods that go first, so that nobody is measured who has just started."""
+"""Warm-up pods, excluded from the measurement."""
 PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 EXTENDER: Final = "extender"
 BENCH: Final = "pods and plugins"
@@ -52,7 +51,7 @@ _BUCKET: Final = re.compile(r'le="([^"]+)"')
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True):
-    """What is to be measured; the policy of `PLAIN` is that pods ask for no devices."""
+    """Parameters of one run. With the policy `PLAIN`, pods request no devices."""
 
     programs: Path
     nodes: int
@@ -61,12 +60,11 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def name(self) -> str:
-        """Return how the figures of it are called."""
         return f"{self.nodes} nodes, {self.policy}"
 
 
 class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What one run came to: times, what the extender says, and requests and CPU by what or whom."""
+    """Measurements of one run. `told` holds the increase of the extender's metrics."""
 
     took_s: float
     created_s: float
@@ -77,7 +75,7 @@ class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RunningCluster(msgspec.Struct, frozen=True, kw_only=True):
-    """What runs, and where to look at it."""
+    """The processes under measurement."""
 
     plane: ControlPlane
     plugins: InstantPlugins
@@ -86,7 +84,6 @@ class RunningCluster(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the figures of each size, and of the smaller one packed, and without devices."""
     programs = all_programs()
     if programs is None:
         print(f"end_to_end: nothing is measured. {MISSING}.")
@@ -101,7 +98,6 @@ def measure() -> Iterator[Figure]:
 
 
 def figures(situation: Scenario) -> Iterator[Figure]:
-    """Measure one situation."""
     seen = run(situation)
     name, pods = situation.name, situation.pods
     yield _rate(situation, seen)
@@ -121,7 +117,7 @@ def figures(situation: Scenario) -> Iterator[Figure]:
 
 
 def run(situation: Scenario) -> ScenarioResult:
-    """Start everything, let pods come, and return what was seen."""
+    """Start the cluster and measure one scenario."""
     port = free_port()
     setup = PlaneOptions(
         has_controllers=True,
@@ -168,7 +164,7 @@ def _measure_scenario(situation: Scenario, watched: RunningCluster) -> ScenarioR
 
 
 def _create_and_wait(watched: RunningCluster, bodies: list[Object]) -> float:
-    """Let pods come and return when all are bound and served; the value is how long they took to come."""
+    """Create pods, wait until all are bound and allocated, and return the creation time."""
     plugins = watched.plugins
     count = len(plugins.bound_s) + len(bodies)
     begun_s = time.perf_counter()
@@ -201,7 +197,7 @@ def _deltas(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str
 
 
 def _requests(plane: ControlPlane) -> dict[str, float]:
-    """Return how many requests the API server has taken, by verb and what they are about."""
+    """Return the API server's request counts by verb and resource."""
     counts: dict[str, float] = {}
     for key, count in samples(plane.ask("GET", "/metrics")).items():
         name, _, labels = key.partition("{")
@@ -216,7 +212,7 @@ def _requests(plane: ControlPlane) -> dict[str, float]:
 
 
 def _quantile(told: Mapping[str, float], call: str, part: float) -> float:
-    """Return the bound of the bucket in which so large a part of the calls ends."""
+    """Return the upper bound of the histogram bucket that contains the quantile."""
     buckets = sorted(
         (float(found.group(1)), count)
         for key, count in told.items()

@@ -1,7 +1,8 @@
-"""How long does it take to say how many new nodes are needed?
+"""Speed of the node count estimator.
 
-50,000 pods in 100 shapes that share cards onto 1,000 new nodes; 10,000 equal pods against 10; and
-Cluster Autoscaler's own estimator benchmark (50,000 small and 1,000 larger pods, no devices).
+Workloads: 50,000 GPU-sharing pods in 100 shapes on 1,000 new nodes; 10,000 identical pods compared
+with 10; and Cluster Autoscaler's estimator benchmark (50,000 small and 1,000 larger pods, no
+devices).
 """
 
 from collections.abc import Iterator
@@ -29,7 +30,6 @@ from springtide.state.registry import PlacementPolicies, build_families
 
 
 def measure() -> Iterator[Figure]:
-    """Yield seconds and ratios of the three workloads."""
     many, _ = _devices(pods=50_000, shape_count=100)
     yield Figure("50,000 pods in 100 shapes", many[0], "s", f"{many[1].node_count} new nodes")
     few, lot = _devices(pods=10, shape_count=1)[0], _devices(pods=10_000, shape_count=1)[0]

@@ -1,8 +1,7 @@
-"""How long does it take to say why a pod has no node, and what would help?
+"""Time to explain a pending pod and find remedies.
 
-5,000 nodes x 8 cards in 20 groups, full to the last few GiB; pods that ask for more device memory,
-cores or cards than any node has, one that is kept away by labels, and one that others could make
-room for. A figure is the slowest of them.
+The cluster has 5,000 nearly full nodes x 8 cards in 20 groups. Pods are blocked by device memory,
+cores, card count or labels, and one could preempt. The slowest case is reported, without loading.
 """
 
 from collections.abc import Iterator
@@ -24,7 +23,6 @@ NODES, GROUPS, PLACED = 5_000, 20, 40_000
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the seconds that the slowest explanation takes after loading."""
     dump = clusters.dump(
         nodes=NODES, placed=PLACED, pending=1, shape_count=40, groups=GROUPS, placed_share=0.8
     )
@@ -54,7 +52,7 @@ def _explain(pod: Pod, scene: ExplainInput, explained: list[PodExplanation]) -> 
 
 
 def _pods(first: Pod) -> Iterator[tuple[str, Pod]]:
-    """Yield pods that fit nowhere, each for another reason."""
+    """Yield unschedulable pods, each with a different cause."""
     yield "memory", _with_requests(first, gpumem=78_123)
     yield "more than any card", _with_requests(first, gpumem=90_000)
     yield "cores and memory", _with_requests(first, gpumem=70_000, gpucores=100)

@@ -1,4 +1,4 @@
-"""One measured figure, and how to measure the time of a call."""
+"""Benchmark results and timing helpers."""
 
 import time
 from collections.abc import Callable
@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Figure(NamedTuple):
-    """What was measured: a rate or a ratio, with its unit and how it came about."""
+    """One measurement. `how` describes its conditions."""
 
     name: str
     value: float
@@ -15,12 +15,12 @@ class Figure(NamedTuple):
 
 
 def cpu_s(call: Callable[[], object], *, repeat: int = 1) -> float:
-    """Return the least CPU time, in seconds, that the call took in so many tries."""
+    """Return the minimum CPU time of `repeat` calls."""
     return min(_once(call, time.process_time) for _ in range(repeat))
 
 
 def wall_s(call: Callable[[], object], *, repeat: int = 1) -> float:
-    """Return the least wall-clock time, in seconds, that the call took in so many tries."""
+    """Return the minimum wall time of `repeat` calls."""
     return min(_once(call, time.perf_counter) for _ in range(repeat))
 
 

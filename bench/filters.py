@@ -1,8 +1,8 @@
-"""How long do all filter rules take for one pod, and the sentence if no node takes it?
+"""Time to run all filter plugins for one pod, and to format the FitError.
 
-1,000 and 5,000 nodes with 30 pods each in 100 kinds. A pod that asks nothing of others is judged from
-scratch. One that is spread, affine and averse to others is asked again after a pod has been placed,
-as each pod of its class is after the first one.
+Clusters have 1,000 and 5,000 nodes with 30 pods each, of 100 kinds. A pod without inter-pod
+constraints is evaluated from scratch. One with spread, affinity and anti-affinity is re-evaluated
+incrementally after each placement.
 """
 
 from collections.abc import Iterator
@@ -34,7 +34,6 @@ CLASSIFY = PodClassifier({}, keys=KEYS).classify
 
 
 def measure() -> Iterator[Figure]:
-    """Yield milliseconds a pod on 1,000 and on 5,000 nodes, and what comes after."""
     ledger = _ledger(5_000)
     yield from _filter_figures(_ledger(1_000))
     yield from _filter_figures(ledger)
@@ -54,10 +53,10 @@ def _filter_figures(ledger: Ledger) -> Iterator[Figure]:
 
 
 def _ledger(nodes: int) -> Ledger:
-    """Return a cluster whose pods keep their distance, are drawn to each other, or neither."""
+    """Return a cluster in which some pods have anti-affinity."""
     running = []
     for kind in range(KINDS):
-        # Every tenth kind keeps others away, the first one the pod that is asked about later.
+        # Every tenth kind has anti-affinity; the first selects the measured pod.
         others = (_term(HOSTNAME_LABEL, f"app-{kind + 1}"),) if kind % 10 == 0 else ()
         neighbours = InterPodConstraints(anti_affinity=others)
         asking = records.spec(requests={"cpu": "50m"}, neighbours=neighbours)
@@ -72,7 +71,7 @@ def _ledger(nodes: int) -> Ledger:
 
 
 def _unconstrained_s(ledger: Ledger) -> float:
-    """Return what each of many different pods takes that ask nothing of others."""
+    """Return the mean filter time of distinct pods without inter-pod constraints."""
     framework, rows = Framework(), np.arange(ledger.count)
     asks = [build_pod_info(_unique_pod(number)) for number in range(ROUNDS)]
 
@@ -84,7 +83,7 @@ def _unconstrained_s(ledger: Ledger) -> float:
 
 
 def _constrained_s(ledger: Ledger) -> float:
-    """Return what a pod takes that looks at others, each time after one was placed."""
+    """Return the time to refresh a pod with inter-pod constraints after a placement."""
     tables, pod_class = ClassTables(ledger, Framework(), {}), CLASSIFY(_constrained_pod())
     row = int(tables.candidates(pod_class)[0])
     numbers = count()
@@ -101,7 +100,7 @@ def _constrained_s(ledger: Ledger) -> float:
 
 
 def _fit_error_s(ledger: Ledger) -> tuple[float, str]:
-    """Return how long it takes to say why no node takes a pod, once that is known."""
+    """Return the time to format a FitError from cached results, and its text."""
     tables = ClassTables(ledger, Framework(), {})
     pod_class = CLASSIFY(records.pods(1, _oversized_spec())[0])
     assert not len(tables.candidates(pod_class))
@@ -113,7 +112,7 @@ def _fit_error_s(ledger: Ledger) -> tuple[float, str]:
 
 
 def _revert_s(ledger: Ledger) -> float:
-    """Return what it takes to place one pod and take it back, with the answers that follow."""
+    """Return the time to place one pod and roll it back."""
     pod_class: PodClass = CLASSIFY(_constrained_pod())
     held, overlay = holding_of("new", pod_class, Placement(row=0)), Overlay(ledger)
 
@@ -127,7 +126,7 @@ def _revert_s(ledger: Ledger) -> float:
 
 
 def _unique_pod(number: int) -> Pod:
-    """Return a pod whose requests and node affinity no other has."""
+    """Return a pod with unique requests and node affinity."""
     expression = NodeSelectorRequirement(
         key=records.ZONE, operator="In", values=(ZONES[number % 3], f"other-{number}")
     )
@@ -136,7 +135,7 @@ def _unique_pod(number: int) -> Pod:
 
 
 def _constrained_pod() -> Pod:
-    """Return a pod with a rule of every kind between pods, for which there is a place."""
+    """Return a schedulable pod with spread, affinity and anti-affinity."""
     spread = SpreadConstraint(
         max_skew=10**6, topology_key=records.ZONE, selector=label_selector({"app": "app-1"})
     )

@@ -1,6 +1,7 @@
-"""How long does the first look at a new class of pods take, on 5,000 nodes x 8 cards?
+"""Time to evaluate an uncached pod class on 5,000 nodes x 8 cards.
 
-Framework filters and device fit apart, each against the plain way that judges node after node.
+Filter plugins and device fit are timed separately. Device fit is also compared with a per-node
+loop.
 """
 
 import copy
@@ -19,7 +20,6 @@ NODES = 5_000
 
 
 def measure() -> Iterator[Figure]:
-    """Yield milliseconds a look, and how many times the plain way takes."""
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=40, shape_count=40, groups=20)
     kinds = build_families(None, PlacementPolicies())
     picture = assemble(world.read(dump, groups=20), kinds)

@@ -1,8 +1,7 @@
-"""How long does a plan take for many gangs?
+"""Planning time for 1,000 gangs of 8 pods in 40 shapes, on 1,000 nodes x 8 cards.
 
-1,000 gangs of 8 pods in 40 shapes on 1,000 nodes x 8 cards: once with room for all of them, once on
-cards that are nearly full, where most gangs fall short and no group may grow, and once where groups
-may grow by a part of what is asked.
+Three cases: all gangs fit; cards are nearly full and groups are at their maximum; groups can scale
+up for part of the demand.
 """
 
 from collections.abc import Iterator, Sequence
@@ -24,7 +23,6 @@ NODES, GANGS, SIZE, SHAPES, GROUPS = 1_000, 1_000, 8, 40, 20
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the seconds of CPU that each plan takes, beside those for the same pods without gangs."""
     for name, share, max_size in (
         ("room for all", 0.0, 50),
         ("room for a few", 0.49, 50),

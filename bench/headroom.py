@@ -1,8 +1,7 @@
-"""How long does it take to say how many more pods of 30 asks fit on 5,000 nodes x 8 cards?
+"""Time to compute headroom for 30 requests on 5,000 nodes x 8 cards.
 
-A standard ladder (parts of a card's memory, 1 to 8 whole cards) and asks of pods with cpu and memory, half
-of them for several cards, beside what placing pods one by one until it fails takes. Half of the cards are in
-use, each in its own way, so that no two nodes are alike.
+Requests range from part of a card to 8 whole cards, with and without CPU and memory. Half of the
+cards have random usage, so no two nodes are alike. The baseline places pods one by one.
 """
 
 import random
@@ -31,7 +30,6 @@ STEPPED = 300
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the seconds for all asks, and how many times one by one takes."""
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=0, shape_count=40, groups=20)
     kinds = build_families(None, PlacementPolicies())
     found = world.read(dump, groups=20)

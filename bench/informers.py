@@ -1,8 +1,7 @@
-"""How long does a process take to know a large cluster, and how much memory does that cost it?
+"""Informer sync time, memory and watch throughput on a large cluster.
 
-5,000 nodes and 150,000 pods, as full as real ones are, are listed in pages by a server, over HTTP. A
-process of its own follows them through the `Cluster` port and keeps the records; then it is told changes
-of pods as fast as it reads them.
+An HTTP server lists 5,000 nodes and 150,000 realistically sized pods in pages. A separate process
+caches them through the `Cluster` port, then consumes pod updates as fast as it can.
 """
 
 import asyncio
@@ -42,7 +41,6 @@ MIB = 1 << 20
 
 
 def measure() -> Iterator[Figure]:
-    """Yield time and memory of the lists, and the rate of changes."""
     server = [sys.executable, __file__, "serve"]
     with subprocess.Popen(server, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -61,14 +59,13 @@ def measure() -> Iterator[Figure]:
 
 
 class _Pages(BaseHTTPRequestHandler):
-    """Serves lists by page, and one long watch of pods."""
+    """Serves paginated lists and one long pod watch."""
 
     protocol_version = "HTTP/1.1"
     lists: ClassVar[dict[str, list[bytes]]] = {}
     changes: ClassVar[list[bytes]] = []
 
     def do_GET(self) -> None:
-        """Answer one request."""
         parts = urlsplit(self.path)
         query = parse_qs(parts.query)
         if "watch" in query:
@@ -95,11 +92,11 @@ class _Pages(BaseHTTPRequestHandler):
         time.sleep(600)
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
 
 def serve() -> None:
-    """Serve until killed, and print where."""
+    """Print the server's URL and serve until killed."""
     names = [f"pool-{index % 3}-{index:05d}" for index in range(NODES)]
     nodes = (_text(kubectl_dump.node(index, name)) for index, name in enumerate(names))
     models = list(kubectl_dump.team_pods(MODELS, names, random.Random(7)))
@@ -126,7 +123,7 @@ def _text(each: dict[str, Any]) -> str:
 
 
 def _pods(models: list[dict[str, Any]], count: int) -> Iterator[str]:
-    """Yield pods that differ from the models by name, uid and what carries them."""
+    """Yield copies of the model pods with unique names and UIDs."""
     texts = [(each["metadata"]["name"], each["metadata"]["uid"], _text(each)) for each in models]
     for index in range(count):
         name, uid, text = texts[index % len(texts)]
@@ -139,7 +136,7 @@ def _change(index: int, pod: str) -> bytes:
 
 
 async def follow(url: str) -> dict[str, float]:
-    """Follow nodes and pods, and return what it cost."""
+    """List and watch nodes and pods, and return the measurements."""
     parts = DecodeCache()
     inbox: asyncio.Queue[Any] = asyncio.Queue(1024)
     kept: dict[str, Any] = {}

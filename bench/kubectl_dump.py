@@ -1,8 +1,9 @@
-"""Prints a made-up cluster as `kubectl get -A -o json` prints a real one: seeded, so repeatable.
+"""Print a seeded synthetic cluster in the format of `kubectl get -A -o json`.
 
-`python bench/kubectl_dump.py NODES PODS > cluster.json`. One List holds objects of many kinds, with the fields
-that a server adds (managed fields, status, owners) and many that no scheduler reads. Nodes are of
-three pools, pods of workloads that ask for cards, spread, affinity and claims; one in twenty pends.
+    python bench/kubectl_dump.py NODES PODS > cluster.json
+
+The List includes server-populated fields and kinds that schedulers ignore. Nodes belong to three
+pools. Pods use cards, spread, affinity and volume claims; one in twenty is pending.
 """
 
 import json
@@ -27,7 +28,6 @@ CREATED = "2026-11-01T06:55:24Z"
 
 
 def main(arguments: list[str]) -> int:
-    """Prints the cluster of these numbers of nodes and pods."""
     if len(arguments) != 2 or not all(each.isdigit() for each in arguments):
         print("Give the number of nodes and of pods, as in: bench/kubectl_dump.py 1000 5000")
         return 2
@@ -59,7 +59,6 @@ def dump(*, nodes: int, pods: int, seed: int = 7) -> Json:
 
 
 def with_server_metadata(item: Json) -> Json:
-    """Return the object with what a server writes into its metadata."""
     metadata = item["metadata"]
     paths: Json = {f"f:{key}": {} for key in item if key not in {"apiVersion", "kind"}}
     entry = {
@@ -81,20 +80,18 @@ def with_server_metadata(item: Json) -> Json:
 
 
 def api_object(version: str, kind: str, name: str, namespace: str = "", **fields: object) -> Json:
-    """Return an object."""
     metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
 
 
 def namespace(name: str) -> Json:
-    """Return a namespace with the label that every server gives it."""
     made = api_object("v1", "Namespace", name, spec={"finalizers": ["kubernetes"]})
     made["metadata"]["labels"] = {"kubernetes.io/metadata.name": name}
     return made | {"status": {"phase": "Active"}}
 
 
 def node(index: int, name: str) -> Json:
-    """Return a node: the first pool has cards, the second is for systems, the third for anything."""
+    """Return a node of the GPU pool, the system pool or the general pool."""
     pool = index % 3
     made = clusters.node(index, 20, cards=8, images=20)
     made["metadata"]["name"] = name
@@ -116,7 +113,6 @@ def node(index: int, name: str) -> Json:
 
 
 def csi_node(name: str) -> Json:
-    """Return the drivers of a node."""
     driver = {
         "allocatable": {"count": 25},
         "name": "csi.example.com",
@@ -177,7 +173,7 @@ def workloads() -> Iterator[Json]:
 
 
 def agent_spec() -> Json:
-    """Return the spec of a pod that is on every node."""
+    """Return the DaemonSet's pod spec."""
     requests = {"cpu": "100m", "memory": "128Mi"}
     return {
         "containers": [{"name": "agent", "image": "agent:1", "resources": {"requests": requests}}],
@@ -189,7 +185,7 @@ def agent_spec() -> Json:
 
 
 def spec_of(index: int) -> Json:
-    """Return the spec of a workload's pods: some ask for cards, some are spread, affine or averse."""
+    """Return a pod spec; `index` selects cards, spread, anti-affinity and volumes."""
     selector = {"matchLabels": {"app": f"work-{index}"}}
     ask = clusters.shapes(WORKLOADS)[index] | ({"gpumem": 0} if index % 3 else {})
     spec: Json = clusters.pod(index, ask, placed=None)["spec"]
@@ -245,7 +241,7 @@ def team_pods(count: int, names: list[str], rng: random.Random) -> Iterator[Json
 
 
 def unrelated_objects(names: list[str]) -> Iterator[Json]:
-    """Yield objects of no use to a plan."""
+    """Yield objects that the planner ignores."""
     for index in range(WORKLOADS):
         team = f"team-{index % 7}"
         spec = {"selector": {"app": f"work-{index}"}, "ports": [{"port": 80}]}

@@ -1,9 +1,8 @@
-"""How long does the live scheduler take to choose a node, and how long does the rest of a pod's way take?
+"""Filter latency and pod throughput of the extender's scheduler, without I/O.
 
-Nodes of 8 cards that run four pods each, as HAMi's own filter was measured. A decision is a whole filter
-call without HTTP and without the patch: the class of the pod, the best of the nodes that are named, its
-devices, the reservation in ledger and quota, the annotations and the event. Names are new texts in every
-call, as they come from JSON; where only some nodes are named they are others each time.
+Nodes have 8 cards and four pods each, as in the HAMi measurement. A filter call covers
+classification, node and device selection, the reservation, annotations and the event. Each call
+gets a different candidate list of newly allocated strings, as if decoded from JSON.
 """
 
 import gc
@@ -35,11 +34,10 @@ NOW_S = 1_767_225_900.0
 MEASURED = 2_000
 CLASSES = 20
 PEER_MS = {(1_000, 1_000): 65, (5_000, 500): 161, (5_000, 5_000): 338}
-"""Milliseconds of HAMi's filter with so many nodes and so many names, its patch to a fake client included."""
+"""HAMi's filter latency by (nodes, candidates), including its patch to a fake client."""
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what a decision takes, and the way of a pod through the scheduler."""
     for nodes, named in PEER_MS:
         yield from _decisions(nodes, named)
         gc.collect()
@@ -50,7 +48,7 @@ def measure() -> Iterator[Figure]:
 
 
 class SchedulerFixture:
-    """A cluster whose nodes run four pods each, and pods that keep coming."""
+    """A scheduler with four pods per node, and a stream of new pods."""
 
     def __init__(self, nodes: int) -> None:
         self.live = DeviceScheduler(KINDS, DeviceSchedulerSettings(scheduler_name="ours"))
@@ -64,13 +62,12 @@ class SchedulerFixture:
         self.placed = [self._begun() for _ in range(4 * nodes)]
 
     def next(self) -> Pod:
-        """Return the next pod that comes."""
         number = next(self._number)
         spec = self.chance.choice(self.specs)
         return Pod(namespace="default", name=f"pod-{number}", uid=f"uid-{number}", spec=spec)
 
     def called(self, named: int) -> list[str]:
-        """Return the names of a call, as new texts."""
+        """Return candidate node names as newly allocated strings."""
         first = self.chance.randrange(len(self.names))
         names = (self.names[first:] + self.names[:first])[:named]
         return [("x" + name)[1:] for name in names]
@@ -79,8 +76,10 @@ class SchedulerFixture:
         pod = self.next()
         answer = self.live.filter(pod, self.called(50), now_s=NOW_S)
         assert answer.patch is not None
-        notes = {name: text for name, text in answer.patch.annotations.items() if text is not None}
-        bound = replace(pod, node_name=answer.node or "", annotations=notes, phase="Running")
+        annotations = {
+            name: text for name, text in answer.patch.annotations.items() if text is not None
+        }
+        bound = replace(pod, node_name=answer.node or "", annotations=annotations, phase="Running")
         self.live.pod_seen(bound, now_s=NOW_S)
         return bound
 
@@ -108,7 +107,7 @@ def _time_filter(world: SchedulerFixture, named: int) -> int:
 
 
 def _rejection(world: SchedulerFixture) -> Figure:
-    """Return what it takes to tell of every node why it refuses."""
+    """Measure a filter call in which every node is rejected with a reason."""
     spec = replace(world.specs[0], containers=(_large(world.specs[0]),))
     took = []
     for _ in range(20):
@@ -122,7 +121,7 @@ def _rejection(world: SchedulerFixture) -> Figure:
 
 
 def _lifecycle(world: SchedulerFixture) -> Figure:
-    """Return how many pods a second go all the way: filter, bind, lock, allocate, release, seen."""
+    """Measure filter, bind, lock, allocation, unlock and informer updates together."""
     pods = [(world.next(), world.called(500)) for _ in range(MEASURED)]
     begun = process_time_ns()
     for pod, names in pods:
@@ -135,8 +134,10 @@ def _run_lifecycle(live: DeviceScheduler, pod: Pod, names: Sequence[str]) -> Non
     answer = live.filter(pod, names, now_s=NOW_S)
     assert answer.patch is not None
     node = answer.node or ""
-    notes = {name: text for name, text in answer.patch.annotations.items() if text is not None}
-    live.pod_seen(replace(pod, annotations=notes), now_s=NOW_S)
+    annotations = {
+        name: text for name, text in answer.patch.annotations.items() if text is not None
+    }
+    live.pod_seen(replace(pod, annotations=annotations), now_s=NOW_S)
     commands = live.bind(
         uid=pod.uid, namespace=pod.namespace, name=pod.name, node=node, now_s=NOW_S
     )
@@ -145,15 +146,17 @@ def _run_lifecycle(live: DeviceScheduler, pod: Pod, names: Sequence[str]) -> Non
         if not isinstance(command, PatchNode | CreateBinding) and not getattr(command, "bind", ""):
             break
         commands = live.outcome(pod.uid, CommandSucceeded(), now_s=NOW_S)
-    live.pod_seen(replace(pod, annotations=notes, node_name=node, phase="Running"), now_s=NOW_S)
+    live.pod_seen(
+        replace(pod, annotations=annotations, node_name=node, phase="Running"), now_s=NOW_S
+    )
     known = live.stock.get(node)
     assert known is not None
-    notes = {name: text for name, text in known.node.annotations.items() if name != NODE_LOCK}
-    live.node_seen(replace(known.node, annotations=notes), now_s=NOW_S, version="1")
+    annotations = {name: text for name, text in known.node.annotations.items() if name != NODE_LOCK}
+    live.node_seen(replace(known.node, annotations=annotations), now_s=NOW_S, version="1")
 
 
 def _rebuild(world: SchedulerFixture) -> Figure:
-    """Return how long a process that starts needs to know all that is held."""
+    """Measure the state rebuild at start-up."""
     live = DeviceScheduler(KINDS, DeviceSchedulerSettings(scheduler_name="ours"))
     begun = process_time_ns()
     for node in world.nodes:
@@ -166,13 +169,13 @@ def _rebuild(world: SchedulerFixture) -> Figure:
 
 def _node(index: int) -> Node:
     _, model, memory_mib = CARDS[index % len(CARDS)]
-    notes = {
+    annotations = {
         "hami.io/node-nvidia-register": registration(index, memory_mib, model, 8),
         "hami.io/node-handshake": "Requesting_2026-01-01 00:00:00",
     }
     return Node(
         name=f"node-{index:05d}",
-        annotations=notes,
+        annotations=annotations,
         allocatable=(("nvidia.com/gpu", parse("80")),),
     )
 

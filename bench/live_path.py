@@ -1,8 +1,7 @@
-"""How many pods a second does the live path place under the policies that are recommended?
+"""Throughput of the production placement path under the recommended policies.
 
-The public trace, pod by pod through classes, tables, the policy `fragmentation`, exact placement and the
-ledger, in one thread. A second figure is for four times as many nodes, 4,852 with 24,848 GPUs. Beside them
-stands the same path under HAMi's policies, which look at loads alone.
+Replays the public trace on one thread with the `fragmentation` policy, then with four times the
+nodes (4,852 with 24,848 GPUs). HAMi's load-based policies are the baseline.
 """
 
 from collections.abc import Iterator
@@ -21,7 +20,6 @@ PLACED_MAX = 20_000
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the rates on the trace as it is and on a larger cluster."""
     found = seeded_workload(openb_nodes(), openb_pods("default"), seed=42, tune=1.3)
     yield _figure("prod", found, RECOMMENDED_POLICIES)
     yield _figure("binpack and spread", found, PlacementPolicies())
@@ -45,7 +43,7 @@ def _figure(name: str, found: TraceWorkload, policies: PlacementPolicies) -> Fig
 
 
 def _larger(found: TraceWorkload) -> TraceWorkload:
-    """Return the workload of so many times the nodes and pods."""
+    """Return the workload with nodes and pods multiplied by `TIMES`."""
     number = count()
     nodes = [replace(node, name=f"{node.name}-{next(number)}") for node in found.nodes * TIMES]
     pods = [replace(pod, name=f"{pod.name}-{next(number)}") for pod in found.pods * TIMES]

@@ -1,8 +1,8 @@
-"""How many pods a second find a place on the public GPU trace, under published policies?
+"""Replay throughput of the published policies on the public GPU trace.
 
-The recorded order on 1,213 nodes, whose placements equal those of the published simulator, and a cluster
-ten times as large. A rate is of whole replays: decisions, curves and labels. Beside FGD runs the plain
-reading of its rules, which asks every node anew for every pod, on the first few pods.
+Uses the published simulator's recorded order on 1,213 nodes, and a cluster ten times as large.
+Rates include curves and fragmentation labels. FGD is also compared with the naive reference on the
+first few pods.
 """
 
 import tracemalloc
@@ -35,7 +35,6 @@ REPLAYS = {
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the rates, how they compare with the plain rules, and what a replay holds."""
     for name, (pods, policy) in REPLAYS.items():
         yield _rate(name, openb_recorded(pods), policy, repeat=3)
     yield _against_plain(openb_recorded("default"))
@@ -46,7 +45,7 @@ def measure() -> Iterator[Figure]:
 
 
 def tenfold() -> TraceWorkload:
-    """Return ten of each node and pod, in the order of a seed, without clones."""
+    """Return ten copies of each node and pod, in seeded order, without clones."""
     copies = range(TIMES)
     nodes = [replace(node, name=f"{node.name}-{n}") for n in copies for node in openb_nodes()]
     pods = [replace(pod, name=f"{pod.name}-{n}") for n in copies for pod in openb_pods("default")]
@@ -62,7 +61,7 @@ def _rate(name: str, workload: TraceWorkload, policy: str, *, repeat: int) -> Fi
 
 
 def _against_plain(workload: TraceWorkload) -> Figure:
-    """Return how many times as many of the first pods are placed as by the plain rules."""
+    """Measure the speed-up over the naive reference."""
     world = ReferenceReplay(workload.nodes, workload.typical, SplitMix64(42, RandomStream.POLICY))
     first = [workload.pods[index] for index in workload.arrivals[:PLAIN_PODS].tolist()]
     plain_s = cpu_s(lambda: [world.place(pod, "fgd") for pod in first]) / PLAIN_PODS

@@ -1,4 +1,4 @@
-"""What does a hypothetical change cost? Fork, add a node, hold a pod, revert, on small and large."""
+"""Cost of an overlay transaction (fork, add a node, add a pod, revert) by cluster size."""
 
 from collections.abc import Iterator
 
@@ -13,7 +13,6 @@ ROUNDS = 2_000
 
 
 def measure() -> Iterator[Figure]:
-    """Yield microseconds a round on 5,000 nodes, and how that compares with 100 nodes."""
     small, large = _round_s(100), _round_s(5_000)
     yield Figure("fork, add, hold, revert", large * 1e6, "us", "on 5,000 nodes x 8 cards")
     yield Figure(

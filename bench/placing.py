@@ -1,9 +1,7 @@
-"""How many pods a second get devices: filter, score, exact placement and ledger, one pod after the other?
+"""Sequential placement throughput: filter, score, device allocation and ledger update.
 
-Nodes of 8 cards that run four pods each, and pods that come mixed from so many classes, each onto the
-best node there is. The same decision made the plain way, which asks the exact fit of every node, runs
-beside it, and so do four times as many nodes. Beside that: what the first look at a class costs, what
-a device costs in memory, and what trying a pod and taking it back costs.
+Nodes have 8 cards and four pods each; pods of mixed classes go to the best node. Also measures a
+per-node baseline, four times the nodes, an uncached class, memory per device and rollback.
 """
 
 import gc
@@ -30,13 +28,12 @@ from springtide.state.registry import PlacementPolicies, build_families
 KINDS = build_families(None, PlacementPolicies())
 NAMES = frozenset(name for family in KINDS.values() for name in family.resource_names())
 PEER = 6
-"""Pods a second of HAMi's scheduler at 5,000 nodes, as measured in a process of its own."""
+"""Pods per second of HAMi's scheduler at 5,000 nodes, measured separately."""
 MEASURED = 10_000
 TRIES = 2_000
 
 
 def measure() -> Iterator[Figure]:
-    """Yield pods a second, and how they compare."""
     world = PlacementFixture(5_000, classes=100)
     yield _first_sight(world)
     rate_s = world.place(MEASURED)
@@ -61,7 +58,7 @@ def measure() -> Iterator[Figure]:
 
 
 class PlacementFixture:
-    """A cluster of nodes with cards, and pods of some classes that keep coming."""
+    """A GPU cluster and a stream of pods from a fixed set of classes."""
 
     def __init__(self, nodes: int, *, classes: int) -> None:
         self.ledger = ledger(nodes)
@@ -76,7 +73,7 @@ class PlacementFixture:
             self._place_one(self.next())
 
     def place(self, pods: int) -> float:
-        """Place so many pods; return the seconds for one."""
+        """Place pods and return the CPU seconds per pod."""
         coming = [self.next() for _ in range(pods)]
 
         def place_all() -> None:
@@ -86,7 +83,7 @@ class PlacementFixture:
         return cpu_s(place_all) / pods
 
     def place_plainly(self, pods: int) -> float:
-        """Decide about so many pods by the exact fit of every node; return the seconds for one."""
+        """Run the exact fit on every node and return the CPU seconds per pod."""
         coming = [self.classify(self.next()) for _ in range(pods)]
         family = KINDS["NVIDIA"]
         rows = range(self.ledger.count)
@@ -101,7 +98,7 @@ class PlacementFixture:
         return cpu_s(decide_all) / pods
 
     def next(self) -> Pod:
-        """Return the next pod that comes, of any class."""
+        """Return a new pod of a random class."""
         number = next(self._number)
         spec = self._chance.choice(self.specs)
         return Pod(namespace="default", name=f"pod-{number}", uid=f"pod-{number}", spec=spec)
@@ -125,7 +122,7 @@ def _first_sight(world: PlacementFixture) -> Figure:
 
 
 def _trial_figures(world: PlacementFixture) -> Iterator[Figure]:
-    """Yield what it costs to try a pod and take it back, on two sizes of cluster."""
+    """Measure a trial placement and its rollback at two cluster sizes."""
     small = PlacementFixture(500, classes=100)
     large_s, small_s = _trial_s(world), _trial_s(small)
     yield Figure("fork, place, revert", large_s * 1e6, "us", "one pod with a card, 5,000 nodes x 8")
@@ -149,7 +146,7 @@ def _trial_s(world: PlacementFixture) -> float:
 
 
 def _memory() -> Figure:
-    """Return how many bytes a device takes in the columns and records of a ledger."""
+    """Measure the ledger's memory per device."""
     tracemalloc.start()
     before = tracemalloc.get_traced_memory()[0]
     kept = ledger(5_000)
@@ -197,14 +194,14 @@ def _inventory(index: int) -> Inventory:
 
 
 def spec_of(index: int) -> PodSpec:
-    """Return what pods of one class ask."""
-    chance = random.Random(index)
+    """Return the pod spec of class `index`."""
+    rng = random.Random(index)
     asked = {
-        "cpu": chance.choice(("500m", "1", "2", "4")),
-        "memory": chance.choice(("2Gi", "4Gi", "8Gi")),
+        "cpu": rng.choice(("500m", "1", "2", "4")),
+        "memory": rng.choice(("2Gi", "4Gi", "8Gi")),
         "nvidia.com/gpu": "1" if index % 10 else "2",
-        "nvidia.com/gpucores": str(chance.choice((0, 10, 20, 30))),
-        "nvidia.com/gpumem": str(1000 + 13 * index + chance.randrange(13)),
+        "nvidia.com/gpucores": str(rng.choice((0, 10, 20, 30))),
+        "nvidia.com/gpumem": str(1000 + 13 * index + rng.randrange(13)),
     }
     pairs = tuple((name, parse(text)) for name, text in asked.items())
     return PodSpec(containers=(Container(name="main", requests=pairs, limits=pairs),))

@@ -1,7 +1,7 @@
-"""How long does a plan take for a large cluster dump?
+"""Load and planning speed for a large cluster dump, with free and with full cards.
 
-1,000 nodes x 8 cards in 20 groups, 18,000 pods of which 16,000 hold device memory, 2,000 pending
-in 40 shapes; once with room for them, once on cards that are full.
+1,000 nodes x 8 cards in 20 groups; 18,000 scheduled pods, 16,000 of them with device memory; 2,000
+pending pods in 40 shapes.
 """
 
 from collections.abc import Iterator
@@ -17,7 +17,6 @@ NODES, PLACED, PENDING, SHAPES, GROUPS = 1_000, 18_000, 2_000, 40, 20
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the rates of loading and of planning, per second of CPU."""
     for name, share in (("with room", 0.05), ("full nodes", 0.49)):
         dump = clusters.dump(
             nodes=NODES,

@@ -1,7 +1,7 @@
-"""Do class tables change an answer? Every recorded decision about devices is made with and without them.
+"""Count differences between cached and uncached placement on the HAMi recordings.
 
-Each pod of the recordings is asked of each node of its scenario twice: by the class tables, which are
-kept while pods come and go, and by the exact placement alone. Verdict, reason and devices must be equal.
+Each pod is evaluated on each node through the class tables and by exact placement. The result,
+reason and devices must match.
 """
 
 import json
@@ -15,7 +15,6 @@ FOLDER = Path(__file__).resolve().parent.parent / "tests" / "recorded" / "hami"
 
 
 def measure() -> Iterator[Figure]:
-    """Yield how many answers there are, and how many of them differ."""
     reports = list(_reports())
     judged = sum(report.judged for report in reports)
     unlike = sum(len(report.unlike) for report in reports)

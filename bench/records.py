@@ -1,4 +1,4 @@
-"""Nodes and pods for benchmarks, as records: of kube-scheduler's own benchmark, 4 cores and 32 GiB."""
+"""Node and pod builders sized as in kube-scheduler's benchmark: 4 cores and 32 GiB."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -20,7 +20,7 @@ NODES = 5_000
 def nodes(
     count: int = NODES, *, zones: Sequence[str] = (), others: Mapping[str, str] | None = None
 ) -> list[Node]:
-    """Return equal nodes, in these zones in turn."""
+    """Return identical nodes, assigned to zones round-robin."""
     amounts = {"cpu": "4", "memory": "32Gi", "pods": "110", **(others or {})}
     allocatable = tuple((name, parse(text)) for name, text in sorted(amounts.items()))
     return [
@@ -58,7 +58,7 @@ def pods(
     labels: Mapping[str, str] | None = None,
     namespace: str = "default",
 ) -> list[Pod]:
-    """Return pods that are equal but for their names."""
+    """Return pods that differ only in name."""
     first = Pod(
         namespace=namespace, name=name, uid=name, spec=asking or spec(), labels=labels or {}
     )
@@ -66,7 +66,6 @@ def pods(
 
 
 def assign_round_robin(pending: Iterable[Pod], count: int = NODES) -> list[Pod]:
-    """Return the pods on the nodes in turn, as scores would have it."""
     return [replace(pod, node_name=f"node-{n % count}") for n, pod in enumerate(pending)]
 
 
@@ -76,7 +75,7 @@ def ledger(
     keys: frozenset[str] | None,
     namespaces: Mapping[str, Mapping[str, str]],
 ) -> Ledger:
-    """Return a ledger of these nodes and pods; `keys` are the labels that rules between pods read."""
+    """Return a ledger; `keys` are the labels that inter-pod constraints read."""
     made = Ledger()
     made.namespaces = namespaces
     for node in there:

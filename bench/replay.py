@@ -1,7 +1,7 @@
-"""How long does a replay of 20,000 pods on nodes of 8 cards take, under two policies and as recorded?
+"""Time to replay 20,000 pods in 100 shapes under two policies.
 
-The whole answer from decoded input on: the cluster is set up for each policy, every pod of 100 shapes is
-placed twice, and the reasons of those that no node takes, the comparison and fragmentation are worked out.
+Covers everything after decoding: set-up, placement, rejection reasons, the comparison and
+fragmentation.
 """
 
 from collections.abc import Iterator
@@ -16,7 +16,6 @@ REQUEST = ReplayRequest(policy="binpack/spread", against="spread/binpack")
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the seconds where all pods run, and where most of them find no node."""
     yield _measured("room for all", nodes=5_000, placed=PODS)
     yield _measured("room for a few", nodes=500, placed=0)
 

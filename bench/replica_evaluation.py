@@ -1,7 +1,7 @@
-"""How long does a leader of a hundred policies take to evaluate them, and a member to say what it knows?
+"""CPU time for a leader to evaluate 100 policies, and for a member to take a snapshot.
 
-The answers are decoded from bytes as Prometheus sends them, judged, combined, limited, calmed and committed;
-nothing waits for anybody. A snapshot is what a member makes of itself some times a second.
+An evaluation decodes Prometheus responses, then validates, combines, limits, stabilizes and
+commits, without I/O. Members take several snapshots per second.
 """
 
 import asyncio
@@ -40,7 +40,6 @@ LISTED: Final = tuple(
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what an evaluation takes, from bytes to a decision, and what a snapshot takes."""
     seconds = cpu_s(_evaluations, repeat=3) / EVALUATIONS
     how = f"{POLICIES} policies, from the bytes of their answers to the decision"
     yield Figure("evaluation", 1000 * seconds, "ms", how)
@@ -74,7 +73,7 @@ def _evaluations() -> None:
 
 
 async def _snapshots() -> float:
-    """Return the seconds that one snapshot takes in a leader that has pulled everything."""
+    """Return the seconds per snapshot on a leader that has polled all metrics."""
     async with fleet(MEMBERS, replace(SETTINGS, custom=LISTED), load=1200) as found:
         await asyncio.sleep(90)
         showing = found.members["chat-0"].controller._parts.showing  # noqa: SLF001
@@ -99,7 +98,7 @@ def _seen() -> StatusSeen:
 
 
 def _body(at_ms: int, number: int) -> bytes:
-    """Return an answer as Prometheus sends it; the load goes up and down."""
+    """Return a Prometheus response with a fluctuating load."""
     rows = (("v", 1200 + 300 * (number % 3)), ("n", MEMBERS), ("age", 3.2))
     result = [
         {"metric": {"hpa_q": name}, "value": [at_ms / 1000, str(value)]} for name, value in rows

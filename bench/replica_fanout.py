@@ -1,7 +1,7 @@
-"""How long does it take until a thousand members have seen a new status?
+"""Time for a status change to reach 1,000 members through a real etcd.
 
-One real etcd, and as many stores as there are members, each following as a member does; they share some processes,
-so that each has less of a core than on a machine of its own. All have read what there is before the clock starts.
+Each member has its own store and watch, but they share a few processes. Timing starts after the
+initial sync.
 """
 
 import asyncio
@@ -30,13 +30,12 @@ CHANGES: Final = 5
 BEGIN_S_MAX: Final = 120.0
 SEEN_S_MAX: Final = 60.0
 BEGIN_S: Final = 0.02
-"""So long after each other they begin: what a thousand that begin at once take is another question."""
+"""Delay between member starts, to avoid a thundering herd."""
 WORKLOAD: Final = WorkloadIdentity(name="chat", kind="StatefulSet", api_version="apps/v1")
 FIRST: Final = 1
 
 
 def measure() -> Iterator[Figure]:
-    """Yield how long it takes until the first, the median and the last have seen it."""
     if program() is None:
         print(MISSING)
         return
@@ -76,7 +75,7 @@ async def _change(etcd: Etcd, ends: list[Connection], generation: int) -> float:
 
 
 async def _wait_for_generation(ends: list[Connection], generation: int, *, limit_s: float) -> float:
-    """Wait until every process says that all of its members have seen it; return when the last one had."""
+    """Return the time at which the last member received the generation."""
 
     def wait(end: Connection) -> float:
         assert end.poll(limit_s), f"generation {generation} was not seen within {limit_s:g} s"
@@ -96,21 +95,21 @@ async def _write(etcd: Etcd, generation: int) -> None:
 
 
 def follow(url: str, count: int, end: Connection) -> None:
-    """Follow with so many stores, and say of each generation when the last of them has seen it."""
+    """Watch with `count` stores, and report when all have received each generation."""
     asyncio.run(_follow(url, count, end))
 
 
 async def _follow(url: str, count: int, end: Connection) -> None:
     seen: dict[int, int] = {}
 
-    def take(told: StoreEvent) -> None:
-        if isinstance(told, StatusRead) and told.status is not None:
-            generation = told.status.generation
+    def take(event: StoreEvent) -> None:
+        if isinstance(event, StatusRead) and event.status is not None:
+            generation = event.status.generation
             seen[generation] = seen.get(generation, 0) + 1
             if seen[generation] == count:
                 end.send((generation, time.monotonic()))
 
-    # Nothing is confirmed meanwhile, which would be told again.
+    # Periodic confirmations would deliver the same status again.
     access = EtcdConfig(endpoints=(url,), pace=EtcdTiming(confirm_s=600.0))
     async with asyncio.TaskGroup() as group:
         for number in range(count):

@@ -1,7 +1,7 @@
-"""What does a member cost that does nothing, and how soon does a fleet follow?
+"""Resource usage of idle members, label propagation time and leader failover time.
 
-Real processes with a real etcd and Prometheus, with the times of a deployment where nothing is said of them. An
-idle member follows: nobody changes anything, it is scraped every 15 s, and its application is asked nothing.
+Members are real processes with a real etcd and Prometheus and production intervals. Idle members
+are followers that are scraped every 15 s.
 """
 
 import os
@@ -38,7 +38,6 @@ AS_DEPLOYED: Final[Object] = {
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what an idle member takes, and how long labels and a new leader take."""
     with tempfile.TemporaryDirectory() as folder:
         try:
             with shared_backends(Path(folder)) as place:
@@ -74,7 +73,7 @@ def _idle(fleet: MemberGroup) -> Iterator[Figure]:
 
 
 def _labels(fleet: MemberGroup) -> Figure:
-    """Return how long after a status was written the application knows of its new Target."""
+    """Measure the time from a manual override to the application's Target notification."""
     last, took_s = fleet[MEMBERS], []
     leader = fleet.leader()
     if leader is last:
@@ -95,7 +94,7 @@ def _labels(fleet: MemberGroup) -> Figure:
 
 
 def _fail_over(fleet: MemberGroup) -> Figure:
-    """Return how long after a leader was killed another one leads."""
+    """Measure the time from killing the leader to the next election."""
     killed = fleet.leader()
     killed.kill()
     begun_s = time.monotonic()
@@ -106,7 +105,6 @@ def _fail_over(fleet: MemberGroup) -> Figure:
 
 
 def _etcd_requests(members: list[SidecarProcess]) -> int:
-    """Return what these have asked etcd so far."""
     return sum(each.lines.etcd.requests for each in members)
 
 

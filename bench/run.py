@@ -1,7 +1,6 @@
-"""Run the benchmarks: `python bench/run.py [NAME]...` prints one figure a line.
+"""Run the benchmarks: `python bench/run.py [NAME]...` prints one measurement per line.
 
-A figure is a rate or a ratio measured in this run. `budgets.toml` says what each should reach; a
-figure that misses its budget is marked, and the exit status is 1.
+The exit status is 1 if a measurement misses its budget in `budgets.toml`.
 """
 
 import gc
@@ -93,7 +92,7 @@ def main(names: list[str]) -> int:
     if unknown:
         print(f"{', '.join(unknown)}: no such benchmark; there are {', '.join(BENCHES)}")
         return 2
-    gc.disable()  # As the command does.
+    gc.disable()  # As in the CLI.
     budgets = tomllib.loads((ROOT / "budgets.toml").read_text())
     missed = 0
     for name in names or BENCHES:

@@ -1,7 +1,7 @@
-"""Which of 12,000 pending pods fit 1,000 nodes that exist? Cluster Autoscaler's own benchmark, and one with cards.
+"""Time to find which of 12,000 pending pods in 100 shapes fit 1,000 existing nodes.
 
-In the first cluster nothing fits, as there; pods are of 100 shapes, so that no two neighbours are
-alike. In the second most pods find a card, each on the node that suits best.
+In the first cluster nothing fits, as in Cluster Autoscaler's benchmark. In the second, most pods
+get a card on their best node.
 """
 
 from collections.abc import Iterator
@@ -17,11 +17,10 @@ from springtide.model.pod import Pod
 
 NODES, PENDING, SHAPES = 1_000, 12_000, 100
 PEER_S = 5.9
-"""Cluster Autoscaler's filter of schedulable pods, measured in a process of its own."""
+"""Seconds for Cluster Autoscaler to filter out schedulable pods, measured separately."""
 
 
 def measure() -> Iterator[Figure]:
-    """Yield seconds for all pods, where none fits, and pods a second, where most do."""
     took_s, found = _full()
     how = f"{PEER_S / took_s:,.0f} times as fast as Cluster Autoscaler; {len(found.placed)} fit"
     yield Figure("12,000 pending, no room", took_s, "s", how)

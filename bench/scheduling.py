@@ -1,10 +1,8 @@
-"""How many pods a second find a node, on the clusters of kube-scheduler's own benchmark?
+"""Scheduling throughput on the workloads of kube-scheduler's performance suite.
 
-The shapes are those of its performance suite: 5,000 nodes of 4 cores, some pods that are there, and
-the pods that are measured, which come one by one. Each goes to the first node that takes it and is
-there when the next one asks; one that fits nowhere is told why. A second figure is for pods that go to
-the node which all score plugins together like best, of all that fit and not of a sample of them. There
-is no API server here. Beside each rate stands what kube-scheduler's continuous integration asks of it.
+Pods are scheduled one by one on 5,000 nodes of 4 cores, without an API server. The first variant
+takes the first feasible node; the second scores all feasible nodes, without sampling. Unschedulable
+pods get a FitError. Each rate is compared with kube-scheduler's CI threshold.
 """
 
 import gc
@@ -33,12 +31,12 @@ GPU = "example.com/gpu"
 PREFERRED = "PreferredTopologySpreading"
 COLOR = frozenset({"color"})
 SCORED = 1_000
-"""So many pods of each shape are scored, which takes its time."""
+"""Pods per workload in the slower, scored variant."""
 TEAMS: Mapping[str, Mapping[str, str]] = {f"team-{n}": {"team": "devops"} for n in range(100)}
 
 
 class PerfWorkload(NamedTuple):
-    """A cluster and what comes; `asks` is how many pods a second kube-scheduler must place."""
+    """One workload. `asks` is kube-scheduler's threshold in pods/s; `there` are the initial pods."""
 
     name: str
     asks: int
@@ -51,7 +49,7 @@ Choose = Callable[["PerfCluster", Pod, PodClass], int | None]
 
 
 class PerfCluster:
-    """A shape while its pods are placed."""
+    """Cluster state while a workload is scheduled."""
 
     def __init__(self, shape: PerfWorkload, keys: frozenset[str] | None) -> None:
         self.ledger = records.ledger(shape.nodes, shape.there, keys, TEAMS)
@@ -60,12 +58,12 @@ class PerfCluster:
         self.scoring = ScoreRunner()
 
     def place(self, pod: Pod, pod_class: PodClass) -> int | None:
-        """Return the first row that takes the pod."""
+        """Return the first feasible row."""
         found = self.tables.first_fit(pod_class, self.tables.candidates(pod_class))
         return None if found is None else found.row
 
     def place_best(self, pod: Pod, pod_class: PodClass) -> int | None:
-        """Return the row that all score plugins together like best."""
+        """Return the feasible row with the highest total score."""
         rows = self.tables.candidates(pod_class)
         if not len(rows):
             return None
@@ -73,14 +71,13 @@ class PerfCluster:
 
 
 def measure() -> Iterator[Figure]:
-    """Yield the rate of each shape, on the first node that fits and on the best of them all."""
     for make in WORKLOADS:
         shape = make()
         if shape.name != PREFERRED:
             keys = referenced_label_keys(each.spec for each in (*shape.there, *shape.measured))
             yield _figure(PerfCluster(shape, keys), shape, choose=PerfCluster.place)
         some = shape._replace(name=f"{shape.name}, scored", measured=shape.measured[:SCORED])
-        # Scores look at pods whatever rules there are.
+        # Score plugins read pod labels even when no filter does.
         yield _figure(PerfCluster(some, COLOR), some, choose=PerfCluster.place_best)
         gc.collect()
 
@@ -112,12 +109,12 @@ _SCORE_ASKS: dict[PodSpec, ScoringPodInfo] = {}
 
 
 def _score_ask(pod: Pod) -> ScoringPodInfo:
-    """Return what scores are asked for any pod of this spec."""
+    """Return the scoring input, cached by pod spec."""
     found = _SCORE_ASKS.get(pod.spec)
     return found or _SCORE_ASKS.setdefault(pod.spec, build_scoring_info(pod))
 
 
-# Shapes
+# Workloads
 
 
 def _basic() -> PerfWorkload:
@@ -133,12 +130,12 @@ def _basic() -> PerfWorkload:
 def _node_affinity() -> PerfWorkload:
     expression = NodeSelectorRequirement(key=records.ZONE, operator="In", values=("zone1", "zone2"))
     spec = records.spec(terms=(NodeSelectorTerm(expressions=(expression,)),))
-    there, measured = records.pods(5_000, spec), records.pods(10_000, spec, name="m")
+    existing, measured = records.pods(5_000, spec), records.pods(10_000, spec, name="m")
     return PerfWorkload(
         "NodeAffinity",
         220,
         records.nodes(zones=["zone1"]),
-        records.assign_round_robin(there),
+        records.assign_round_robin(existing),
         measured,
     )
 
@@ -188,23 +185,23 @@ def _term(key: str, color: str) -> AffinityTerm:
 
 def _pod_affinity() -> PerfWorkload:
     spec, blue = records.spec(neighbours=_affinity("blue")), {"color": "blue"}
-    there = records.pods(5_000, spec, labels=blue, namespace="sched-0")
+    existing = records.pods(5_000, spec, labels=blue, namespace="sched-0")
     measured = records.pods(5_000, spec, name="m", labels=blue, namespace="sched-1")
     return PerfWorkload(
         "PodAffinity",
         35,
         records.nodes(zones=["zone1"]),
-        records.assign_round_robin(there),
+        records.assign_round_robin(existing),
         measured,
     )
 
 
 def _pod_anti_affinity() -> PerfWorkload:
     spec, green = records.spec(neighbours=_anti_affinity("green")), {"color": "green"}
-    there = records.pods(1_000, spec, labels=green, namespace="sched-0")
+    existing = records.pods(1_000, spec, labels=green, namespace="sched-0")
     measured = records.pods(2_000, spec, name="m", labels=green, namespace="sched-1")
     return PerfWorkload(
-        "PodAntiAffinity", 60, records.nodes(), records.assign_round_robin(there), measured
+        "PodAntiAffinity", 60, records.nodes(), records.assign_round_robin(existing), measured
     )
 
 
@@ -215,14 +212,14 @@ def _namespace_selector() -> PerfWorkload:
         namespace_selector=label_selector({"team": "devops"}),
     )
     spec = records.spec(neighbours=InterPodConstraints(anti_affinity=(term,)))
-    there = [
+    existing = [
         pod
         for team in TEAMS
         for pod in records.pods(40, spec, name=team, labels={"color": "green"}, namespace=team)
     ]
     measured = records.pods(1_000, spec, name="m", labels={"color": "green"}, namespace="team-0")
     name = "RequiredPodAntiAffinityWithNSSelector"
-    return PerfWorkload(name, 24, records.nodes(), records.assign_round_robin(there), measured)
+    return PerfWorkload(name, 24, records.nodes(), records.assign_round_robin(existing), measured)
 
 
 def _daemon_set() -> PerfWorkload:
@@ -236,7 +233,7 @@ def _daemon_set() -> PerfWorkload:
 
 
 def _unschedulable() -> PerfWorkload:
-    """Of 10,200 pods every 51st asks for more than any node has."""
+    """Every 51st of 10,200 pods requests more than any node has."""
     large, measured = (
         records.spec(requests={"cpu": "9", "memory": "500Mi"}),
         records.pods(10_200, name="m"),
@@ -247,7 +244,7 @@ def _unschedulable() -> PerfWorkload:
 
 
 def _mixed() -> PerfWorkload:
-    there = [
+    existing = [
         *records.pods(2_000, name="base"),
         *records.pods(
             2_000,
@@ -269,7 +266,7 @@ def _mixed() -> PerfWorkload:
         "MixedSchedulingBasePod",
         140,
         nodes,
-        records.assign_round_robin(there),
+        records.assign_round_robin(existing),
         records.pods(5_000, name="m"),
     )
 

@@ -1,8 +1,8 @@
-"""How long does it take to score all nodes for a pod, on 5,000 nodes with 150,000 pods?
+"""Time to score 5,000 nodes with 150,000 pods.
 
-The pod prefers to be spread over nodes and zones and away from its like, as everybody there does.
-The first pod of a kind counts all pods; the next ones, with a pod placed in between, matter most.
-The plain way judges node after node, and looks at all pods for each, so it gets a smaller cluster.
+All pods have preferred spread and anti-affinity. The first pod of a class counts all pods; later
+ones update incrementally. The naive reference scans all pods per node, so it runs on a smaller
+cluster.
 """
 
 from collections.abc import Iterator
@@ -28,12 +28,11 @@ from tests.support.reference import scores as reference
 NODES, APPS, REPLICAS, ZONES, IMAGES = 5_000, 1_500, 100, 3, 50
 ROUNDS = 40
 PLAIN_NODES = 50
-"""The plain way takes minutes for all nodes."""
+"""The reference would take minutes on all nodes."""
 ZONE = "topology.kubernetes.io/zone"
 
 
 def measure() -> Iterator[Figure]:
-    """Yield milliseconds for the first and next pods of a kind, and what the plain way takes."""
     ledger = _ledger()
     rows = np.arange(ledger.count)
     scoring, overlay = ScoreRunner(), Overlay(ledger)
@@ -75,7 +74,7 @@ def _ledger() -> Ledger:
 
 
 def _plain_s(pod: Pod, ledger: Ledger) -> float:
-    """Return how long the plain way takes for as many nodes, in small clusters that are as full."""
+    """Extrapolate the reference's time from a small cluster with the same pod density."""
     nodes = ledger.nodes[:PLAIN_NODES]
     share = NODES // PLAIN_NODES
     running = [

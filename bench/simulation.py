@@ -1,9 +1,8 @@
-"""How long do hypothetical questions take: calls without state, sessions, and estimates?
+"""Speed of stateless simulation, sessions and estimates, bytes to bytes, without HTTP.
 
-Calls are those that HAMi's simulation was measured with, decoding and encoding included: a pod of one device,
-8,192 MiB and 10 cores, on nodes that carry a name and the registration only; beside them whole nodes as the
-API server has them. A call is asked of a process that has seen none of its nodes, and again. All bodies go
-from bytes to bytes, without HTTP.
+Requests match the HAMi measurement: one device, 8,192 MiB and 10 cores, on nodes with only a name
+and a registration. Full node objects are measured too. Each request runs with a cold and a warm
+cache.
 """
 
 import gc
@@ -26,7 +25,7 @@ PEER_MS: Final = {1_000: 64, 5_000: 324}
 """Milliseconds of HAMi's simulation, decoding and encoding included."""
 GROUPS: Final = 4
 IMAGES: Final = 62
-"""With so many images 5,000 nodes are 75 MB."""
+"""Images per node; makes 5,000 nodes 75 MB."""
 BATCH: Final = 500
 BATCHES: Final = 20
 TRIES: Final = 5
@@ -36,7 +35,6 @@ Json = dict[str, Any]
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what calls, sessions and estimates take."""
     for nodes, peer in PEER_MS.items():
         bare = [bare_node(index) for index in range(nodes)]
         yield from _called(f"{nodes:,} nodes", bare, peer=peer)
@@ -63,7 +61,7 @@ def _called(name: str, nodes: list[Json], *, peer: int = 0) -> Iterator[Figure]:
 
 
 def _placed() -> Iterator[Figure]:
-    """Yield how many pods a second are placed in a session, and the same without one."""
+    """Measure placement in a session and compare it with a stateless call."""
     nodes = [bare_node(index) for index in range(1_000)]
     names = [each["metadata"]["name"] for each in nodes]
     service = _session(nodes)
@@ -140,7 +138,7 @@ def bare_node(index: int) -> Json:
 
 
 def _template(index: int, kinds: int) -> Json:
-    """Return a template of one of so many kinds, which differ in the memory of their cards."""
+    """Return one of `kinds` templates that differ in device memory."""
     made = node(index, GROUPS, images=0)
     key = "hami.io/node-nvidia-register"
     cards = json.loads(made["metadata"]["annotations"][key])
@@ -151,7 +149,7 @@ def _template(index: int, kinds: int) -> Json:
 
 
 def pod(index: int, **limits: int) -> Json:
-    """Return a pod that asks for one device."""
+    """Return a pod that requests one device."""
     amounts = {f"nvidia.com/{name}": str(value) for name, value in {"gpu": 1, **limits}.items()}
     return {
         "metadata": {"name": f"pod-{index}", "namespace": "default", "uid": f"uid-{index}"},
@@ -160,5 +158,4 @@ def pod(index: int, **limits: int) -> Json:
 
 
 def encoded(value: Json) -> bytes:
-    """Return a body."""
     return json.dumps(value, separators=(",", ":")).encode()

@@ -1,8 +1,7 @@
-"""How long do hypothetical questions take over HTTP, with TLS and known callers, and who waits for them?
+"""Simulation latency over HTTP with mTLS, and its effect on live filter calls.
 
-The server is a process of its own, as in production, and whoever calls it another one; figures are by the
-clock on the wall. The live filter is measured twice in one run, without simulations and with as many as one
-caller can ask, each about 5,000 nodes.
+Server and client are separate processes; times are wall times. The live filter is measured with and
+without a client that continuously simulates 5,000 nodes.
 """
 
 import asyncio
@@ -32,7 +31,7 @@ from tests.support.harness.simulation_server import CLIENT, SimulationPki
 
 GROUPS: Final = 4
 IMAGES: Final = 62
-"""With so many images 5,000 nodes are 75 MB."""
+"""Images per node; makes 5,000 nodes 75 MB."""
 CALLERS: Final = 16
 CALLS_EACH: Final = 4
 BATCH: Final = 500
@@ -44,29 +43,28 @@ NICENESS: Final = 15
 
 
 class IgnoredResponse(msgspec.Struct):
-    """Answers of which only the arrival counts."""
+    """A response whose content is not needed."""
 
 
 def measure() -> Iterator[Figure]:
-    """Yield what sessions and calls without state take, how much memory, and who waits."""
     with tempfile.TemporaryDirectory() as folder:
-        papers = SimulationPki(Path(folder))
-        with serving(papers) as (server, _):
+        pki = SimulationPki(Path(folder))
+        with serving(pki) as (server, _):
             yield _placed(server)
         nodes = [bare_node(index) for index in range(5_000)]
-        with serving(papers) as (server, process):
+        with serving(pki) as (server, process):
             yield from _concurrent("5,000 nodes", nodes, server, process)
         whole = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
-        with serving(papers) as (server, process):
+        with serving(pki) as (server, process):
             yield from _concurrent("5,000 whole nodes", whole, server, process)
-        yield from _interference(papers, nodes)
+        yield from _interference(pki, nodes)
 
 
 @contextmanager
 def serving(papers: SimulationPki, *, is_beside: bool = False) -> Iterator[tuple[Server, int]]:
-    """Run a server while the block is entered; give its address and process.
+    """Run a server and yield its address and process ID.
 
-    One that `is_beside` a live scheduler gives way to it.
+    With `is_beside`, it runs at lower priority, as the subprocess of an extender does.
     """
     files = papers.files
     command = [
@@ -86,16 +84,16 @@ def serving(papers: SimulationPki, *, is_beside: bool = False) -> Iterator[tuple
         assert process.stderr is not None
         process.stdin.write(json.dumps(document).encode())
         process.stdin.close()
-        told: dict[str, Any] = {}
-        while told.get("event") != "simulating":
-            told = json.loads(process.stderr.readline())
+        entry: dict[str, Any] = {}
+        while entry.get("event") != "simulating":
+            entry = json.loads(process.stderr.readline())
         draining = ThreadPoolExecutor(1)
         draining.submit(process.stderr.read)
         certificate, key, authority = papers.written(CLIENT)
         try:
             yield (
                 Server(
-                    url=f"https://localhost:{told['port']}",
+                    url=f"https://localhost:{entry['port']}",
                     ca_file=authority,
                     cert_file=certificate,
                     key_file=key,
@@ -150,12 +148,14 @@ def _concurrent(
     alone = ask(0)
     with ThreadPoolExecutor(CALLERS) as callers:
         begun_s = time.perf_counter()
-        taken = sorted(each for many in callers.map(ask, range(CALLERS)) for each in many)
+        latencies = sorted(each for many in callers.map(ask, range(CALLERS)) for each in many)
         took_s = time.perf_counter() - begun_s
     size = f"{len(body) / 1e6:.0f} MB"
     yield Figure(f"{name}, one caller", min(alone) * 1e3, "ms", f"{size}, the best")
-    how = f"{size}, {len(taken)} calls, {len(taken) / took_s:.1f} a second"
-    yield Figure(f"{name}, {CALLERS} callers, half", taken[len(taken) // 2] * 1e3, "ms", how)
+    how = f"{size}, {len(latencies)} calls, {len(latencies) / took_s:.1f} a second"
+    yield Figure(
+        f"{name}, {CALLERS} callers, half", latencies[len(latencies) // 2] * 1e3, "ms", how
+    )
     yield Figure(f"{name}, {CALLERS} callers, memory", _peak_mib(process), "MiB", "the most it had")
 
 
@@ -166,27 +166,27 @@ def _timed(client: Client, call: ApiCall[IgnoredResponse]) -> float:
 
 
 def _peak_mib(process: int) -> float:
-    """Return how much memory a process had at most."""
+    """Return the peak resident memory of a process."""
     status = Path(f"/proc/{process}/status").read_text(encoding="ascii")
     line = next(each for each in status.splitlines() if each.startswith("VmHWM"))
     return int(line.split()[1]) / 1024
 
 
-def _interference(papers: SimulationPki, nodes: list[dict[str, Any]]) -> Iterator[Figure]:
-    """Yield what live calls take without simulations and with."""
+def _interference(pki: SimulationPki, nodes: list[dict[str, Any]]) -> Iterator[Figure]:
+    """Measure live filter calls with and without simulation load."""
     world = SchedulerFixture(NODES)
     named = world.called(100)
     count = LIVE_CALLS + calls.WARM_CALLS
     bodies = [calls.body(index, NodeNames=named) for index in range(count)]
     alone = asyncio.run(calls.time_filter_calls(world, bodies))[calls.WARM_CALLS :]
     world = SchedulerFixture(NODES)
-    with serving(papers, is_beside=True) as (server, _), background_load(server, papers, nodes):
+    with serving(pki, is_beside=True) as (server, _), background_load(server, pki, nodes):
         meanwhile = asyncio.run(calls.time_filter_calls(world, bodies))[calls.WARM_CALLS :]
-    for name, taken in (("without simulations", alone), ("with simulations", meanwhile)):
-        taken.sort()
-        how = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, half {taken[len(taken) // 2] * 1e3:.2f} ms"
+    for name, latencies in (("without simulations", alone), ("with simulations", meanwhile)):
+        latencies.sort()
+        how = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, half {latencies[len(latencies) // 2] * 1e3:.2f} ms"
         yield Figure(
-            f"live filter {name}, 99 of 100", taken[len(taken) * 99 // 100] * 1e3, "ms", how
+            f"live filter {name}, 99 of 100", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how
         )
 
 
@@ -194,7 +194,7 @@ def _interference(papers: SimulationPki, nodes: list[dict[str, Any]]) -> Iterato
 def background_load(
     server: Server, papers: SimulationPki, nodes: list[dict[str, Any]]
 ) -> Iterator[None]:
-    """Ask about these nodes without a pause while the block is entered, in a process of its own."""
+    """Send simulation requests continuously from a subprocess."""
     file = papers.folder / "call.json"
     file.write_bytes(encoded({"Pod": pod(0, gpumem=8192), "Nodes": {"items": nodes}}))
     settings = msgspec.json.encode(server).decode()
@@ -206,7 +206,7 @@ def background_load(
 
 
 def request_forever(settings: str, file: str) -> None:
-    """Ask the same again and again, as from another machine: the live calls do not wait for the cores."""
+    """Repeat one request at low priority, so that the client does not compete for CPU."""
     os.nice(NICENESS)
     call = ApiCall(
         method="POST",

@@ -1,4 +1,4 @@
-"""What benchmarks hand to the planner: a clock, a source of chance, and inputs made in memory."""
+"""Planner inputs for benchmarks: a clock, a seeded RNG and in-memory sources."""
 
 import random
 import time
@@ -9,21 +9,15 @@ from springtide.wire.source import InputSource
 
 
 class MonotonicClock:
-    """The machine's clock."""
-
     def monotonic_s(self) -> float:
-        """Return seconds since some fixed moment."""
         return time.monotonic()
 
 
 class SeededRng:
-    """A repeatable source of chance."""
-
     def __init__(self, seed: int = 0) -> None:
         self._random = random.Random(seed)
 
     def choice_index(self, count: int) -> int:
-        """Return a number below `count`."""
         return self._random.randrange(count)
 
 

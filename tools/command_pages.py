@@ -1,9 +1,8 @@
-"""Writes the parts of docs/*.md that are made from the commands: what they do, and their options.
+"""Generate the command reference sections of docs/*.md.
 
-A part stands between `<!-- made by tools/command_pages.py: plan options -->` and `<!-- end -->`: `text`
-is the help of a command, `options` the table of its options, and `all commands` the list of commands.
-`make pages` writes them; with --check, what is stale or lacks a place is printed, a page and a sentence
-a line, and nothing is written.
+A section lies between `<!-- made by tools/command_pages.py: plan options -->` and `<!-- end -->`.
+`text` is a command's help, `options` its option table and `all commands` the index. `make pages`
+writes them; --check only reports stale or missing sections.
 """
 
 import argparse
@@ -39,7 +38,6 @@ MISSING_REGION: Final = (
 
 
 def main(arguments: list[str]) -> int:
-    """Writes the parts, or says what is wrong with them."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--check", action="store_true", help="write nothing, say what is stale")
     if not parser.parse_args(arguments).check:
@@ -52,23 +50,22 @@ def main(arguments: list[str]) -> int:
 
 
 def pages(folder: Path) -> list[Path]:
-    """The pages that may have such parts."""
     return sorted(folder.glob("*.md"))
 
 
 def regenerate(page: str) -> str:
-    """The page with each of its parts as it has to be."""
+    """Return the page with all generated sections updated."""
     return REGION.sub(lambda hit: f"{hit['start']}{render_region(hit)}{hit['end']}", page)
 
 
 def render_region(hit: re.Match[str]) -> str:
-    """What belongs between the marks; nothing if nobody knows."""
+    """Return a section's content, or an empty string for an unknown section."""
     maker = parts().get((hit["command"], hit["part"]))
     return "" if maker is None else f"\n{maker()}\n\n"
 
 
 def find_problems(texts: Mapping[Path, str]) -> Iterator[tuple[Path, str]]:
-    """What is stale, unknown, or has no place."""
+    """Yield stale, unknown and missing sections."""
     placed = set()
     for page, text in texts.items():
         for hit in REGION.finditer(text):
@@ -87,7 +84,7 @@ def find_problems(texts: Mapping[Path, str]) -> Iterator[tuple[Path, str]]:
 
 
 def parts() -> dict[tuple[str, str], Callable[[], str]]:
-    """Every part that has to have a place, and what makes it."""
+    """Return the renderer of every required section."""
     found: dict[tuple[str, str], Callable[[], str]] = {("all", "commands"): commands}
     for name, command in leaves().items():
         found[name, "text"] = partial(described, command, name)
@@ -97,7 +94,7 @@ def parts() -> dict[tuple[str, str], Callable[[], str]]:
 
 
 def leaves() -> dict[str, click.Command]:
-    """The commands that do something, by all the words that name them."""
+    """Return the leaf commands by full name."""
     found: dict[str, click.Command] = {}
     for name, command in springtide.commands.items():
         if isinstance(command, click.Group):
@@ -108,7 +105,7 @@ def leaves() -> dict[str, click.Command]:
 
 
 def commands() -> str:
-    """The table of commands, each with its page if it has one."""
+    """Render the command index."""
     rows = [
         f"| {linked(name)} | {command.get_short_help_str(limit=1000)} |"
         for name, command in sorted(leaves().items())
@@ -117,7 +114,7 @@ def commands() -> str:
 
 
 def linked(name: str) -> str:
-    """The command, leading to its page or to its part of this one."""
+    """Render a link to a command's documentation."""
     mark = f"command_pages.py: {name} text -->"
     page = next((page for page in pages(DOCS) if mark in page.read_text("utf-8")), None)
     place = f"#{PROGRAM}-{name}" if page is None or page == DOCS / LIST else page.name
@@ -125,7 +122,7 @@ def linked(name: str) -> str:
 
 
 def described(command: click.Command, name: str) -> str:
-    """The usage and the help of a command of that name."""
+    """Render a command's usage and help."""
     context = contextual(command)
     usage = " ".join([f"{PROGRAM} {name}", *command.collect_usage_pieces(context)])
     blocks = inspect.cleandoc(command.help or "").split("\n\n")
@@ -133,7 +130,7 @@ def described(command: click.Command, name: str) -> str:
 
 
 def block(text: str) -> str:
-    """One paragraph, or lines that stand as they are."""
+    """Render a paragraph or a verbatim block."""
     if not text.startswith(VERBATIM):
         return text.strip()
     lines = inspect.cleandoc("\n" + text.removeprefix(VERBATIM))
@@ -141,7 +138,7 @@ def block(text: str) -> str:
 
 
 def options(command: click.Command) -> str:
-    """The table of a command's options, in the order of its help."""
+    """Render a command's option table."""
     context = contextual(command)
     rows = [
         f"| {names(each, context)} | {meaning(each)} |"
@@ -152,7 +149,7 @@ def options(command: click.Command) -> str:
 
 
 def names(option: click.Option, context: click.Context) -> str:
-    """How an option is written, with what stands for its value."""
+    """Render an option's flags and metavar."""
     *short, longest = option.opts
     if option.is_flag:
         value = ""
@@ -164,24 +161,23 @@ def names(option: click.Option, context: click.Context) -> str:
 
 
 def meaning(option: click.Option) -> str:
-    """What an option does, what it takes and what holds without it."""
-    told = [plain(option.help or "")]
+    """Render an option's help, choices and default."""
+    sentences = [plain(option.help or "")]
     if isinstance(option.type, click.Choice):
-        told.append(f"One of {', '.join(f'`{word}`' for word in option.type.choices)}.")
+        sentences.append(f"One of {', '.join(f'`{word}`' for word in option.type.choices)}.")
     if isinstance(option.show_default, str):
-        told.append(f"Unless given: {plain(option.show_default)}.")
+        sentences.append(f"Unless given: {plain(option.show_default)}.")
     elif option.show_default and not option.is_flag:
-        told.append(f"Unless given: `{option.default}`.")
-    return " ".join(told)
+        sentences.append(f"Unless given: `{option.default}`.")
+    return " ".join(sentences)
 
 
 def plain(text: str) -> str:
-    """The text in one line that means nothing to Markdown's tables."""
+    """Escape text for a Markdown table cell."""
     return " ".join(text.split()).replace("|", "\\|")
 
 
 def contextual(command: click.Command) -> click.Context:
-    """What click needs to say how a command is used."""
     root = click.Context(springtide, info_name=PROGRAM, **springtide.context_settings)
     return click.Context(command, info_name=command.name, parent=root)
 

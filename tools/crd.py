@@ -1,8 +1,7 @@
-"""Prints the definition of our stored documents, made from the records that read them.
+"""Print the DeviceProfile CRD, generated from the structs that decode it.
 
-`python tools/crd.py` prints that of device profiles, as `make crds` writes it to deploy/crds;
-tools/tidy.py says if it is stale. What JSON Schema can say and an API server does not take (references,
-titles, unions with null) is said otherwise here.
+`make crds` writes it to deploy/crds, and tools/tidy.py checks that it is current. References,
+titles and nullable unions are removed, because the API server requires a structural schema.
 """
 
 import sys
@@ -44,7 +43,6 @@ COLUMNS: Final = (
 
 
 def definition() -> Schema:
-    """Returns the CustomResourceDefinition of device profiles."""
     resource = next(
         each for each in RESOURCES if (each.kind, each.group) == (KIND, SPRINGTIDE_GROUP)
     )
@@ -104,7 +102,7 @@ def _of(record: type[msgspec.Struct]) -> Schema:
 
 
 def _structural(given: Schema, parts: Mapping[str, Schema]) -> Schema:
-    """Returns the schema as an API server takes it: whole, and with a type at every step."""
+    """Return a structural schema: fully inlined, with a type at every level."""
     schema = _inline(given, parts)
     found: Schema = {key: schema[key] for key in schema if key in _KEPT}
     if "enum" in found:
@@ -119,7 +117,7 @@ def _structural(given: Schema, parts: Mapping[str, Schema]) -> Schema:
         found.pop("additionalProperties", None)
     elif isinstance(schema.get("additionalProperties"), dict):
         found["additionalProperties"] = _structural(schema["additionalProperties"], parts)
-    # Records stand for parts that are left out; what is stored says only what counts.
+    # Omit empty and object defaults, so that the API server does not store them.
     if not found.get("default") or isinstance(found["default"], dict):
         found.pop("default", None)
     if not found.get("required"):
@@ -128,7 +126,7 @@ def _structural(given: Schema, parts: Mapping[str, Schema]) -> Schema:
 
 
 def _inline(given: Schema, parts: Mapping[str, Schema]) -> Schema:
-    """Returns the schema without references and without the choice of null."""
+    """Resolve references and remove null alternatives."""
     schema = dict(given)
     choices = schema.pop("anyOf", None)
     if choices is not None:
@@ -141,7 +139,7 @@ def _inline(given: Schema, parts: Mapping[str, Schema]) -> Schema:
 
 
 def text() -> str:
-    """Returns the document as it is committed."""
+    """Return the CRD as YAML."""
     return HEADER + yaml.safe_dump(
         definition(), sort_keys=False, allow_unicode=True, width=100, default_flow_style=False
     )

@@ -1,10 +1,10 @@
-"""Replay recorded answers of the real programs through the product's own code path.
+"""Replay recordings of upstream programs through the production code.
 
     tools/recorded.py {kube,hami,hami-live,autoscaler} PATH... [--topic T] [--show N] [--strict]
 
-PATH is a recording (`*.jsonl.gz`) or a folder of them. Each difference is printed with its scenario
-id; with `--strict` placements have HAMi's peculiarities. The last line is `N passed, N failed, N skipped`. What is decided differently on purpose, or not
-built yet, counts as skipped, with the reason and how often it applied.
+PATH is a recording (`*.jsonl.gz`) or a directory of them. Differences are printed with their
+scenario ID; `--strict` reproduces HAMi's placement quirks. The last line is `N passed, N failed, N
+skipped`. Intentional differences and unsupported features count as skipped, by reason.
 """
 
 import argparse
@@ -34,7 +34,7 @@ Case = dict[str, Any]
 
 
 class CaseResult(NamedTuple):
-    """What became of one case: equal answers, differences, and what was skipped, by reason."""
+    """The matches, differences and skips of one case."""
 
     passed: int
     differences: list[str]
@@ -42,12 +42,11 @@ class CaseResult(NamedTuple):
 
 
 def compared(differences: list[str]) -> CaseResult:
-    """Return the outcome of a case that has one answer."""
+    """Return the result of a case with a single comparison."""
     return CaseResult(not differences, differences, {})
 
 
 def skipped(reason: str) -> CaseResult:
-    """Return the outcome of a case that is not compared."""
     return CaseResult(0, [], {reason: 1})
 
 
@@ -55,7 +54,6 @@ Replay = Callable[[Case, Path], CaseResult]
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Replay what the command line names and return the exit status."""
     options = _parser().parse_args(arguments)
     if options.strict and options.peer != "hami":
         print("--strict is about hami alone: leave it out.", file=sys.stderr)
@@ -81,7 +79,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def replay_kube(case: Case, path: Path) -> CaseResult:
-    """Replay one case of the scheduler's recordings."""
+    """Replay one kube-scheduler case."""
     kind = path.name.removesuffix(".jsonl.gz")
     if kind in PLAIN:
         differences = PLAIN[kind](case)
@@ -95,12 +93,12 @@ def replay_kube(case: Case, path: Path) -> CaseResult:
 
 
 def replay_hami(case: Case, path: Path) -> CaseResult:
-    """Replay one scenario of the device scheduler's recordings; its steps count one each."""
+    """Replay one HAMi scenario; each step counts separately."""
     return _hami_outcome(case, path, is_strict=False)
 
 
 def replay_hami_strictly(case: Case, path: Path) -> CaseResult:
-    """Replay one scenario of the device scheduler's recordings with its peculiarities."""
+    """Replay one HAMi scenario in strict mode."""
     return _hami_outcome(case, path, is_strict=True)
 
 
@@ -112,13 +110,13 @@ def _hami_outcome(case: Case, path: Path, *, is_strict: bool) -> CaseResult:
 
 
 def replay_hami_live(case: Case, path: Path) -> CaseResult:
-    """Replay one scenario of the device scheduler's recordings through the live scheduler."""
+    """Replay one HAMi scenario through the extender's scheduler."""
     report = hami_live.replay(case, _configs(path.with_name("configs.json")))
     return CaseResult(report.equal, report.differences, report.skipped)
 
 
 def replay_autoscaler(case: Case, _path: Path) -> CaseResult:
-    """Replay one record of the autoscaler's recordings."""
+    """Replay one Cluster Autoscaler case."""
     replay = AUTOSCALER.get(case["kind"])
     if replay is None:
         return skipped(f"not built yet: {case['kind']}")

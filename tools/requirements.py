@@ -1,11 +1,9 @@
-"""Writes docs/replicas-requirements.md: which tests stand for which requirement.
+"""Generate docs/replicas-requirements.md, which maps requirements to tests.
 
-A test, in whichever folder of `tests`, says `Covers R-12 in part, R-46, M-15.` in the docstring of
-its function. A requirement is whole as soon as one test covers it and does not say "in part". A row
-of the tables of cases is also named by `"P-3 what it is":` or `id="P-3"` in a table, by `test_p_3_`
-in a name, and a run of them by `H-1 to H-17` in a docstring. `make pages` writes the page; with
---check a stale page, and a test that names what is not asked for, are printed as a page and a
-sentence a line.
+A test declares `Covers R-12 in part, R-46, M-15.` in its docstring. One claim without "in part"
+covers a requirement fully. Cases are also recognized by `"P-3 description":` or `id="P-3"` in a
+table, `test_p_3_` in a name, and `H-1 to H-17` in a docstring. `make pages` writes the page;
+--check reports a stale page and unknown IDs.
 """
 
 import argparse
@@ -22,7 +20,7 @@ NOT_YET: Final = "not yet"
 REAL: Final = "e2e"
 """The folder of tests on real processes."""
 TOOL_TESTS: Final = "tests/unit/tools"
-"""Tests of the tools: what they hold are examples."""
+"""Excluded, because these tests contain sample claims."""
 CLAIM: Final = re.compile(
     r"(?P<group>[ACFHKLMNPRWXZ])-(?P<number>\d+)(?: to (?P=group)-(?P<last>\d+))?(?P<part> in part)?"
 )
@@ -117,7 +115,6 @@ ROWS_HEAD: Final = """
 
 
 def main(arguments: list[str]) -> int:
-    """Writes the page, or says what is wrong with it."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--check", action="store_true", help="write nothing, say what is stale")
     if not parser.parse_args(arguments).check:
@@ -129,7 +126,7 @@ def main(arguments: list[str]) -> int:
 
 
 def find_problems(root: Path) -> Iterator[str]:
-    """What is stale, and what is claimed that nobody asks for."""
+    """Yield messages for unknown IDs and a stale page."""
     for number in sorted(claims(root).keys() - REQUIREMENTS.keys()):
         yield f"A test covers R-{number}, which nobody asks for: correct its number."
     for row in sorted(rows(root)):
@@ -142,7 +139,7 @@ def find_problems(root: Path) -> Iterator[str]:
 
 
 def page(root: Path) -> str:
-    """The whole page as it has to be."""
+    """Render the page."""
     covered = claims(root)
     lines = [
         f"| R-{number} | {asked} | {format_tests(covered, number)} |"
@@ -152,7 +149,7 @@ def page(root: Path) -> str:
 
 
 def format_tests(covered: dict[int, dict[str, bool]], number: int) -> str:
-    """The tests of one requirement; it is whole where one of them covers it whole."""
+    """List the tests of a requirement, marking partial coverage."""
     tests = covered.get(number)
     if not tests:
         return NOT_YET
@@ -161,7 +158,7 @@ def format_tests(covered: dict[int, dict[str, bool]], number: int) -> str:
 
 
 def row_lines(root: Path) -> Iterator[str]:
-    """One line a table of cases."""
+    """Yield one line per case table."""
     found = rows(root)
     for group, (about, last) in ROWS.items():
         named = {number: f"{group}-{number}" for number in range(1, last + 1)}
@@ -172,7 +169,7 @@ def row_lines(root: Path) -> Iterator[str]:
 
 
 def format_ranges(numbers: list[int]) -> str:
-    """Numbers as people list them: 1–4, 7."""
+    """Format numbers as ranges, such as 1–4, 7."""
     parts: list[list[int]] = []
     for number in numbers:
         if parts and number == parts[-1][-1] + 1:
@@ -183,7 +180,7 @@ def format_ranges(numbers: list[int]) -> str:
 
 
 def claims(root: Path) -> dict[int, dict[str, bool]]:
-    """By requirement the tests that claim it, and whether they cover it whole."""
+    """Map each requirement to its tests and whether they cover it fully."""
     found: dict[int, dict[str, bool]] = {}
     for path in tests(root):
         for test, hit in claimed(path):
@@ -194,7 +191,7 @@ def claims(root: Path) -> dict[int, dict[str, bool]]:
 
 
 def rows(root: Path) -> dict[str, bool]:
-    """The rows of the tables that a test is named after or claims, and whether a real one does."""
+    """Map each covered case to whether an end-to-end test covers it."""
     found: dict[str, bool] = {}
     for path in tests(root):
         is_real = REAL in path.relative_to(root).parts
@@ -205,13 +202,13 @@ def rows(root: Path) -> dict[str, bool]:
 
 
 def rows_named(path: Path) -> Iterator[str]:
-    """The rows in names of tests and in their tables."""
+    """Yield the case IDs in test names and parameter tables."""
     for hit in ROW.finditer(path.read_text("utf-8")):
         yield hit["row"] or hit["id"] or hit["named"].upper().replace("_", "-")
 
 
 def rows_claimed(path: Path) -> Iterator[str]:
-    """The rows in docstrings of tests."""
+    """Yield the case IDs in test docstrings."""
     for _, hit in claimed(path):
         first = int(hit["number"])
         for number in range(first, int(hit["last"] or first) + 1):
@@ -219,7 +216,7 @@ def rows_claimed(path: Path) -> Iterator[str]:
 
 
 def claimed(path: Path) -> Iterator[tuple[str, re.Match[str]]]:
-    """What the docstrings of tests say that these cover, with the name of each test."""
+    """Yield each claim with the name of its test."""
     text = path.read_text("utf-8")
     if not CLAIMS.search(text):
         return
@@ -233,7 +230,7 @@ def claimed(path: Path) -> Iterator[tuple[str, re.Match[str]]]:
 
 
 def tests(root: Path) -> list[Path]:
-    """Every file of tests and of their tables, but those of the tools."""
+    """Return all Python files under tests, except the tools' tests."""
     return sorted(
         path
         for path in (root / "tests").rglob("*.py")

@@ -1,11 +1,11 @@
-"""Lives many lives of the example service in bad weather, each from its seed, and prints those that went wrong.
+"""Run the rooms example under seeded fault injection and print the failing seeds.
 
     python tools/rooms.py --seeds 500
     python tools/rooms.py --seed 93 --story
     python tools/rooms.py --real --runs 50
     python tools/rooms.py --real --runs 50 --etcd PROGRAM
 
-A seed that goes wrong becomes a test in tests/property/test_rooms.py.
+Add failing seeds to tests/property/test_rooms.py as regression tests.
 """
 
 import argparse
@@ -27,42 +27,42 @@ from tests.support.harness.rooms.scenario import ScenarioOutcome, run_scenario  
 
 PROCESSES: Final = 2
 PRINTED_MAX: Final = 5
-"""So many wrongs of one seed are printed."""
+"""Violations printed per seed."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Live all lives; 1 if any went wrong."""
-    asked = _parser().parse_args(arguments)
-    faults = tuple(each for each in asked.faults.split(",") if each)
-    if asked.real:
-        seeds = range(asked.first, asked.first + asked.runs)
-        return _real(seeds, faults, seconds=asked.seconds, etcd=asked.etcd)
-    if asked.seed is not None:
-        return _one(asked.seed, faults, is_told=asked.story)
-    seeds = range(asked.first, asked.first + asked.seeds)
-    began_s, bad, lives = time.monotonic(), [], []
-    with ProcessPoolExecutor(asked.processes) as pool:
-        for life in pool.map(partial(run_scenario, faults=faults), seeds):
-            lives.append(life)
-            if life.wrongs:
-                bad.append(life.seed)
-                _print_violations(life)
-    print(_summary(lives, time.monotonic() - began_s))
+    """Run all seeds and return 1 if any failed."""
+    options = _parser().parse_args(arguments)
+    faults = tuple(each for each in options.faults.split(",") if each)
+    if options.real:
+        seeds = range(options.first, options.first + options.runs)
+        return _real(seeds, faults, seconds=options.seconds, etcd=options.etcd)
+    if options.seed is not None:
+        return _one(options.seed, faults, is_told=options.story)
+    seeds = range(options.first, options.first + options.seeds)
+    began_s, bad, outcomes = time.monotonic(), [], []
+    with ProcessPoolExecutor(options.processes) as pool:
+        for outcome in pool.map(partial(run_scenario, faults=faults), seeds):
+            outcomes.append(outcome)
+            if outcome.wrongs:
+                bad.append(outcome.seed)
+                _print_violations(outcome)
+    print(_summary(outcomes, time.monotonic() - began_s))
     print(f"{len(bad)} of {len(seeds)} seeds went wrong{_listed(bad)}.")
     return 1 if bad else 0
 
 
 def _one(seed: int, faults: tuple[str, ...], *, is_told: bool) -> int:
-    life = run_scenario(seed, faults=faults)
+    outcome = run_scenario(seed, faults=faults)
     if is_told:
-        print("\n".join(life.story))
-    _print_violations(life)
-    print(_summary([life], 0.0))
-    return 1 if life.wrongs else 0
+        print("\n".join(outcome.story))
+    _print_violations(outcome)
+    print(_summary([outcome], 0.0))
+    return 1 if outcome.wrongs else 0
 
 
 def _real(seeds: range, faults: tuple[str, ...], *, seconds: float, etcd: str) -> int:
-    """Run the service with processes, once a seed, one after the other."""
+    """Run each seed in turn with real processes."""
     bad = []
     for seed in seeds:
         plan = DemoOptions(
@@ -83,18 +83,18 @@ def _real(seeds: range, faults: tuple[str, ...], *, seconds: float, etcd: str) -
     return 1 if bad else 0
 
 
-def _print_violations(life: ScenarioOutcome) -> None:
-    for words in life.wrongs[:PRINTED_MAX]:
-        print(f"seed {life.seed}: {words}", flush=True)
+def _print_violations(outcome: ScenarioOutcome) -> None:
+    for words in outcome.wrongs[:PRINTED_MAX]:
+        print(f"seed {outcome.seed}: {words}", flush=True)
 
 
-def _summary(lives: Sequence[ScenarioOutcome], seconds: float) -> str:
-    asked = sum(each.tally.asked for each in lives)
-    failed = sum(each.tally.failed for each in lives)
-    again = sum(each.tally.again for each in lives)
+def _summary(outcomes: Sequence[ScenarioOutcome], seconds: float) -> str:
+    options = sum(each.tally.asked for each in outcomes)
+    failed = sum(each.tally.failed for each in outcomes)
+    again = sum(each.tally.again for each in outcomes)
     return (
-        f"{len(lives)} lives in {seconds:.0f} s: {sum(each.moves for each in lives)} moves, "
-        f"{sum(each.boots for each in lives)} starts, {asked} requests, of which {again} were "
+        f"{len(outcomes)} lives in {seconds:.0f} s: {sum(each.moves for each in outcomes)} moves, "
+        f"{sum(each.boots for each in outcomes)} starts, {options} requests, of which {again} were "
         f"answered by another member than the first and {failed} not in time."
     )
 

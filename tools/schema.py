@@ -1,7 +1,7 @@
-"""Prints the JSON Schema of an answer, or the OpenAPI of a process, made from the records that hold it.
+"""Print the JSON Schema of a command's report or the OpenAPI document of a server.
 
-`python tools/schema.py NAME` prints that of `springtide NAME`. `make schema` writes all of them to
-docs/schema; tools/tidy.py says if one is stale.
+Usage: `python tools/schema.py NAME`. `make schema` writes all of them to docs/schema, and
+tools/tidy.py checks that they are current.
 """
 
 import json
@@ -33,13 +33,13 @@ APIS: Final[dict[str, Callable[[], dict[str, object]]]] = {
     "extender": extender.openapi,
     "simulation": simulation.openapi,
 }
-"""Processes that serve an API, and what makes its document."""
+"""OpenAPI generator by server."""
 COMMAND_NAMES: Final = {"bench": "bench openb", "profile": "profile check"}
-"""Commands that are called otherwise than their answers."""
+"""Commands whose name differs from that of their report."""
 
 
 def schema(command: str) -> dict[str, object]:
-    """Returns the schema of a command's answer, its definitions in the order of their names."""
+    """Return a report's schema with sorted definitions."""
     called = COMMAND_NAMES.get(command, command)
     made = msgspec.json.schema(REPORTS[command])
     definitions = {name: made["$defs"][name] for name in sorted(made["$defs"])}

@@ -1,8 +1,8 @@
-"""Does anything stay behind? Pods come, are bound and deleted again on a real control plane, many of them.
+"""Check the extender for leaks under pod churn on a real control plane.
 
-`python tools/soak.py --pods 20000` starts etcd, API server, controllers, kube-scheduler and the extender,
-lets pods come from several threads, and deletes each: most once they have their devices, some while they
-are scheduled. At the end nobody may hold anything. Exit status 1 says that somebody does.
+`python tools/soak.py --pods 20000` creates pods from several threads and deletes them, most after
+allocation and some during scheduling. The exit status is 1 if any allocation or reservation
+remains.
 """
 
 import argparse
@@ -33,16 +33,16 @@ from tests.support.harness.ports import free_port
 
 NODES: Final = 50
 WAVE: Final = 500
-"""Pods that come at once; the next ones come when these are gone."""
+"""Pods per batch. A batch starts when the previous one is gone."""
 EARLY_DELETE_RATIO: Final = 0.1
-"""So large a part of them is deleted as soon as it is there."""
+"""Fraction of pods deleted right after creation."""
 WAVE_S: Final = 300.0
 HOLDING: Final = ("hami_gpu_memory_allocated_bytes", "hami_vgpu_memory_allocated_bytes")
 OWN: Final = ("springtide_extender_reservations_held", "springtide_extender_reservations_leaked")
 
 
 class SoakResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What it came to; `left` is what is still held, by metric."""
+    """The result of a run. `left` holds leaked amounts by metric."""
 
     pods: int
     took_s: float
@@ -52,7 +52,7 @@ class SoakResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]) -> SoakResult:
-    """Let so many pods come and go, and return what is left of them."""
+    """Create and delete pods, and report leaks."""
     port, log = free_port(), folder / "extender.log"
     setup = PlaneOptions(
         has_controllers=True,
@@ -88,19 +88,19 @@ def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]
 
 
 def _wave(plane: ControlPlane, cluster: Cluster, aside: BackgroundLoop, numbers: range) -> None:
-    """Let pods come, delete some at once, and wait until all are gone."""
-    chance = random.Random(numbers.start)  # noqa: S311 - nothing is secret here
-    create_all(plane, PODS, [_a_pod(number, chance) for number in numbers])
+    """Create a batch, delete some pods early, and wait until all are gone."""
+    rng = random.Random(numbers.start)  # noqa: S311 - nothing is secret here
+    create_all(plane, PODS, [_a_pod(number, rng) for number in numbers])
     for number in numbers:
-        if chance.random() < EARLY_DELETE_RATIO:
+        if rng.random() < EARLY_DELETE_RATIO:
             aside.done(_delete_named(cluster, f"soaked-{number}"))
     eventually(lambda: _count(plane), lambda found: found == 0, limit_s=WAVE_S)
 
 
-def _a_pod(number: int, chance: random.Random) -> Object:
-    memory_mib = chance.choice((1000, 2000, 4000, 8000))
+def _a_pod(number: int, rng: random.Random) -> Object:
+    memory_mib = rng.choice((1000, 2000, 4000, 8000))
     return extender_process.shared_gpu_pod(
-        f"soaked-{number}", memory_mib=memory_mib, cores=chance.choice((1, 5))
+        f"soaked-{number}", memory_mib=memory_mib, cores=rng.choice((1, 5))
     )
 
 
@@ -120,7 +120,7 @@ def _count(plane: ControlPlane) -> int:
 
 
 def _left(port: int) -> dict[str, float]:
-    """Return what anybody is said to hold."""
+    """Return the nonzero allocation and reservation metrics."""
     found = metrics(port)
     return {
         name: value
@@ -137,7 +137,6 @@ def resident_mib(pid: int) -> float:
 
 
 def main() -> int:
-    """Run as the command line says."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pods", type=int, default=20_000, help="how many (%(default)s)")
     asked = parser.parse_args()

@@ -1,8 +1,8 @@
-"""Checks what linters cannot: that the code, its documents and its generated files agree.
+"""Check that code, documentation and generated files agree.
 
-Reads files and imports nothing of the package. Prints each finding as `path:line: sentence` and exits
-1 if there is one. The rules are the functions of `RULES`: each takes the root of a tree and yields
-findings. It does not format, lint or mend.
+Each function in `RULES` takes the repository root and yields findings, printed as `path:line:
+message`. The exit status is 1 if there are any. This script modifies nothing and does not import
+the package.
 """
 
 import ast
@@ -41,7 +41,7 @@ PACKAGE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True, order=True):
-    """One thing that is not as it should be, and where."""
+    """A rule violation and its location."""
 
     path: str
     line: int
@@ -52,7 +52,6 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True, order=True):
 
 
 def main() -> int:
-    """Checks the tree that this file stands in."""
     findings = tidy(Path(__file__).resolve().parent.parent)
     for finding in findings:
         print(finding)
@@ -60,7 +59,7 @@ def main() -> int:
 
 
 def tidy(root: Path) -> list[Finding]:
-    """Everything the rules find in the tree under `root`, in the order of paths and lines."""
+    """Return all findings, sorted by path and line."""
     return sorted(finding for rule in RULES for finding in rule(root))
 
 
@@ -89,13 +88,12 @@ def reasons_in(path: Path) -> Iterator[tuple[int, str]]:
 
 
 def is_reason_enum(node: ast.ClassDef) -> bool:
-    """A string enum whose name says that it lists reasons."""
     bases = {ast.unparse(base).rpartition(".")[2] for base in node.bases}
     return node.name.endswith("Reason") and "StrEnum" in bases
 
 
 def addresses_in_locks(root: Path) -> Iterator[Finding]:
-    """Locks name packages and hashes; where to fetch them from is the machine's business."""
+    """Lock files must not contain index URLs."""
     for path in sorted((root / "requirements").glob("*.*")):
         for line, text in lines_of(path):
             if ADDRESS.search(text):
@@ -116,7 +114,7 @@ def incomplete_locks(root: Path) -> Iterator[Finding]:
 
 
 def unexplained_dependencies(root: Path) -> Iterator[Finding]:
-    """Every direct dependency has a line in docs/dependencies.md that says why it is there."""
+    """Every direct dependency is explained in docs/dependencies.md."""
     runtime, development = declared(root)
     explained = {word.lower() for word in PACKAGE.findall(read(root / DEPENDENCIES))}
     for name in sorted((runtime | development) - explained):
@@ -125,7 +123,7 @@ def unexplained_dependencies(root: Path) -> Iterator[Finding]:
 
 
 def machine_paths(root: Path) -> Iterator[Finding]:
-    """Nothing that we write depends on the machine it was written on."""
+    """Source files must not contain machine-specific paths."""
     for path in sources(root, SOURCE_SUFFIXES):
         for line, text in lines_of(path):
             if hit := MACHINE_PATH.search(text):
@@ -136,7 +134,7 @@ def machine_paths(root: Path) -> Iterator[Finding]:
 
 
 def unfinished_work(root: Path) -> Iterator[Finding]:
-    """A note about work to come carries the number of its issue."""
+    """A marker for unfinished work must cite an issue."""
     for path in sources(root, CODE_SUFFIXES):
         for line, text in lines_of(path):
             if (hit := UNFINISHED.search(text)) and not ISSUE.search(text):
@@ -145,7 +143,7 @@ def unfinished_work(root: Path) -> Iterator[Finding]:
 
 
 def misnamed_fragments(root: Path) -> Iterator[Finding]:
-    """A change fragment says by its name which issue it belongs to and what kind it is."""
+    """A changelog fragment is named after its issue and change type."""
     for path in sorted((root / "changes").glob("*")):
         if not FRAGMENT.fullmatch(path.name):
             sentence = "A fragment is named <issue>.<added|changed|fixed|removed>.md: rename it."
@@ -157,7 +155,7 @@ def misnamed_fragments(root: Path) -> Iterator[Finding]:
 
 
 def stale_schema(root: Path) -> Iterator[Finding]:
-    """Every committed schema is what the tool prints now for the command of its name."""
+    """Committed schemas match the generator's output."""
     if not (root / SCHEMA_TOOL).exists():
         return
     for path in sorted((root / SCHEMAS).glob("*.json")) or [root / SCHEMA]:
@@ -171,7 +169,7 @@ def stale_schema(root: Path) -> Iterator[Finding]:
 
 
 def stale_definition(root: Path) -> Iterator[Finding]:
-    """The committed definition of our stored documents is what the tool prints now."""
+    """The committed CRD matches the generator's output."""
     if not (root / DEFINITION_TOOL).exists():
         return
     command = [sys.executable, str(DEFINITION_TOOL)]
@@ -188,14 +186,14 @@ def stale_definition(root: Path) -> Iterator[Finding]:
 
 
 def stale_pages(root: Path) -> Iterator[Finding]:
-    """What the pages say of commands and of tests is what those say of themselves."""
+    """Generated documentation is current."""
     for tool in PAGES_TOOLS:
         if (root / tool).exists():
             yield from stale_by(root, tool)
 
 
 def stale_by(root: Path, tool: Path) -> Iterator[Finding]:
-    """What one tool says of the pages that it makes."""
+    """Yield the findings of one page generator."""
     command = [sys.executable, str(tool), "--check"]
     checked = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     for line in checked.stdout.splitlines():
@@ -221,12 +219,12 @@ RULES: tuple[Callable[[Path], Iterator[Finding]], ...] = (
 
 
 def make_finding(root: Path, path: Path, line: int, sentence: str) -> Finding:
-    """A finding whose path is relative to the root, as editors and people expect it."""
+    """Return a finding with a path relative to the root."""
     return Finding(path=path.relative_to(root).as_posix(), line=line, sentence=sentence)
 
 
 def sources(root: Path, suffixes: frozenset[str]) -> Iterator[Path]:
-    """The files that people write here: no environments, caches, recordings or results."""
+    """Yield source files, excluding environments, caches, recordings and results."""
     named = [root / name for name in SOURCE_FILES]
     yield from (path for path in named if path.suffix in suffixes and path.exists())
     for folder in SOURCE_ROOTS:
@@ -246,18 +244,18 @@ def declared(root: Path) -> tuple[set[str], set[str]]:
 
 
 def package_name(spec: str) -> str:
-    """The package a requirement names, in lower case; nothing where it names none."""
+    """Return a requirement's lowercase package name, or an empty string."""
     hit = PACKAGE.match(spec)
     return hit[0].lower() if hit else ""
 
 
 def lines_of(path: Path) -> Iterator[tuple[int, str]]:
-    """The lines of a file, counted from one."""
+    """Return the lines of a file with their line numbers."""
     return enumerate(read(path).splitlines(), start=1)
 
 
 def read(path: Path) -> str:
-    """The text of a file; a missing one reads as empty, so that its rule says what it lacks."""
+    """Read a file; a missing one is empty, so that its rule reports what is absent."""
     return path.read_text(encoding="utf-8") if path.exists() else ""
 
 

@@ -1,4 +1,4 @@
-"""`python -m examples.rooms` runs the service on this machine; see README.md beside it."""
+"""Run the demo locally with `python -m examples.rooms`; see README.md."""
 
 import argparse
 import asyncio
@@ -14,33 +14,33 @@ MEMBERS: Final = range(4, 13)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run it; 1 if anything went wrong."""
+    """Run the demo and return 1 if a check failed."""
     parser = _parser()
-    asked = parser.parse_args(arguments)
-    faults = tuple(each for each in asked.faults.split(",") if each)
+    options = parser.parse_args(arguments)
+    faults = tuple(each for each in options.faults.split(",") if each)
     unknown = [each for each in faults if each not in FAULTS]
     if unknown:
         parser.error(f"--faults: {unknown[0]} is none of {', '.join(FAULTS)}.")
-    if asked.members not in MEMBERS:
-        parser.error(f"--members: {asked.members} is not between 4 and 12.")
+    if options.members not in MEMBERS:
+        parser.error(f"--members: {options.members} is not between 4 and 12.")
     plan = DemoOptions(
-        seconds=asked.seconds,
-        members=asked.members,
-        rooms=asked.rooms,
-        seed=asked.seed,
+        seconds=options.seconds,
+        members=options.members,
+        rooms=options.rooms,
+        seed=options.seed,
         faults=faults,
-        pace=asked.pace,
-        folder=asked.folder,
-        etcd=asked.etcd,
+        pace=options.pace,
+        folder=options.folder,
+        etcd=options.etcd,
     )
     try:
         return 0 if asyncio.run(run_demo(plan, _say)).is_well else 1
     except KeyboardInterrupt:
         return 130
-    except EtcdStartError as fault:
-        parser.error(f"--etcd: {fault}")
+    except EtcdStartError as error:
+        parser.error(f"--etcd: {error}")
     except ExceptionGroup as faults:
-        # It is started again by whoever wipes it.
+        # The wipe fault restarts etcd inside a task group.
         found: Exception | None = faults.subgroup(EtcdStartError)
         while isinstance(found, ExceptionGroup):
             found = found.exceptions[0]

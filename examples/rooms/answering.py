@@ -1,4 +1,4 @@
-"""Answers users and other members: serves the rooms that are here, and finds those that are not."""
+"""Handles user and peer requests: serves local rooms and forwards the rest."""
 
 import asyncio
 from typing import Final, assert_never
@@ -36,17 +36,15 @@ from springtide.replicas.member.ownership import owner_of
 from springtide.replicas.model.member import Member
 
 MOVE_S_MAX: Final = 2.0
-"""So long does a request wait for a room that is on its way."""
+"""Maximum wait for a room that is being transferred."""
 FORWARD_S_MAX: Final = 4.0
 SEARCH_S_MAX: Final = 1.0
 DRAWS_MAX: Final = 200
-"""So many names are tried for a new room, until one belongs where it is opened."""
+"""Attempts to find a room name that hashes to this member."""
 _RETRY_S: Final = 1
 
 
 class RequestHandler:
-    """One member's answers."""
-
     def __init__(self, controller: ReplicaController, holding: DurableRooms, peers: Peers) -> None:
         self._controller = controller
         self._holding = holding
@@ -55,7 +53,6 @@ class RequestHandler:
         self._forwarding = Forwarding(name=self._name)
 
     async def answer(self, message: Message) -> Answer:
-        """Return the answer to anybody."""
         match message:
             case Open() | Say() | Look():
                 with self._holding.requests:
@@ -107,7 +104,7 @@ class RequestHandler:
         return await self._follow(message, found)
 
     def _new_name(self, index: int, count: int) -> str:
-        """Return a name that nobody else gives, of a room that belongs here if there is such a one."""
+        """Return a globally unique room name, preferably one that hashes to this member."""
         start = self._holding.book.created
         names = [f"{self._name}.{start}.{draw}" for draw in range(DRAWS_MAX)]
         return next((each for each in names if owner_of(each, count) == index), names[0])
@@ -127,7 +124,7 @@ class RequestHandler:
         return await self._follow(message, found)
 
     async def _search(self, message: Say | Look, members: tuple[Member, ...]) -> Answer:
-        """Ask everybody: a room whose owner is not there is still where it was."""
+        """Query all peers: a room whose owner is unavailable stays at its previous member."""
         others = [each for each in members if each.name != self._name]
         answers = await asyncio.gather(
             *(self._asked(each, Where(room=message.room), SEARCH_S_MAX) for each in others)
@@ -168,11 +165,11 @@ class RequestHandler:
     # -- members
 
     def _takes_rooms(self) -> bool:
-        """Return whether rooms may begin to live here: where a record protects them, and not while leaving."""
+        """Accept rooms only while Target and Ready: protected from scale-down and not draining."""
         return self._controller.is_target() and self._controller.is_ready()
 
     def _offered(self, message: Offer) -> Answer:
-        """Promise to take a room, if it belongs here."""
+        """Agree to receive a room if it hashes to this member."""
         if not self._takes_rooms() or owner(
             message.room, self._controller.snapshot(), is_target=True
         ):

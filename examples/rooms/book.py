@@ -1,14 +1,14 @@
-"""What a member holds, as a fold over the lines that it writes down; no I/O.
+"""A member's state, computed from its journal entries without I/O.
 
-A room lives at exactly one member, which accepts writes, and goes to another one by hand:
+Exactly one member accepts writes to a room. A transfer has four steps:
 
-    the owner asks       will you take it?       the other writes Expecting, which counts as state there
-    it writes Giving     and accepts no writes   the version grows by one
-    it sends the room                            the other writes Taken, or Refused
-    it writes Given      or Kept                 with yet another version
+1. The owner offers the room. The receiver logs Expecting, which counts as state.
+2. The owner logs Giving, increments the version and stops accepting writes.
+3. The owner sends the room. The receiver logs Taken or Refused.
+4. The owner logs Given, or Kept with another version increment.
 
-Each line is written before anybody is answered, so that a member killed at any point goes on where it was.
-A copy of a transfer that comes late, or twice, is older than what is known of the room, and is not taken.
+Entries are written before responding, so a member can resume after a crash at any step. Late or
+duplicate transfers have a stale version and are ignored.
 """
 
 from typing import Final, TypeAlias, assert_never
@@ -23,13 +23,13 @@ DIGITS_MAX: Final = 12
 
 
 class Created(msgspec.Struct, frozen=True, tag=True):
-    """A room begins here."""
+    """A room was created on this member."""
 
     room: Room
 
 
 class Changed(msgspec.Struct, frozen=True, tag=True):
-    """Something was said, or people came and went."""
+    """A message was posted or the occupancy changed."""
 
     id: str
     text: str
@@ -37,7 +37,7 @@ class Changed(msgspec.Struct, frozen=True, tag=True):
 
 
 class Giving(msgspec.Struct, frozen=True, tag=True):
-    """The room is on its way to another member, and nobody writes to it."""
+    """A transfer started; the room accepts no writes."""
 
     id: str
     version: int
@@ -45,40 +45,40 @@ class Giving(msgspec.Struct, frozen=True, tag=True):
 
 
 class Given(msgspec.Struct, frozen=True, tag=True):
-    """The other one has it."""
+    """The receiver confirmed the transfer."""
 
     id: str
 
 
 class Kept(msgspec.Struct, frozen=True, tag=True):
-    """The other one refused, so it stays, under a version that outdates what was sent."""
+    """The receiver rejected the transfer. The new version invalidates the copy sent."""
 
     id: str
     version: int
 
 
 class Expecting(msgspec.Struct, frozen=True, tag=True):
-    """A room was promised to be taken from this member."""
+    """This member agreed to receive a room from `giver`."""
 
     id: str
     giver: str
 
 
 class Dropped(msgspec.Struct, frozen=True, tag=True):
-    """The other one does not mean to give it any more."""
+    """The sender cancelled the transfer."""
 
     id: str
 
 
 class Refused(msgspec.Struct, frozen=True, tag=True):
-    """A room came that nobody expected; that version is never taken."""
+    """An unexpected room arrived; that version will never be accepted."""
 
     id: str
     version: int
 
 
 class Taken(msgspec.Struct, frozen=True, tag=True):
-    """A room came."""
+    """A room was received."""
 
     room: Room
 
@@ -89,28 +89,27 @@ JournalEntry: TypeAlias = (
 
 
 class RoomBook:
-    """The rooms of a member, where others went, and what is under way."""
+    """A member's rooms, forwarding addresses and transfers in progress."""
 
     def __init__(self) -> None:
         self.rooms: dict[str, Room] = {}
-        """Those that are here, and those on their way of which nobody said that they came."""
+        """Local rooms, including unconfirmed outgoing transfers."""
         self.giving: dict[str, str] = {}
-        """To whom a room is on its way."""
+        """Receiver of each outgoing transfer."""
         self.gone: dict[str, str] = {}
-        """To whom a room was given."""
+        """Receiver of each completed transfer."""
         self.expecting: dict[str, str] = {}
-        """From whom a room is expected."""
+        """Sender of each expected transfer."""
         self.refused: dict[str, int] = {}
         self.versions = Versions()
         self.created = 0
 
     def accepts_writes(self, room: str) -> bool:
-        """Return whether this member is the one that owns a room now."""
         return room in self.rooms and room not in self.giving
 
     @property
     def owned(self) -> int:
-        """Return how much would be lost without this member: rooms, and promises to take one."""
+        """Return the number of rooms and expected transfers."""
         return len(self.rooms) + len(self.expecting)
 
     @property
@@ -119,14 +118,14 @@ class RoomBook:
         return sum(each.people for each in self.rooms.values())
 
     def was_never_created(self, room: str, *, by: str) -> bool:
-        """Return whether a room has a name that only this member gives, and has not given yet."""
+        """Return whether the name is in this member's sequence but has not been issued."""
         creator, _, rest = room.partition(".")
         number = rest.partition(".")[0]
         is_number = number.isascii() and number.isdecimal() and len(number) <= DIGITS_MAX
         return creator == by and (not is_number or int(number) >= self.created)
 
     def answer_to(self, room: Room, giver: str) -> JournalEntry | None:
-        """Return what to write down when a room comes; None if that was done already."""
+        """Return the journal entry for an incoming room, or None for a duplicate."""
         if not self.versions.accepts(room.id, room.version):
             return None
         if self.expecting.get(room.id) == giver:
@@ -134,7 +133,6 @@ class RoomBook:
         return Refused(room.id, room.version)
 
     def apply(self, line: JournalEntry) -> None:
-        """Take one line."""
         match line:
             case Created(room=room):
                 self.created += 1

@@ -1,4 +1,4 @@
-"""Asks members over HTTP: one POST with the message as JSON."""
+"""HTTP client for members: one JSON POST per message."""
 
 import asyncio
 from typing import Final, Self
@@ -14,7 +14,7 @@ _DECODER: Final = msgspec.json.Decoder(Answer)
 
 
 class HttpPeers:
-    """The way to other members; use it as an async context manager."""
+    """Implements `Peers` over HTTP. Use it as an async context manager."""
 
     async def __aenter__(self) -> Self:
         connector = aiohttp.TCPConnector(limit=CONNECTIONS_MAX)
@@ -25,7 +25,6 @@ class HttpPeers:
         await self._session.close()
 
     async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
-        """Return the answer, or raise Unreached."""
         body = msgspec.json.encode(message)
         try:
             async with asyncio.timeout(timeout_s):

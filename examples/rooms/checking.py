@@ -1,7 +1,7 @@
-"""What the users saw, held against what must not be: a lost room, a lost sentence, two owners of one room.
+"""Detects lost rooms, lost writes and duplicate owners from user responses.
 
-Versions tell it from outside. Each change that a member accepted has one of its own; if two members accepted
-changes, a version comes twice. What was answered once is never answered older afterwards.
+Every accepted write has its own version, so a repeated version means two owners. A response must
+never be older than one received before the request.
 """
 
 from collections.abc import Mapping
@@ -12,25 +12,23 @@ import msgspec
 from examples.rooms.room import Room
 
 VIOLATIONS_MAX: Final = 100
-"""So many of the first are kept."""
+"""Later violations are not stored."""
 
 
 class RequestCounts(msgspec.Struct, kw_only=True):
-    """How requests went."""
+    """Request counts by outcome."""
 
     asked: int = 0
     at_first: int = 0
-    """Answered by the first member that was asked."""
+    """Succeeded on the first attempt."""
     again: int = 0
-    """Answered after another try."""
+    """Succeeded after a retry."""
     failed: int = 0
-    """Not answered in time."""
+    """Timed out."""
     why: dict[str, int] = {}
 
 
 class ConsistencyChecker:
-    """Judges every answer."""
-
     def __init__(self) -> None:
         self.tally = RequestCounts()
         self.wrongs: list[str] = []
@@ -43,17 +41,17 @@ class ConsistencyChecker:
         return list(self._newest)
 
     def newest(self, room: str) -> int:
-        """Return the newest version that was seen; what is asked from now on must not be older."""
+        """Return the latest version seen, a lower bound for later responses."""
         return self._newest.get(room, 0)
 
     def opened(self, room: Room, by: str) -> None:
-        """A room was opened."""
+        """Record a new room."""
         if room.id in self._newest:
             self._wrong(f"{room.id} was opened twice, the second time by {by}.")
         self._newest[room.id] = room.version
 
     def wrote(self, room: Room, by: str, *, since: int) -> None:
-        """A change was accepted that was asked for when `since` was the newest version."""
+        """Check a write. `since` was the latest version when it was sent."""
         written = self._written.setdefault(room.id, {})
         if room.version in written:
             other = written[room.version]
@@ -62,15 +60,15 @@ class ConsistencyChecker:
         self._saw(room, by, is_new=room.version > since, since=since)
 
     def looked(self, room: Room, by: str, *, since: int) -> None:
-        """A room was shown that was asked for when `since` was the newest version."""
+        """Check a read. `since` was the latest version when it was sent."""
         self._saw(room, by, is_new=room.version >= since, since=since)
 
     def lost(self, room: str) -> None:
-        """All members say that there is no such room."""
+        """Record that no member knows the room."""
         self._wrong(f"{room} is lost: no member knows it.")
 
     def gone(self, answers: Mapping[str, str]) -> None:
-        """At the end, when all is well again, some rooms cannot be had."""
+        """Record rooms that are still unavailable after all faults were cleared."""
         for room, why in answers.items():
             self._wrong(f"{room} cannot be had at the end: {why}")
 

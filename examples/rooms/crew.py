@@ -1,4 +1,4 @@
-"""Members as processes on this machine: started, asked, signalled and broken."""
+"""Runs members as local processes and injects faults into them."""
 
 import asyncio
 import os
@@ -29,12 +29,10 @@ ROOT: Final = Path(__file__).resolve().parents[2]
 
 
 class MemberStartError(SpringtideError):
-    """A member ended before it said where it listens; its log says why."""
+    """A member exited before it printed its address; see its log."""
 
 
 class MemberProcess:
-    """One run of a member."""
-
     def __init__(self, running: asyncio.subprocess.Process, address: str) -> None:
         self.running = running
         self.address = address
@@ -43,13 +41,13 @@ class MemberProcess:
         self.state: MemberState | None = None
 
     def signal(self, number: signal.Signals) -> None:
-        """Send a signal; who has ended gets none."""
+        """Send a signal unless the process has exited."""
         with suppress(ProcessLookupError):
             self.running.send_signal(number)
 
 
 class ProcessManager:
-    """All of them."""
+    """Implements `Hosts` and `FaultTarget` with subprocesses."""
 
     def __init__(self, folder: Path, place: StoreHost, *, pace: float, members_max: int) -> None:
         folder.mkdir(parents=True, exist_ok=True)
@@ -67,12 +65,12 @@ class ProcessManager:
 
     @property
     def states(self) -> list[MemberState]:
-        """Return what the members that answer show."""
+        """Return the states of the members that respond."""
         found = (self.processes[index].state for index in sorted(self.processes))
         return [each for each in found if each is not None]
 
     def doors(self) -> Sequence[str]:
-        """Return the addresses of those that may serve."""
+        """Return the addresses of Ready members."""
         return [
             each.address
             for each in self.processes.values()
@@ -80,7 +78,7 @@ class ProcessManager:
         ]
 
     async def watch(self) -> Never:
-        """Ask every member what it shows, until cancelled."""
+        """Poll the state of every member until cancelled."""
         while True:
             await asyncio.gather(*(self._look(each) for each in list(self.processes.values())))
             await asyncio.sleep(POLL_S)
@@ -93,16 +91,15 @@ class ProcessManager:
         except (aiohttp.ClientError, OSError, TimeoutError, msgspec.MsgspecError):
             process.state = None
 
-    # -- the autoscaler
+    # -- Hosts
 
     def exported(self) -> list[ScalingMetrics]:
-        """Return what can be seen of all members."""
         if self._is_prometheus_down:
             return []
         return [ScalingMetrics(each.expected, each.stateful_index) for each in self.states]
 
     async def start(self, index: int) -> None:
-        """Start a member, and wait until it listens; whoever is being started is not started twice."""
+        """Start a member, unless it is running or starting, and wait until it listens."""
         if index in self._starting or index in self.processes:
             return
         self._starting.add(index)
@@ -124,7 +121,7 @@ class ProcessManager:
             async with asyncio.timeout(START_S_MAX):
                 address = (await running.stdout.readline()).decode().strip()
         except BaseException:
-            # Whoever gives up on it must not leave it behind: it would keep the journal to itself.
+            # An orphaned process would keep the journal locked.
             running.kill()
             await running.wait()
             raise
@@ -157,7 +154,7 @@ class ProcessManager:
         return [sys.executable, "-m", "examples.rooms.process", *words]
 
     async def stop(self, index: int) -> None:
-        """Tell a member to leave, and wait until it has ended."""
+        """Send SIGTERM and wait for the member to exit."""
         process = self.processes.get(index)
         if process is None:
             return
@@ -172,39 +169,33 @@ class ProcessManager:
         if self.processes.get(index) is process:
             del self.processes[index]
 
-    # -- the weather
+    # -- FaultTarget
 
     @property
     def living(self) -> list[int]:
-        """Return the numbers of those that run and do not stand still."""
         return sorted(index for index, each in self.processes.items() if not each.is_frozen)
 
     async def kill(self, index: int) -> None:
-        """End a member by SIGKILL."""
         process = self.processes.pop(index)
         process.signal(signal.SIGKILL)
         await process.running.wait()
 
     async def start_again(self, index: int) -> None:
-        """Start a member that was killed, if it has still a place."""
         assert self.scaler is not None
         if index <= self.scaler.replicas and index not in self.processes:
             await self.start(index)
 
     def freeze(self, index: int) -> None:
-        """Let a member stand still by SIGSTOP."""
         self.processes[index].is_frozen = True
         self.processes[index].signal(signal.SIGSTOP)
 
     def thaw(self, index: int) -> None:
-        """Let it go on by SIGCONT."""
         process = self.processes.get(index)
         if process is not None:
             process.is_frozen = False
             process.signal(signal.SIGCONT)
 
     async def cut(self, index: int, what: Cut, *, is_cut: bool) -> None:
-        """Cut a member off the store, its peers or Prometheus, or let it in again."""
         process = self.processes.get(index)
         if what == "store":
             self._place.cut(name_of(index), is_cut=is_cut)
@@ -216,7 +207,6 @@ class ProcessManager:
             await self._switch(process)
 
     async def set_clock(self, index: int, offset_s: float) -> None:
-        """Set a member's clock wrong."""
         process = self.processes[index]
         process.switches.clock_offset_s = offset_s
         await self._switch(process)
@@ -231,18 +221,15 @@ class ProcessManager:
                     await response.read()
 
     async def wipe(self) -> None:
-        """Empty the store."""
         await self._place.wipe()
 
     def down(self, what: Literal["store", "prometheus"], *, is_down: bool) -> None:
-        """Let nobody reach the store, or let nobody know how many are wanted."""
         if what == "store":
             self._place.down(is_down=is_down)
         else:
             self._is_prometheus_down = is_down
 
     async def mend(self) -> None:
-        """Mend everything, and start who should run."""
         assert self.scaler is not None
         self.down("store", is_down=False)
         self.down("prometheus", is_down=False)
@@ -256,12 +243,11 @@ class ProcessManager:
             await self.start_again(index)
 
     def crowd(self, people: int) -> None:
-        """Let so many people be there."""
         assert self.users is not None
         self.users.crowd(people)
 
     async def close(self) -> None:
-        """End all processes at once; their journals stay."""
+        """Kill all processes and keep their journals."""
         for process in self.processes.values():
             process.signal(signal.SIGKILL)
             await process.running.wait()

@@ -1,4 +1,4 @@
-"""Stands in for Prometheus where there is none: the leader asks every member how many people it has."""
+"""A replacement for Prometheus: the leader polls each member for its occupancy."""
 
 import asyncio
 from collections.abc import Callable
@@ -21,7 +21,7 @@ AGE_S: Final = 1
 
 
 class PeerMetrics:
-    """Answers any query with the people in all rooms, how many members said so, and that it is new."""
+    """Responds to every query with the total occupancy."""
 
     def __init__(
         self, peers: Peers, members: Callable[[], tuple[Member, ...]], calendar: WallClock
@@ -31,7 +31,7 @@ class PeerMetrics:
         self._calendar = calendar
 
     async def answer(self, text: str) -> QueryResult:
-        """Return the three rows."""
+        """Return the series for value, member count and sample age."""
         del text
         counts = await asyncio.gather(*(self._count(each) for each in self._members()))
         seen = [each.people for each in counts if each is not None]

@@ -1,4 +1,4 @@
-"""A real etcd as a process of this machine, whose disk can be lost."""
+"""Runs a local etcd whose data can be wiped."""
 
 import asyncio
 import shutil
@@ -16,11 +16,11 @@ POLL_S: Final = 0.1
 
 
 class EtcdStartError(SpringtideError):
-    """It does not answer; its log says why."""
+    """etcd did not become healthy; see its log."""
 
 
 class EtcdServer:
-    """One of them; `port` stays the same however often it is started."""
+    """An etcd process that keeps its port across restarts."""
 
     def __init__(self, program: str, folder: Path) -> None:
         self._program = program
@@ -31,7 +31,7 @@ class EtcdServer:
         self._wiping: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
-        """Start it, and wait until it answers; raises EtcdNotStarted."""
+        """Start etcd and wait until it is healthy, or raise `EtcdStartError`."""
         self._log.parent.mkdir(parents=True, exist_ok=True)
         with self._log.open("ab") as log:
             try:
@@ -51,20 +51,20 @@ class EtcdServer:
             ) from fault
 
     async def stop(self) -> None:
-        """End it as a machine without power would."""
+        """Kill etcd without a graceful shutdown."""
         running, self._running = self._running, None
         if running is not None and running.returncode is None:
             running.kill()
             await running.wait()
 
     async def wipe(self) -> None:
-        """Kill it, lose its disk, and start it again."""
-        # Whoever breaks things may be told to stop meanwhile; a store that is half wiped is none.
+        """Kill etcd, delete its data and restart it."""
+        # Finish the restart even if the fault injector is cancelled.
         self._wiping = asyncio.create_task(self._wiped())
         await asyncio.shield(self._wiping)
 
     async def close(self) -> None:
-        """End it for good."""
+        """Stop etcd after any wipe in progress."""
         if self._wiping is not None:
             await asyncio.wait([self._wiping])
         await self.stop()

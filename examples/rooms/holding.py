@@ -1,4 +1,4 @@
-"""The book of a member together with its journal: written down first, then so."""
+"""Room state backed by a write-ahead journal."""
 
 import asyncio
 
@@ -8,8 +8,6 @@ from springtide.replicas.member.migration import InFlight
 
 
 class DurableRooms:
-    """What one member holds, and who waits for it to change."""
-
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
         self._moved = asyncio.Event()
@@ -22,7 +20,7 @@ class DurableRooms:
         self.has_restored = self.book.owned > 0
 
     def write(self, line: JournalEntry) -> None:
-        """Write a line down and take it."""
+        """Append an entry to the journal, then apply it."""
         self._journal.append(line)
         self.book.apply(line)
         if isinstance(line, Given | Kept | Taken):
@@ -30,7 +28,7 @@ class DurableRooms:
             self._moved = asyncio.Event()
 
     async def moved(self, *, timeout_s: float) -> None:
-        """Wait until any room came or went, or for so long."""
+        """Wait until any transfer finishes or the timeout expires."""
         moved = self._moved
         try:
             async with asyncio.timeout(timeout_s):

@@ -1,7 +1,7 @@
-"""A journal on disk: one line of JSON each, appended and flushed to the system before anybody is answered.
+"""An append-only JSON Lines journal, locked against concurrent writers.
 
-It survives the end of the process, also by SIGKILL. Against a machine that loses power it does not sync, and a
-disk that is gone is gone with its rooms. One process writes at a time: the file is locked.
+Entries reach the kernel before a response is sent, so they survive SIGKILL. There is no fsync or
+replication: power or disk loss can lose rooms.
 """
 
 import fcntl
@@ -17,12 +17,10 @@ _MODE = 0o644
 
 
 class JournalLockedError(SpringtideError):
-    """Another process writes this journal; end it first."""
+    """Another process holds the journal's lock."""
 
 
 class FileJournal:
-    """The journal of one member."""
-
     def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         self._encoder = msgspec.json.Encoder()
@@ -37,7 +35,7 @@ class FileJournal:
             ) from None
 
     def lines(self) -> list[JournalEntry]:
-        """Return what was written; a line that was not finished was never answered, and goes."""
+        """Return all entries. A torn last line was never acknowledged and is truncated."""
         written = self._path.read_bytes()
         whole, _, torn = written.rpartition(b"\n")
         if torn:
@@ -46,9 +44,8 @@ class FileJournal:
         return [decoder.decode(each) for each in whole.splitlines()]
 
     def append(self, line: JournalEntry) -> None:
-        """Write a line."""
         os.write(self._file, self._encoder.encode(line) + b"\n")
 
     def close(self) -> None:
-        """Let another process write."""
+        """Close the file and release the lock."""
         os.close(self._file)

@@ -1,4 +1,4 @@
-"""A line to a port of this machine on which nothing may pass for a while, as where a network is cut."""
+"""A loopback TCP proxy that simulates network partitions."""
 
 import asyncio
 from contextlib import suppress
@@ -9,7 +9,7 @@ HOST: Final = "127.0.0.1"
 
 
 class PausableProxy:
-    """Carries connections to the port; what is said while it is closed arrives when it is open again."""
+    """Forwards to a local port. Data sent while paused is delivered on resume."""
 
     def __init__(self, before: int) -> None:
         self._before = before
@@ -20,16 +20,15 @@ class PausableProxy:
         self.port = 0
 
     async def open(self) -> None:
-        """Listen."""
         self._server = await asyncio.start_server(self._serve, HOST, 0)
         self.port = self._server.sockets[0].getsockname()[1]
 
     def turn(self, *, is_open: bool) -> None:
-        """Let pass, or hold back."""
+        """Resume or pause forwarding."""
         (self._is_open.set if is_open else self._is_open.clear)()
 
     async def close(self) -> None:
-        """Listen no more, and send everybody away."""
+        """Stop listening and close all connections."""
         if self._server is not None:
             self._server.close()
         for each in self._carrying:
@@ -63,7 +62,7 @@ class PausableProxy:
             back.transport.abort()
 
     async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Carry what is said, and at last that no more will be; neither while the line is closed."""
+        """Forward data and EOF, blocking while paused."""
         while chunk := await reader.read(CHUNK_BYTES):
             await self._is_open.wait()
             writer.write(chunk)

@@ -1,7 +1,7 @@
-"""Where members of several processes meet where there is no etcd: a site in memory, behind HTTP.
+"""An in-memory store served over HTTP, for local demos without etcd.
 
-It is for demonstrations on one machine. Members poll it: each poll keeps a member alive, waits for a change,
-and takes the whole of what there is.
+Members long-poll it. Each poll renews the membership, waits for a change and returns the full
+state.
 """
 
 from typing import Final, TypeAlias, assert_never
@@ -24,7 +24,7 @@ POLL_S_MAX: Final = 1.0
 
 
 class Poll(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Keep this member alive, and tell what there is when it is not what was told last."""
+    """Renew the membership and return the state once it differs from `revision`."""
 
     member: Member | None
     revision: int
@@ -38,26 +38,26 @@ class Join(msgspec.Struct, frozen=True, tag=True):
 
 
 class Leave(msgspec.Struct, frozen=True, tag=True):
-    """Take it out."""
+    """Deregister a member."""
 
     member: Member
 
 
 class Acquire(msgspec.Struct, frozen=True, tag=True):
-    """Take the lock."""
+    """Acquire the leader lock."""
 
     holder: str
     ttl_s: float
 
 
 class Renew(msgspec.Struct, frozen=True, tag=True):
-    """Keep it."""
+    """Renew the leader lock."""
 
     token: int
 
 
 class Release(msgspec.Struct, frozen=True, tag=True):
-    """Give it back."""
+    """Release the leader lock."""
 
     token: int
 
@@ -69,14 +69,14 @@ class Put(msgspec.Struct, frozen=True, tag=True):
 
 
 class Keep(msgspec.Struct, frozen=True, tag=True):
-    """Write a record."""
+    """Write a protection record."""
 
     index: int
     record: ProtectionRecord
 
 
 class Forget(msgspec.Struct, frozen=True, tag=True):
-    """Delete the record of a run."""
+    """Delete the protection record of one boot."""
 
     index: int
     boot: str
@@ -86,7 +86,7 @@ StoreRequest: TypeAlias = Poll | Join | Leave | Acquire | Renew | Release | Put 
 
 
 class Whole(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """All there is."""
+    """The full state of the store."""
 
     status: StatusRead | StatusDamaged
     members: tuple[Member, ...]
@@ -97,17 +97,17 @@ class Whole(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     @property
     def numbers(self) -> dict[int, str]:
-        """Return who claimed a number: nobody, as each process is given its own."""
+        """Return no index claims: each process has a fixed index."""
         return {}
 
     def values(self, folder: ValueFolder) -> dict[str, str]:
-        """Return what lies in a folder of the application's own: nothing."""
+        """Return no application values: the example uses none."""
         del folder
         return {}
 
 
 class Done(msgspec.Struct, frozen=True, tag=True):
-    """It was done; a number if there is one to tell."""
+    """Success, with a token or revision where applicable."""
 
     number: int | None = None
 
@@ -123,16 +123,14 @@ StoreResponse: TypeAlias = Whole | Done | Refused
 
 
 class StoreServer:
-    """Serves a site."""
-
     def __init__(self, site: MemoryBackend) -> None:
         self.site = site
         self.cut: set[str] = set()
-        """Members that do not reach it, by name."""
+        """Names of partitioned members."""
         self._decoder = msgspec.msgpack.Decoder(StoreRequest)
 
     async def serve(self, request: web.Request) -> web.Response:
-        """Answer one request; members that are cut off are told 503."""
+        """Handle a request; partitioned members get 503."""
         if self.site.is_down or request.headers.get("member") in self.cut:
             return web.Response(status=503)
         try:
@@ -141,11 +139,11 @@ class StoreServer:
             reply = Refused(fault.reason, str(fault))
         return web.Response(body=msgspec.msgpack.encode(reply))
 
-    async def _answer(self, asked: StoreRequest) -> StoreResponse:
+    async def _answer(self, request: StoreRequest) -> StoreResponse:
         site = self.site
-        match asked:
+        match request:
             case Poll():
-                return await self._poll(asked)
+                return await self._poll(request)
             case Join(member=member):
                 site.enter(member)
             case Leave(member=member):
@@ -164,7 +162,7 @@ class StoreServer:
             case Forget(index=index, boot=boot):
                 self._forget(index, boot)
             case _:
-                assert_never(asked)
+                assert_never(request)
         return Done()
 
     def _forget(self, index: int, boot: str) -> None:
@@ -172,11 +170,11 @@ class StoreServer:
         if kept is not None and kept.boot == boot:
             self.site.record(index, None)
 
-    async def _poll(self, asked: Poll) -> Whole:
+    async def _poll(self, request: Poll) -> Whole:
         site = self.site
-        if asked.member is not None:
-            site.enter(asked.member)
-        if (site.revision, site.wipes) == (asked.revision, asked.wipes):
+        if request.member is not None:
+            site.enter(request.member)
+        if (site.revision, site.wipes) == (request.revision, request.wipes):
             await site.changed(timeout_s=POLL_S_MAX)
         return Whole(
             status=site.status,

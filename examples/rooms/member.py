@@ -1,6 +1,6 @@
-"""One member of the service: rooms, a controller, and what joins them.
+"""One member of the service: its rooms, connected to a replica controller.
 
-The same code runs in a process of its own and in virtual time; the world that it is given differs.
+The same code runs as a process and in virtual time, with different dependencies.
 """
 
 import asyncio
@@ -19,14 +19,14 @@ from springtide.replicas.model.member import Member as OtherMember
 from springtide.replicas.model.settings import ReplicaSettings
 
 RECOVERY_S: Final = 1.0
-"""So often a member that came back looks whether what it had is elsewhere by now."""
+"""Interval at which a restarted member checks whether its old state has been recovered."""
 PING_S_MAX: Final = 1.0
 EMPTY_S: Final = 0.2
-"""So often a member looks whether it is empty that came back too late to be ready, and leaves."""
+"""Interval at which a member that leaves without becoming Ready checks that it is empty."""
 
 
 class RoomsMember:
-    """A member that was started; `answer` is what the server calls."""
+    """A running member. The server calls `answer` for each request."""
 
     def __init__(self, identity: Identity, settings: ReplicaSettings, world: Dependencies) -> None:
         self._world = world
@@ -48,10 +48,10 @@ class RoomsMember:
         self._answering = RequestHandler(self.controller, self.holding, world.peers)
         self.moving = RoomMigrator(self.controller, self.holding, world.peers, world.clock)
         self.tasks: list[asyncio.Task[None]] = []
-        """What runs until the end; none of it ends before."""
+        """Background tasks; they run until cancelled."""
 
     async def start(self) -> None:
-        """Say what was restored, and begin."""
+        """Register the callbacks and start the controller and background tasks."""
         controller = self.controller
         controller.set_ready_check(self._is_ready)
         controller.set_stateful_check(self.draining.holds_state)
@@ -64,11 +64,11 @@ class RoomsMember:
         ]
 
     async def answer(self, message: Message) -> Answer:
-        """Answer a user or another member."""
+        """Handle a request from a user or a peer."""
         return await self._answering.answer(message)
 
     async def leave(self, *, timeout_s: float | None = None) -> bool:
-        """Give everything away and stop; return whether nothing is left here."""
+        """Drain and stop; return whether all rooms were handed over."""
         self.moving.wake()
         was_drained = False
         try:
@@ -82,7 +82,7 @@ class RoomsMember:
         return was_drained and not self.draining.holds_state()
 
     async def close(self) -> None:
-        """Stop at once."""
+        """Stop without draining."""
         for task in self.tasks:
             task.cancel()
         if self.tasks:
@@ -90,7 +90,7 @@ class RoomsMember:
         await self.controller.close()
 
     async def _is_ready(self) -> bool:
-        """Return whether the rooms of before are loaded, which they are, and others can be reached."""
+        """Return whether peers are reachable. The journal is already loaded at this point."""
         return await self._reaching.check(self.controller.snapshot().members)
 
     async def _is_there(self, other: OtherMember) -> bool:
@@ -101,7 +101,7 @@ class RoomsMember:
         return isinstance(found, Counted)
 
     async def _recover(self) -> None:
-        """Take over the record of the run before this one: with its rooms, or to say that none is left."""
+        """Take over the previous boot's protection record, or declare that no state is left."""
         if self.holding.has_restored:
             await self.controller.declare_recovered(holds_state=True)
         while True:

@@ -1,4 +1,4 @@
-"""What users ask members, what members ask each other, and the answers."""
+"""Requests and responses of the chat protocol."""
 
 from typing import TypeAlias
 
@@ -6,7 +6,7 @@ import msgspec
 
 from examples.rooms.room import Room
 
-# -- users, and members that pass on what users ask
+# -- user requests, which members may forward
 
 
 class Open(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -17,7 +17,7 @@ class Open(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Say(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Say something in a room, or tell how many people are in it now."""
+    """Post a message or update the occupancy."""
 
     room: str
     text: str = ""
@@ -26,85 +26,85 @@ class Say(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Show a room."""
+    """Read a room."""
 
     room: str
     hops: int = 0
 
 
-# -- members among themselves
+# -- peer requests
 
 
 class Offer(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Will you take this room?"""
+    """Propose a transfer."""
 
     room: str
     giver: str
 
 
 class Give(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Here it is."""
+    """Transfer a room."""
 
     room: Room
     giver: str
 
 
 class Means(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Do you still mean to give me this room?"""
+    """Check whether a proposed transfer is still intended."""
 
     room: str
     to: str
 
 
 class Where(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Is this room with you?"""
+    """Check whether the peer has a room."""
 
     room: str
 
 
 class Count(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """How many people are in your rooms? Also tells that the member is there."""
+    """Request the peer's occupancy. Also serves as a ping."""
 
 
-# -- answers
+# -- responses
 
 
 class Shown(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The room as it is now, after what was asked, and who answered."""
+    """The room after the request, and the member that served it."""
 
     room: Room
     by: str
 
 
 class NotFound(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """There never was such a room."""
+    """The room does not exist."""
 
     room: str
 
 
 class Later(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Not now; ask again after some seconds."""
+    """Temporarily unavailable; retry later."""
 
     retry_after_s: int
     why: str
 
 
 class Yes(msgspec.Struct, frozen=True, tag=True):
-    """It is so, or will be done."""
+    """A positive response."""
 
 
 class No(msgspec.Struct, frozen=True, tag=True):
-    """It is not so, or will not be done."""
+    """A negative response."""
 
     why: str = ""
 
 
 class Never(msgspec.Struct, frozen=True, tag=True):
-    """There never was such a room: its name is one that the asked member gives, and it did not."""
+    """The name is in the peer's sequence, and the peer has not issued it."""
 
 
 class Counted(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """So many people are in so many rooms."""
+    """A member's occupancy and room count."""
 
     people: int
     rooms: int

@@ -1,4 +1,4 @@
-"""Moves the rooms of a member to where they belong, one after the other, whatever breaks meanwhile."""
+"""Migrates rooms to their owners and resumes interrupted transfers."""
 
 import asyncio
 from typing import Final, Never
@@ -13,18 +13,16 @@ from springtide.replicas import ReplicaController
 from springtide.replicas.model.member import Member
 
 INTERVAL_S: Final = 1.0
-"""So often is looked for rooms that are in the wrong place; a change of the Target is looked at at once."""
+"""Interval between scans for misplaced rooms. A Target change triggers one immediately."""
 REQUEST_TIMEOUT_S: Final = 1.0
 CONCURRENCY_MAX: Final = 8
 RECHECK_S: Final = 3.0
-"""After so long is asked whether a promised room will really come."""
+"""Delay before checking whether an expected transfer is still intended."""
 PROMISE_S_MAX: Final = 120.0
-"""So long does a promise hold to a member that is not there any more."""
+"""Expiry of an expected transfer whose sender has disappeared."""
 
 
 class RoomMigrator:
-    """One member's moves."""
-
     def __init__(
         self, controller: ReplicaController, holding: DurableRooms, peers: Peers, clock: Clock
     ) -> None:
@@ -37,11 +35,11 @@ class RoomMigrator:
         self.moved = 0
 
     def wake(self, *_: object) -> None:
-        """Look at once."""
+        """Trigger a scan."""
         self._woken.set()
 
     async def run(self) -> Never:
-        """Move until cancelled."""
+        """Scan and migrate until cancelled."""
         while True:
             await self.turn()
             try:
@@ -52,7 +50,7 @@ class RoomMigrator:
             self._woken.clear()
 
     async def turn(self) -> None:
-        """Look once at all rooms."""
+        """Scan all rooms once."""
         turns = asyncio.Semaphore(CONCURRENCY_MAX)
 
         async def one(room: str) -> None:
@@ -70,7 +68,7 @@ class RoomMigrator:
         return owner(room, self._controller.snapshot(), is_target=is_target)
 
     async def _settle(self, room: str) -> None:
-        """Send on what is under way, or begin to move what is in the wrong place."""
+        """Resume the room's transfer, or start one if the room is misplaced."""
         book = self._holding.book
         if room in book.giving:
             return await self._give(room)
@@ -103,7 +101,7 @@ class RoomMigrator:
             self._holding.write(Kept(room, sent.version + 1))
 
     async def _doubt(self) -> None:
-        """Ask after rooms that were promised to be taken and do not come."""
+        """Check overdue incoming transfers with their senders."""
         book, now_s = self._holding.book, self._clock.monotonic_s()
         self._promised_s = {each: self._promised_s.get(each, now_s) for each in book.expecting}
         for room, giver in list(book.expecting.items()):

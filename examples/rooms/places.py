@@ -1,4 +1,4 @@
-"""Where members of several processes meet, and how whoever runs them breaks it: a site in memory, or a real etcd."""
+"""Hosts the members' store, in memory or in etcd, with fault injection."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -18,52 +18,48 @@ HOST: Final = "127.0.0.1"
 
 
 class StoreHost(Protocol):
-    """Where they meet."""
+    """A running store that can be made to fail."""
 
     async def way(self, member: str) -> str:
-        """Return the URL by which a member goes there."""
+        """Return the store's URL for a member."""
         ...
 
     def cut(self, member: str, *, is_cut: bool) -> None:
-        """Let a member not reach it, or reach it again."""
+        """Partition a member from the store, or reconnect it."""
         ...
 
     def down(self, *, is_down: bool) -> None:
-        """Let nobody reach it, or everybody again."""
+        """Start or end an outage."""
         ...
 
     async def wipe(self) -> None:
-        """Lose all that it holds."""
+        """Delete all data."""
         ...
 
 
 class MemoryHost:
-    """A site in the memory of this process, served to the others."""
+    """An in-memory store served by this process."""
 
     def __init__(self, meeting: StoreServer, url: str) -> None:
         self._meeting = meeting
         self._url = url
 
     async def way(self, member: str) -> str:
-        """Return its URL, which is the same for all."""
         del member
         return self._url
 
     def cut(self, member: str, *, is_cut: bool) -> None:
-        """Refuse a member, or not any more."""
         (self._meeting.cut.add if is_cut else self._meeting.cut.discard)(member)
 
     def down(self, *, is_down: bool) -> None:
-        """Refuse everybody, or nobody any more."""
         self._meeting.site.is_down = is_down
 
     async def wipe(self) -> None:
-        """Empty it."""
         self._meeting.site.wipe()
 
 
 class EtcdHost:
-    """An etcd as a process, which each member reaches by a line of its own."""
+    """An etcd process with one proxy per member."""
 
     def __init__(self, server: EtcdServer) -> None:
         self._server = server
@@ -72,7 +68,6 @@ class EtcdHost:
         self._cut: set[str] = set()
 
     async def way(self, member: str) -> str:
-        """Return the URL of a member's line."""
         if member not in self._lines:
             self._lines[member] = PausableProxy(self._server.port)
             await self._lines[member].open()
@@ -80,21 +75,18 @@ class EtcdHost:
         return f"{ETCD}http://{HOST}:{self._lines[member].port}"
 
     def cut(self, member: str, *, is_cut: bool) -> None:
-        """Let nothing pass on a member's line, or let it pass again."""
         (self._cut.add if is_cut else self._cut.discard)(member)
         self._turn()
 
     def down(self, *, is_down: bool) -> None:
-        """Let nothing pass on any line, or let it pass again."""
         self._is_down = is_down
         self._turn()
 
     async def wipe(self) -> None:
-        """Kill it, lose its disk, and start it again."""
         await self._server.wipe()
 
     async def close(self) -> None:
-        """Close all lines."""
+        """Close all proxies."""
         for each in self._lines.values():
             await each.close()
 
@@ -105,7 +97,7 @@ class EtcdHost:
 
 @asynccontextmanager
 async def in_memory(clock: Clock) -> AsyncIterator[StoreHost]:
-    """Serve a site as long as the block."""
+    """Serve an in-memory store."""
     meeting = StoreServer(MemoryBackend(clock, member_ttl_s=MEMBER_TTL_S))
     application = web.Application()
     application.add_routes([web.post("/store", meeting.serve)])
@@ -120,7 +112,7 @@ async def in_memory(clock: Clock) -> AsyncIterator[StoreHost]:
 
 @asynccontextmanager
 async def in_etcd(program: str, folder: Path) -> AsyncIterator[StoreHost]:
-    """Run an etcd as long as the block."""
+    """Run a local etcd."""
     server = EtcdServer(program, folder)
     place = EtcdHost(server)
     try:

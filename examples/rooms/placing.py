@@ -1,4 +1,4 @@
-"""Where a room belongs, by what this member knows of the others."""
+"""Selects a room's owner from a member's snapshot."""
 
 from springtide.replicas import Snapshot
 from springtide.replicas.engine.phases import RoundPhase
@@ -23,9 +23,9 @@ def target_count(snapshot: Snapshot) -> int:
 
 
 def owner(room: str, snapshot: Snapshot, *, is_target: bool) -> Member | None:
-    """Return the other member to which a room should move now; None if it stays.
+    """Return the peer to which a room should move, or None if it stays.
 
-    A room whose owner is not there, or not ready yet, stays where it is, unless this member has to leave.
+    If the owner is absent or not Ready, the room stays unless this member is draining.
     """
     count = target_count(snapshot)
     if count < 1:

@@ -1,12 +1,12 @@
-"""One member as a process: `python -m examples.rooms.process --index 3 --disk DIR --store URL`.
+"""Run one member: `python -m examples.rooms.process --index 3 --disk DIR --store URL`.
 
-It says where it listens in the first line that it prints, and ends drained at SIGTERM.
+It prints its address on the first line, and drains on SIGTERM.
 
-    POST /rooms            {"people": 3}          opens a room
-    POST /rooms/NAME       {"text": "hello"}      says something there
-    GET  /rooms/NAME                              shows it
-    GET  /metrics, /state                         for Prometheus, and for whoever runs the members
-    POST /ask, /switches                          for other members, and for whoever breaks them
+    POST /rooms       {"people": 3}      create a room
+    POST /rooms/NAME  {"text": "hello"}  post a message
+    GET  /rooms/NAME                     read a room
+    GET  /metrics, /state                monitoring
+    POST /ask, /switches                 peer requests and fault injection
 """
 
 import argparse
@@ -49,7 +49,7 @@ _CODES: Final[dict[type, int]] = {Shown: 200, NotFound: 404, Later: 503}
 
 
 class MemberServer:
-    """The HTTP of one member."""
+    """A member's HTTP handlers."""
 
     def __init__(self, switches: FaultSwitches) -> None:
         self._switches = switches
@@ -58,7 +58,6 @@ class MemberServer:
         self.page: Callable[[], bytes] = bytes
 
     def application(self) -> web.Application:
-        """Return the routes."""
         application = web.Application()
         application.add_routes(
             [
@@ -120,12 +119,12 @@ class MemberServer:
 
 
 async def _read(request: web.Request, kind: type[T], **known: str) -> T:
-    """Return what a user asks for; a body that is none of it is answered with 400 and why."""
+    """Decode a user request, or respond with 400 and the validation error."""
     try:
         body = msgspec.json.decode(await request.read() or b"{}", type=dict[str, object])
         return msgspec.convert({**body, **known, "type": kind.__name__}, kind)
-    except msgspec.MsgspecError as fault:
-        raise web.HTTPBadRequest(text=f"{fault}\n") from fault
+    except msgspec.MsgspecError as error:
+        raise web.HTTPBadRequest(text=f"{error}\n") from error
 
 
 def _retry(answer: Answer) -> dict[str, str]:
@@ -133,9 +132,9 @@ def _retry(answer: Answer) -> dict[str, str]:
 
 
 async def serve(asked: argparse.Namespace) -> None:
-    """Be a member until SIGTERM."""
-    told = asyncio.Event()
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, told.set)
+    """Serve until SIGTERM."""
+    stop = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     async with AsyncExitStack() as stack:
         switches = FaultSwitches()
         served = MemberServer(switches)
@@ -146,7 +145,7 @@ async def serve(asked: argparse.Namespace) -> None:
         address = f"{HOST}:{runner.addresses[0][1]}"
         served.member = await _member(asked, address, switches, served, stack)
         print(address, flush=True)  # noqa: T201 - whoever started it waits for this line
-        await told.wait()
+        await stop.wait()
         await served.member.leave(timeout_s=asked.grace)
 
 
@@ -195,7 +194,6 @@ async def _member(
 
 
 def options() -> argparse.ArgumentParser:
-    """Return what a member takes."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--index", type=int, required=True, help="its number, counted from one")
     parser.add_argument("--disk", required=True, help="the folder of the journals")

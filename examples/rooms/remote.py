@@ -1,4 +1,4 @@
-"""A store for one member whose site is in another process."""
+"""Client of the demo's in-memory store server."""
 
 import asyncio
 from collections.abc import Set
@@ -48,7 +48,7 @@ _DECODER: Final = msgspec.msgpack.Decoder(StoreResponse)
 
 
 class RemoteStore:
-    """Asks the meeting place for everything."""
+    """Implements `Store` over HTTP."""
 
     def __init__(
         self, session: aiohttp.ClientSession, url: str, name: str, *, clock: Clock, replicas: int
@@ -61,8 +61,8 @@ class RemoteStore:
         self._member: Member | None = None
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        """Poll, and tell what changes."""
-        telling = MemoryNotifier(deliver, WatchedFolders())
+        """Poll the server and deliver changes."""
+        notifier = MemoryNotifier(deliver, WatchedFolders())
         revision = wipes = -1
         while True:
             try:
@@ -70,84 +70,75 @@ class RemoteStore:
                 found = await self._ask(poll)
                 assert isinstance(found, Whole)
                 revision, wipes = found.revision, found.wipes
-                telling.tell(found, now_s=self._clock.monotonic_s())
+                notifier.tell(found, now_s=self._clock.monotonic_s())
                 await asyncio.sleep(GATHER_S)
             except StoreError as fault:
-                telling.away(str(fault))
+                notifier.away(str(fault))
                 await asyncio.sleep(PAUSE_S)
 
     async def join(self, member: Member) -> None:
-        """Register this member."""
         self._member = member
         await self._ask(Join(member))
 
     async def leave(self) -> None:
-        """Take this member out."""
         member, self._member = self._member, None
         if member is not None:
             await self._ask(Leave(member))
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Take the lock if it is free."""
         token = await self._number(Acquire(holder, ttl_ms / 1000))
         return None if token is None else LockGrant(token)
 
     async def renew(self, token: int) -> None:
-        """Hold the lock for another while."""
         await self._ask(Renew(token))
 
     async def release(self, token: int) -> None:
-        """Give the lock back."""
         await self._ask(Release(token))
 
     async def put_status(self, offer: StatusWrite) -> int:
-        """Write the status."""
         return await self._number(Put(offer)) or 0
 
     async def read_status(self) -> StatusRead | StatusDamaged:
-        """Return the status."""
         found = await self._ask(Poll(member=None, revision=-1, wipes=-1))
         assert isinstance(found, Whole)
         return found.status
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
-        """Write a record."""
         await self._ask(Keep(index, record))
 
     async def delete_record(self, index: int, boot: str) -> None:
-        """Delete the record of this run."""
         await self._ask(Forget(index, boot))
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        """Refuse to tell values: this service has none."""
+        """Unsupported: the example has no application values."""
         if folders:
             raise StoreDeniedError(NO_VALUES)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
-        """Refuse to keep a value."""
+        """Unsupported: the example has no application values."""
         del key, text
         raise StoreDeniedError(NO_VALUES)
 
     async def claim_index(self, index: int) -> bool:
-        """Refuse to give a number away: each process is given its own."""
+        """Unsupported: each process has a fixed index."""
         del index
         raise StoreDeniedError("Members of this service have numbers of their own.")
 
     async def set_cost(self, member: str, cost: int) -> None:
-        """Do nothing: members are processes."""
+        """Do nothing: deletion costs apply only to pods."""
         del member, cost
 
     async def replicas(self) -> int | None:
-        """Return how many there were when this member was started."""
+        """Return the replica count at this member's start."""
         return self._replicas
 
-    async def _number(self, asked: StoreRequest) -> int | None:
-        found = await self._ask(asked)
+    async def _number(self, request: StoreRequest) -> int | None:
+        found = await self._ask(request)
         assert isinstance(found, Done)
         return found.number
 
-    async def _ask(self, asked: StoreRequest) -> StoreResponse:
-        body = msgspec.msgpack.encode(asked)
+    async def _ask(self, request: StoreRequest) -> StoreResponse:
+        body = msgspec.msgpack.encode(request)
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 async with self._session.post(

@@ -5,11 +5,11 @@ from typing import Final
 import msgspec
 
 SAID_MAX: Final = 20
-"""So many of the latest sentences a room remembers."""
+"""Number of recent messages kept per room."""
 
 
 class Room(msgspec.Struct, frozen=True, kw_only=True):
-    """One room; its version grows by one with every change and every move."""
+    """A room. Every write and transfer increments its version."""
 
     id: str
     version: int = 1
@@ -18,7 +18,7 @@ class Room(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def changed(room: Room, *, text: str, people: int | None) -> Room:
-    """Return the next version of a room: something was said, or people came and went."""
+    """Return the next version of a room, with a new message or occupancy."""
     said = (*room.said, text)[-SAID_MAX:] if text else room.said
     return Room(
         id=room.id,

@@ -1,7 +1,7 @@
-"""What an autoscaler and a StatefulSet do for the service: start the next member, or end the last one.
+"""A local replacement for an HPA and a StatefulSet controller.
 
-It sees what members export and nothing else. It grows at once, shrinks only to what was the largest wish of
-a whole window, one member at a time, and holds where nobody says how many are wanted.
+It reads only the members' metrics. It scales up immediately, scales down one member at a time to
+the maximum of a stabilization window, and holds when metrics are missing.
 """
 
 import asyncio
@@ -17,31 +17,29 @@ HISTORY_MAX: Final = 10_000
 
 
 class ScalingMetrics(msgspec.Struct, frozen=True, gc=False):
-    """What one member exports: replicas that are expected, and the highest number that holds state."""
+    """A member's expected replica count and the highest index that holds state."""
 
     expected: int | None
     stateful_index: int | None
 
 
 class Hosts(Protocol):
-    """Where members run."""
+    """Starts and stops members."""
 
     def exported(self) -> list[ScalingMetrics]:
-        """Return what can be seen of all members."""
+        """Return the metrics of all reachable members."""
         ...
 
     async def start(self, index: int) -> None:
-        """Start a member; a number that ran before finds its disk again."""
+        """Start a member, reusing the disk of its index."""
         ...
 
     async def stop(self, index: int) -> None:
-        """Ask a member to leave, and wait until it is gone."""
+        """Stop a member gracefully and wait for it to exit."""
         ...
 
 
 class Scaler:
-    """Keeps as many members as are wanted."""
-
     def __init__(self, hosts: Hosts, clock: Clock, *, replicas: int, down_window_s: float) -> None:
         self._hosts = hosts
         self._clock = clock

@@ -1,4 +1,4 @@
-"""How the service is configured; `pace` shortens all its times, so that a demonstration fits into a minute."""
+"""Service settings. `pace` scales all durations, so that a demo fits in a minute."""
 
 from typing import Final
 
@@ -13,24 +13,22 @@ from springtide.replicas.model.settings import (
 from springtide.replicas.model.workload import WorkloadIdentity
 
 PEOPLE_EACH: Final = 100
-"""So many people one member may carry."""
+"""Scale-up threshold per member."""
 PEOPLE_FEW: Final = 80
-"""Below so many for each member, one less would do."""
+"""Scale-down threshold per member."""
 MEMBER_TTL_S: Final = 3.0
-"""So long a member is one that nobody hears of."""
+"""A member expires after this long without a heartbeat."""
 ETCD: Final = "etcd+"
-"""Before the URL of an etcd, so that a member knows what it meets the others in."""
+"""URL prefix that selects the etcd store."""
 _MS: Final = 1000
 
 
 def name_of(index: int) -> str:
-    """Return what the member of a number, from one, is called."""
+    """Return the member name for an index, which starts at 1."""
     return f"rooms-{index - 1}"
 
 
 def settings(pace: float = 1.0, *, members_max: int = 12) -> ReplicaSettings:
-    """Return them."""
-
     def ms(seconds: float) -> int:
         return int(seconds * pace * _MS)
 
@@ -54,5 +52,5 @@ def settings(pace: float = 1.0, *, members_max: int = 12) -> ReplicaSettings:
 
 
 def down_window_s(pace: float = 1.0) -> float:
-    """Return how long the autoscaler waits before it takes a member away: longer than a change of leaders."""
+    """Return the scale-down stabilization window, which must outlast a leader failover."""
     return max(40.0 * pace, 20.0)

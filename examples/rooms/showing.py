@@ -1,4 +1,4 @@
-"""Run the service on this machine: members as processes, users who talk, and a verdict at the end.
+"""Runs the demo: member processes, simulated users and a final consistency report.
 
 python -m examples.rooms --seconds 60 --members 6
 python -m examples.rooms --seconds 60 --faults kill,pause,partition,clock,wipe --seed 7
@@ -33,12 +33,10 @@ LINE_S: Final = 1.0
 POLL_S: Final = 0.2
 READY_MEMBERS_MIN: Final = 2
 WAVES: Final = 4
-"""So often do people come and go in one run."""
+"""Number of load changes per run."""
 
 
 class DemoOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What is run."""
-
     seconds: float = 60.0
     members: int = 6
     rooms: int = 24
@@ -48,11 +46,11 @@ class DemoOptions(msgspec.Struct, frozen=True, kw_only=True):
     pace: float = 0.1
     folder: str = ""
     etcd: str = ""
-    """The program of an etcd to meet in; a site in memory, if empty."""
+    """Path of an etcd binary; empty selects the in-memory store."""
 
 
 class DemoResult(msgspec.Struct, frozen=True, kw_only=True):
-    """How it went."""
+    """The result of a run. `is_in_peace` means that no faults were injected."""
 
     checker: ConsistencyChecker
     is_settled: bool
@@ -63,13 +61,13 @@ class DemoResult(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_well(self) -> bool:
-        """Return whether nothing was lost, doubled or left unanswered that should not have been."""
+        """Return whether the run was consistent and settled. Requests may fail only under faults."""
         is_answered = not self.is_in_peace or self.checker.tally.failed == 0
         return not self.checker.wrongs and self.is_settled and is_answered
 
 
 async def run_demo(plan: DemoOptions, say: Callable[[str], None]) -> DemoResult:
-    """Run it, and say what happens."""
+    """Run the demo and pass progress lines to `say`."""
     with tempfile.TemporaryDirectory(prefix="rooms-") as made:
         folder = Path(plan.folder or made)
         async with _crew(plan, folder) as (crew, users):
@@ -138,7 +136,7 @@ async def _run_phases(
 async def _inject_faults(
     plan: DemoOptions, crew: ProcessManager, tell: Callable[[str], None]
 ) -> None:
-    """Let people come and go, and things break, for as long as the plan says."""
+    """Vary the load and inject faults for the configured duration."""
     async with asyncio.TaskGroup() as group:
         waves = group.create_task(_waves(plan, crew, tell))
         rng = Random(plan.seed + 1)  # noqa: S311 - it is to be repeated
@@ -169,10 +167,10 @@ async def _timeline(
         await asyncio.sleep(LINE_S)
 
 
-async def _until(is_so: Callable[[], bool], *, timeout_s: float) -> bool:
-    """Look now and then whether it is so, and return whether it came to that in time."""
+async def _until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
+    """Poll a condition and return whether it held before the timeout."""
     for _ in range(int(timeout_s / POLL_S)):
-        if is_so():
+        if condition():
             return True
         await asyncio.sleep(POLL_S)
     return False

@@ -1,4 +1,4 @@
-"""What a member shows of itself to whoever runs it."""
+"""The response of a member's /state endpoint."""
 
 import msgspec
 
@@ -6,8 +6,6 @@ from examples.rooms.member import RoomsMember
 
 
 class MemberState(msgspec.Struct, frozen=True, kw_only=True):
-    """One moment of one member."""
-
     index: int
     name: str
     is_target: bool
@@ -20,14 +18,13 @@ class MemberState(msgspec.Struct, frozen=True, kw_only=True):
     current: int
     expect: int
     rooms: list[str]
-    """Those that it accepts writes to."""
+    """Rooms for which the member accepts writes."""
     people: int
     owned: int
     moved: int
 
 
 def state_of(member: RoomsMember) -> MemberState:
-    """Return it."""
     shown, book, status = (
         member.controller.snapshot(),
         member.holding.book,

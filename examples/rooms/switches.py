@@ -1,4 +1,4 @@
-"""Faults that are switched on inside a process, because no network can be cut on a laptop without rights."""
+"""In-process fault injection, which needs no privileges to simulate a partition."""
 
 import msgspec
 
@@ -11,7 +11,7 @@ from springtide.replicas.model.query_result import Unreachable
 
 
 class FaultSwitches(msgspec.Struct, kw_only=True):
-    """What is broken now."""
+    """The active faults."""
 
     cut_peers: bool = False
     cut_prometheus: bool = False
@@ -19,40 +19,37 @@ class FaultSwitches(msgspec.Struct, kw_only=True):
 
 
 class SwitchedPeers:
-    """Peers that can be cut off."""
+    """A peer client that can be partitioned."""
 
     def __init__(self, peers: Peers, switches: FaultSwitches) -> None:
         self._peers = peers
         self._switches = switches
 
     async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
-        """Return the answer, if the other can be reached."""
         if self._switches.cut_peers:
             raise PeerUnreachableError("the network is cut")
         return await self._peers.ask(address, message, timeout_s=timeout_s)
 
 
 class SwitchedMetrics:
-    """Prometheus, or nobody."""
+    """A metrics client that can be partitioned."""
 
     def __init__(self, metrics: Metrics, switches: FaultSwitches) -> None:
         self._metrics = metrics
         self._switches = switches
 
     async def answer(self, text: str) -> Said:
-        """Return the answer, if Prometheus can be reached."""
         if self._switches.cut_prometheus:
             return Unreachable("the network is cut")
         return await self._metrics.answer(text)
 
 
 class SkewedClock:
-    """A clock that can be wrong."""
+    """A wall clock with an adjustable offset."""
 
     def __init__(self, calendar: WallClock, switches: FaultSwitches) -> None:
         self._calendar = calendar
         self._switches = switches
 
     def unix_s(self) -> float:
-        """Return the seconds since 1970, or what this machine thinks they are."""
         return self._calendar.unix_s() + self._switches.clock_offset_s

@@ -1,4 +1,4 @@
-"""One line a second for people, and the verdict."""
+"""Formats the demo's progress table and final report."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -12,13 +12,13 @@ _EVERY_ROOM: Final = 5
 
 
 def headline(members: int) -> str:
-    """Return what stands above the lines."""
+    """Return the table header."""
     width = _EVERY_ROOM * members
     return f"{HEAD:<{53 + width}}requests"
 
 
 def line(states: Sequence[MemberState], checker: ConsistencyChecker) -> str:
-    """Return one line: the round, who is Target and Ready, rooms of each, and requests."""
+    """Return a row: the round, Target and Ready members, rooms per member and requests."""
     leader = next((each for each in states if each.is_leader), None)
     known = leader or next(iter(states), None)
     round_ = "nobody answers"
@@ -41,7 +41,7 @@ def _change(known: MemberState) -> str:
 
 
 def verdict(checker: ConsistencyChecker, *, moved: int, is_settled: bool) -> Iterator[str]:
-    """Return what is to be said at the end."""
+    """Yield the lines of the final report."""
     tally = checker.tally
     answered = tally.at_first + tally.again
     share = 100 * answered / max(1, tally.asked)

@@ -1,7 +1,6 @@
-"""Users: they open rooms, talk in them, come and go, and everything that they are answered is checked.
+"""A load generator that checks every response for consistency.
 
-They ask any member that may serve, as through a load balancer, and another one if the first does not answer
-or has no time. A request counts as failed that nobody answered in time.
+Requests go to any Ready member, as through a load balancer, and are retried until a timeout.
 """
 
 import asyncio
@@ -21,11 +20,11 @@ THINK_S: Final = 1.0
 READS_IN_TEN: Final = 3
 
 ReadyAddresses = Callable[[], Sequence[str]]
-"""Returns the addresses of the members that may serve."""
+"""Returns the addresses of Ready members."""
 
 
 class Users:
-    """Some users, each asking one thing after the other."""
+    """Simulated users, each sending requests sequentially."""
 
     def __init__(
         self,
@@ -45,7 +44,7 @@ class Users:
         self.checker = ConsistencyChecker()
 
     async def open(self, count: int, *, people: int) -> None:
-        """Open rooms, with so many people in all of them together."""
+        """Create rooms with a total occupancy of `people`."""
         self._people = people
         while len(self.checker.rooms) < count:
             answer = await self.ask(Open(people=people // count))
@@ -53,17 +52,17 @@ class Users:
                 self.checker.opened(answer.room, answer.by)
 
     def crowd(self, people: int) -> None:
-        """Let so many people be in all rooms together, from now on."""
+        """Set the total occupancy."""
         self._people = people
 
     async def talk(self) -> Never:
-        """Be one user, until cancelled."""
+        """Simulate one user until cancelled."""
         while True:
             await asyncio.sleep(self._rng.uniform(0.5, 1.5) * self._think_s)
             await self.once(self._rng.choice(self.checker.rooms))
 
     async def once(self, room: str) -> None:
-        """Ask one thing about a room, and check the answer."""
+        """Send one read or write and check the response."""
         since = self.checker.newest(room)
         if self._rng.randrange(10) < READS_IN_TEN:
             answer = await self.ask(Look(room=room))
@@ -78,7 +77,7 @@ class Users:
             self.checker.lost(room)
 
     async def all_there(self) -> None:
-        """Look at every room at the end."""
+        """Check that every room is still readable."""
         missing: dict[str, str] = {}
         for room in self.checker.rooms:
             since = self.checker.newest(room)
@@ -90,7 +89,7 @@ class Users:
         self.checker.gone(missing)
 
     async def ask(self, message: FromUser) -> Answer:
-        """Ask one member after the other until one answers or the time is over."""
+        """Send a request, retrying until it succeeds or times out."""
         tally, begun_s = self.checker.tally, self._clock.monotonic_s()
         tries = 0
         while True:

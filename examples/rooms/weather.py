@@ -1,6 +1,6 @@
-"""What breaks, drawn from a seed: kills, pauses, cuts, wrong clocks, wiped stores, and crowds.
+"""Seeded fault injection: kills, pauses, partitions, clock skew, data loss and load.
 
-The same weather comes over virtual members and over processes; only the pace differs.
+Used for both real processes and virtual time.
 """
 
 import asyncio
@@ -11,45 +11,45 @@ from typing import Final, Literal, Never, Protocol, TypeAlias
 from examples.rooms.settings import PEOPLE_EACH
 
 GAP_S: Final = (4.0, 25.0)
-"""So long, at least and at most, until the next thing breaks."""
+"""Minimum and maximum interval between faults."""
 FAULTS: Final = ("kill", "pause", "partition", "clock", "wipe")
 CROWDS_MAX: Final = 9
-"""So many members' worth of people at most."""
+"""Maximum load, in multiples of one member's capacity."""
 OFFSET_S_MAX: Final = 20.0
 
 Cut: TypeAlias = Literal["store", "peers", "prometheus"]
 
 
 class FaultTarget(Protocol):
-    """Where members run, as far as it can be broken."""
+    """A deployment into which faults can be injected."""
 
     @property
     def living(self) -> list[int]:
-        """Return the numbers of those that run and do not stand still."""
+        """Return the indexes of running members that are not paused."""
         ...
 
     async def kill(self, index: int) -> None:
-        """End a member as SIGKILL does."""
+        """Kill a member, as with SIGKILL."""
         ...
 
     async def start_again(self, index: int) -> None:
-        """Start it, if it has still a place."""
+        """Restart a member if its index is within the replica count."""
         ...
 
     def freeze(self, index: int) -> None:
-        """Let it stand still, as SIGSTOP does."""
+        """Pause a member, as with SIGSTOP."""
         ...
 
     def thaw(self, index: int) -> None:
-        """Let it go on."""
+        """Resume a paused member."""
         ...
 
     async def cut(self, index: int, what: Cut, *, is_cut: bool) -> None:
-        """Cut this run of it off, or let it in again."""
+        """Partition or reconnect a member's current process."""
         ...
 
     async def set_clock(self, index: int, offset_s: float) -> None:
-        """Set its clock wrong."""
+        """Skew a member's clock."""
         ...
 
     async def wipe(self) -> None:
@@ -57,20 +57,20 @@ class FaultTarget(Protocol):
         ...
 
     def down(self, what: Literal["store", "prometheus"], *, is_down: bool) -> None:
-        """Let nobody reach it, or everybody again."""
+        """Start or end an outage."""
         ...
 
     async def mend(self) -> None:
-        """Mend everything at once, and start who should run."""
+        """Clear all faults and start missing members."""
         ...
 
     def crowd(self, people: int) -> None:
-        """Let so many people be there."""
+        """Set the total occupancy."""
         ...
 
 
 class FaultInjector:
-    """Breaks one thing after the other, and mends each after a while."""
+    """Injects faults in sequence and clears each after a delay."""
 
     def __init__(
         self,
@@ -90,7 +90,7 @@ class FaultInjector:
         self.story: list[str] = []
 
     async def run(self) -> Never:
-        """Break things until cancelled."""
+        """Inject faults until cancelled."""
         while True:
             await asyncio.sleep(self._rng.uniform(*GAP_S) * self._pace)
             if not self._breaks or self._rng.randrange(4) == 0:
@@ -99,7 +99,7 @@ class FaultInjector:
                 await self._rng.choice(self._breaks)(self)
 
     async def calm(self) -> None:
-        """Mend everything at once."""
+        """Clear all faults immediately."""
         mending = list(self._mending)
         for task in mending:
             task.cancel()
@@ -109,19 +109,19 @@ class FaultInjector:
         self.tell("it is calm again")
 
     def tell(self, words: str) -> None:
-        """Keep it for whoever reads a run that failed."""
+        """Record an event for debugging failed runs."""
         self.story.append(f"{asyncio.get_running_loop().time():7.1f} s  {words}")
         if self._tell is not None:
             self._tell(words)
 
     def crowd(self) -> None:
-        """Let people come or go."""
+        """Change the load."""
         people = self._rng.randrange(PEOPLE_EACH // 2, CROWDS_MAX * PEOPLE_EACH)
         self.tell(f"{people} people")
         self._town.crowd(people)
 
     async def kill(self) -> None:
-        """End a member; it is started anew if it still has a place."""
+        """Kill a member and schedule its restart."""
         index = self._someone()
         if index is not None:
             self.tell(f"kill member {index}")
@@ -130,7 +130,6 @@ class FaultInjector:
             self._later(seconds, lambda: self._town.start_again(index))
 
     async def pause(self) -> None:
-        """Let a member stand still."""
         index, seconds = self._someone(), self._seconds(2.0, 40.0)
         if index is not None:
             self.tell(f"pause member {index} for {seconds:.1f} s")
@@ -142,27 +141,22 @@ class FaultInjector:
             self._later(seconds, mend)
 
     async def cut_store(self) -> None:
-        """Keep a member from the store."""
         await self._cut("store")
 
     async def cut_peers(self) -> None:
-        """Keep a member from all others."""
         await self._cut("peers")
 
     async def cut_prometheus(self) -> None:
-        """Keep a member from Prometheus."""
         await self._cut("prometheus")
 
     async def store_down(self) -> None:
-        """Let nobody reach the store."""
         self._down("store")
 
     async def prometheus_down(self) -> None:
-        """Let nobody reach Prometheus."""
         self._down("prometheus")
 
     async def clock(self) -> None:
-        """Set a member's clock wrong, or right again."""
+        """Skew or reset a member's clock."""
         index = self._someone()
         if index is not None:
             wrong_s = self._rng.uniform(-OFFSET_S_MAX, OFFSET_S_MAX) * self._pace
@@ -171,7 +165,6 @@ class FaultInjector:
             await self._town.set_clock(index, offset_s)
 
     async def wipe(self) -> None:
-        """Empty the store."""
         self.tell("the store is wiped")
         await self._town.wipe()
 

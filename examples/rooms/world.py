@@ -1,4 +1,4 @@
-"""What a member needs of the world around it; processes and virtual time give the same."""
+"""A member's dependencies, implemented for both processes and virtual time."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -15,32 +15,30 @@ from springtide.replicas.store import Store
 
 
 class PeerUnreachableError(SpringtideError):
-    """No answer came: what was asked may have been done or not."""
+    """No response arrived; the request may or may not have taken effect."""
 
 
 class Peers(Protocol):
-    """The way to other members."""
+    """A client for other members."""
 
     async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
-        """Return the answer, or raise Unreached."""
+        """Return the response, or raise `PeerUnreachableError`."""
         ...
 
 
 class Journal(Protocol):
-    """Where a member writes down what must outlive it."""
+    """A member's write-ahead log."""
 
     def lines(self) -> list[JournalEntry]:
-        """Return what was written, from the first line on."""
+        """Return all entries, oldest first."""
         ...
 
     def append(self, line: JournalEntry) -> None:
-        """Write a line; it outlives this process when this returns."""
+        """Append an entry; once this returns, it survives a process crash."""
         ...
 
 
 class Dependencies(msgspec.Struct, frozen=True, kw_only=True):
-    """All of it."""
-
     store: Store
     clock: Clock
     calendar: WallClock
@@ -49,4 +47,4 @@ class Dependencies(msgspec.Struct, frozen=True, kw_only=True):
     peers: Peers
     metrics: Metrics
     drawn_permille: Callable[[], int] | None = None
-    """Chance, where it is to be repeated."""
+    """A seeded source of jitter, for reproducible runs."""

@@ -1,8 +1,7 @@
 """Springtide: elastic scheduling for accelerator clusters on Kubernetes.
 
-Decisions are pure functions over immutable records; files, clocks and sockets live at the edge and
-are passed in. The rooms of the package, from the outside in, and what may import what are in
-`docs/architecture.md`; `make check` enforces it.
+Decisions are pure functions over immutable records; files, clocks and sockets are injected. The
+import contracts in `pyproject.toml` enforce the layers.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""The start of the program: as `springtide`, as `kubectl springtide`, as `python -m springtide`."""
+"""Entry points for `springtide`, `kubectl springtide` and `python -m springtide`."""
 
 import gc
 import sys
@@ -24,7 +24,7 @@ def main() -> NoReturn:
 
         run()
     except KeyboardInterrupt:
-        # Before the command line is there to answer it, and at the end.
+        # Interrupted outside click's own handler: during imports or at exit.
         sys.exit(INTERRUPTED)
     finally:
         if not gc.isenabled():
@@ -33,7 +33,7 @@ def main() -> NoReturn:
 
 
 def complete() -> NoReturn:
-    """Answer kubectl's question how a command line of the plugin may go on."""
+    """Handle a completion request from kubectl."""
     gc.disable()
     from springtide.cli.main import complete as run  # noqa: PLC0415
 

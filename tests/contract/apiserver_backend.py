@@ -1,6 +1,6 @@
-"""The site on a real kube-apiserver over a real etcd, each scene in a namespace of its own.
+"""The store test backend on a real kube-apiserver.
 
-One server serves all scenes of a run, and ends with it; it is really stopped where a scene wants that.
+Scenarios share one server, each in its own namespace. Outages really stop the server.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ SERVER: Final = "kube-apiserver"
 
 
 class SharedApiServer:
-    """The server, started when it is first wanted."""
+    """A lazily started API server."""
 
     def __init__(self) -> None:
         self._stack = ExitStack()
@@ -31,7 +31,7 @@ class SharedApiServer:
         self._numbers = itertools.count(1)
 
     def namespace(self) -> tuple[ControlPlane, str]:
-        """Return the server, and a namespace that nobody has used."""
+        """Return the server and a new namespace."""
         if self._plane is None:
             assert PROGRAMS is not None
             folder = Path(self._stack.enter_context(tempfile.TemporaryDirectory()))
@@ -41,7 +41,6 @@ class SharedApiServer:
         return self._plane, name
 
     def close(self) -> None:
-        """End the server."""
         self._plane = None
         self._stack.close()
 
@@ -50,8 +49,6 @@ SHARED: Final = SharedApiServer()
 
 
 class ApiServerBackend(KubernetesBackend):
-    """A site on the server."""
-
     def __init__(self, transport: ApiTransport, plane: ControlPlane, namespace: str) -> None:
         self._plane = plane
         super().__init__(
@@ -68,15 +65,13 @@ class ApiServerBackend(KubernetesBackend):
         )
 
     async def stop(self) -> None:
-        """Stop the server."""
         await asyncio.to_thread(self._plane.stop, SERVER)
 
     async def start(self) -> None:
-        """Start it again."""
         await asyncio.to_thread(self._plane.start, SERVER)
 
     async def compact(self) -> bool:
-        """Return that a server forgets by itself, and when it likes."""
+        """Unsupported: the API server compacts on its own schedule."""
         return False
 
 

@@ -1,4 +1,4 @@
-"""The stores that the contract is held to."""
+"""Parametrizes the store contract over all backends."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,14 +19,14 @@ BACKENDS = (
 
 @pytest.fixture(scope="session", autouse=True)
 def shared() -> Iterator[None]:
-    """End what all scenes have shared."""
+    """Stop the shared API server."""
     yield
     SHARED.close()
 
 
 @pytest.fixture(params=BACKENDS)
 def play(request: pytest.FixtureRequest, tmp_path: Path) -> ScenarioRunner:
-    """Return what plays a scene, at one kind of store after the other."""
+    """Return a function that runs a scenario on the current backend."""
     world: BackendFactory = request.param
     if world.missing:
         pytest.skip(world.missing)

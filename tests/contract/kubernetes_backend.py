@@ -1,7 +1,6 @@
-"""Sites in Kubernetes: over an API server in this process, in virtual time, and over a real one.
+"""Kubernetes store test backends: the common base and the in-process fake.
 
-A member's pod is made with its store, and nobody starts it: who writes on it does run. What a store reaches
-goes through a gate that may be shut.
+Each store gets a pod object that is never started, and a transport that can be partitioned.
 """
 
 import asyncio
@@ -49,35 +48,30 @@ MARKS: Final = ("hpa_scaling_target", "hpa_scaling_ready")
 
 
 class GatedTransport:
-    """A transport that may be shut: then nothing comes through, and what was on its way breaks off."""
+    """A transport that fails new and in-flight requests while shut."""
 
     def __init__(self, inner: ApiTransport) -> None:
         self._inner = inner
         self._shut = asyncio.Event()
 
     def shut(self) -> None:
-        """Let nothing through."""
         self._shut.set()
 
     def open(self) -> None:
-        """Let everything through again."""
         self._shut.clear()
 
     async def send(self, request: ApiRequest) -> ApiResponse:
-        """Return the whole answer."""
         self.check()
         answer = await self._inner.send(request)
         self.check()
         return answer
 
     def check(self) -> None:
-        """Raise Unreachable if it is shut."""
         if self._shut.is_set():
             raise ClusterUnreachableError("Nothing comes through the gate.")
 
     @asynccontextmanager
     async def stream(self, path: str, query: Query) -> AsyncIterator[ApiStream]:
-        """Open an answer that goes on."""
         self.check()
         async with self._inner.stream(path, query) as stream:
             yield _GatedStream(stream, self._shut)
@@ -91,7 +85,6 @@ class _GatedStream:
         self._shut = shut
 
     async def chunk(self) -> bytes:
-        """Return what came next, unless the gate is shut first."""
         chunk = asyncio.ensure_future(self._stream.chunk())
         shut = asyncio.ensure_future(self._shut.wait())
         try:
@@ -106,7 +99,7 @@ class _GatedStream:
 
 
 class KubernetesBackend:
-    """A `Site` in one namespace, but for how it is compacted."""
+    """A backend in one namespace. Subclasses implement `compact`."""
 
     def __init__(
         self, transport: ApiTransport, *, namespace: str, traits: BackendTraits, clock: Clock
@@ -120,7 +113,7 @@ class KubernetesBackend:
         self._admin = self._cluster(transport)
 
     async def store(self, name: str) -> Store:
-        """Return a store for the member of this name, whose pod there is from now on."""
+        """Create the member's pod if needed, and return a store."""
         if name not in self._gates:
             await self._create(a_pod(name))
         gate = GatedTransport(self._transport)
@@ -136,33 +129,28 @@ class KubernetesBackend:
         return KubernetesStore(self._cluster(gate), self._access(name), pace=pace)
 
     async def kill(self, name: str) -> None:
-        """Take its pod away."""
         await self._admin.delete(pod_ref(self._namespace, name), grace_s=0)
 
     async def cut(self, name: str) -> None:
-        """Shut its gates."""
         self._cut.add(name)
         for each in self._gates.get(name, []):
             each.shut()
 
     async def heal(self, name: str) -> None:
-        """Open its gates."""
         self._cut.discard(name)
         for each in self._gates.get(name, []):
             each.open()
 
     async def stop(self) -> None:
-        """Shut all gates."""
         for name in self._gates:
             await self.cut(name)
 
     async def start(self) -> None:
-        """Open all gates."""
         for name in self._gates:
             await self.heal(name)
 
     async def wipe(self) -> None:
-        """Lose what was ever written, as by a backup from before the first member came."""
+        """Remove everything that members wrote, as when restoring an old backup."""
         access = self._access("any")
         lease = ObjectRef(resource=LEASES, namespace=self._namespace, name=access.names.lock)
         for target in (access.status, access.records, access.values, lease):
@@ -174,7 +162,6 @@ class KubernetesBackend:
                 await self._admin.patch(pod_ref(self._namespace, name), bare)
 
     async def damage(self, text: bytes) -> None:
-        """Write it in the status' place."""
         target, data = self._access("any").status, {"status": text.decode()}
         try:
             await self._admin.patch_data(target, data)
@@ -183,12 +170,11 @@ class KubernetesBackend:
             await self._admin.create_config_map(made)
 
     async def erase(self) -> None:
-        """Delete the status' text."""
         with suppress(NotFoundError):
             await self._admin.patch_data(self._access("any").status, {"status": None})
 
     async def writes(self) -> int:
-        """Return the latest version of anything of ours."""
+        """Return the highest resource version of the store's objects."""
         kinds = (PODS, CONFIG_MAPS, LEASES)
         return max([await self._version(each) for each in kinds])
 
@@ -228,8 +214,6 @@ def a_pod(name: str) -> Mapping[str, Any]:
 
 
 class FakeApiBackend(KubernetesBackend):
-    """A site over an API server in this process."""
-
     def __init__(self) -> None:
         self._objects = ObjectStore()
         super().__init__(
@@ -246,7 +230,6 @@ class FakeApiBackend(KubernetesBackend):
         )
 
     async def compact(self) -> bool:
-        """Forget how everything came about."""
         self._objects.forget()
         return True
 

@@ -1,4 +1,4 @@
-"""The site in memory, in virtual time."""
+"""The in-memory store test backend, in virtual time."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -12,8 +12,6 @@ from tests.support.harness.stores import BackendFactory, BackendTraits
 
 
 class InMemoryBackend:
-    """A `Site` over a MemorySite."""
-
     def __init__(self) -> None:
         self._site = MemoryBackend(LoopClock())
         self._stores: dict[str, list[MemoryStore]] = {}
@@ -26,43 +24,35 @@ class InMemoryBackend:
         )
 
     async def store(self, name: str) -> Store:
-        """Return a store for the member of this name."""
         made = MemoryStore(self._site)
         made.is_cut = name in self._cut
         self._stores.setdefault(name, []).append(made)
         return made
 
     async def kill(self, name: str) -> None:
-        """Nobody keeps it alive any more."""
+        """Do nothing: the membership expires."""
 
     async def cut(self, name: str) -> None:
-        """Let it reach nothing."""
         self._cut.add(name)
         self._set_cut(name)
 
     async def heal(self, name: str) -> None:
-        """Let it in again."""
         self._cut.discard(name)
         self._set_cut(name)
 
     async def stop(self) -> None:
-        """Answer nobody."""
         self._site.is_down = True
 
     async def start(self) -> None:
-        """Answer again."""
         self._site.is_down = False
 
     async def wipe(self) -> None:
-        """Lose everything."""
         self._site.wipe()
 
     async def compact(self) -> bool:
-        """Return that it remembers nothing anyway."""
         return False
 
     async def damage(self, text: bytes) -> None:
-        """Write it in the status' place."""
         try:
             found = read_status(text)
         except MalformedObjectError as fault:
@@ -71,11 +61,9 @@ class InMemoryBackend:
             self._site.replace(found)
 
     async def erase(self) -> None:
-        """Delete the status."""
         self._site.replace(None)
 
     async def writes(self) -> int:
-        """Return its revision."""
         return self._site.revision
 
     def _set_cut(self, name: str) -> None:

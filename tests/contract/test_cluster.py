@@ -1,7 +1,4 @@
-"""The promises of the `Cluster` port, held to each implementation: in memory, over HTTP, and real.
-
-A real kube-apiserver is tried where `KUBEBUILDER_ASSETS` names one.
-"""
+"""The `Cluster` contract, in memory, over HTTP and on a real kube-apiserver if available."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

@@ -1,4 +1,4 @@
-"""What is particular to the store in etcd, tried on a real one."""
+"""etcd-specific store behavior, on a real server."""
 
 import asyncio
 from pathlib import Path

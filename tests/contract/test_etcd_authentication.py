@@ -1,4 +1,4 @@
-"""How an etcd knows a member, and what is told where it does not; tried on a real one."""
+"""etcd authentication and its error messages, on a real server."""
 
 import asyncio
 from pathlib import Path

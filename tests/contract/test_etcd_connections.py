@@ -1,4 +1,4 @@
-"""What the store in etcd does when its lines break or go silent, tried on a real one."""
+"""The etcd store with broken and stalled connections, on a real server."""
 
 import asyncio
 from pathlib import Path

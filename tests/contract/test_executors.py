@@ -1,4 +1,4 @@
-"""What every executor promises, held by real processes, commands and servers."""
+"""The executor contract, with real processes, commands and servers."""
 
 import asyncio
 import json

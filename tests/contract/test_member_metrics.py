@@ -1,4 +1,4 @@
-"""What members export is what their leader asks for: through a real Prometheus, if it is on the path."""
+"""Exported member metrics match the leader's queries, on a real Prometheus."""
 
 import shutil
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""What the adapter relies on of Prometheus, held by a real one (if it is on the path) and by the stand-in alike."""
+"""Query behavior that the adapter relies on, in the fake and in a real Prometheus."""
 
 import shutil
 import time

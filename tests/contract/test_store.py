@@ -1,4 +1,4 @@
-"""What a store tells of its members, its status and its records, held to each implementation."""
+"""Store contract: member, status and record events."""
 
 import asyncio
 

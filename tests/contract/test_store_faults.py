@@ -1,4 +1,4 @@
-"""What a store promises when servers stop, lines are cut and disks are lost, held to each implementation."""
+"""Store contract: outages, partitions and data loss."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Numbers that members claim in a store, held to each implementation that has leases."""
+"""Store contract: member index claims, on backends with leases."""
 
 import asyncio
 from collections.abc import Callable

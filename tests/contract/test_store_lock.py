@@ -1,4 +1,4 @@
-"""The lock of a store, held to each implementation."""
+"""Store contract: the leader lock."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Values of the application's own in a store, held to each implementation."""
+"""Store contract: application values."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""The status and the records of a store, held to each implementation."""
+"""Store contract: status and record writes."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""What tests against real programs share: the programs, planes of them, and their last words."""
+"""Control plane fixtures, and component logs for failed tests."""
 
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack
@@ -14,7 +14,7 @@ Planes = Callable[[PlaneOptions], ControlPlane]
 
 @pytest.fixture(scope="session")
 def programs() -> Path:
-    """The folder with all four programs; without it, there is nothing to test."""
+    """Return the directory with the control plane binaries, or skip."""
     folder = all_programs()
     if folder is None:
         pytest.skip(MISSING)
@@ -23,7 +23,7 @@ def programs() -> Path:
 
 @pytest.fixture(scope="module")
 def planes(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Planes]:
-    """What starts control planes that end with the module."""
+    """Return a factory of control planes that stop with the module."""
     with ExitStack() as stack:
 
         def plane(setup: PlaneOptions) -> ControlPlane:
@@ -37,7 +37,7 @@ def planes(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 def pytest_runtest_makereport(
     item: pytest.Function, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Show what the programs printed last beside a test that fails."""
+    """Attach the tail of each component's log to a failure."""
     report = yield
     if report.failed:
         for plane in item.funcargs.values():

@@ -1,4 +1,4 @@
-"""The control plane itself: it starts, keeps fake nodes, runs pods on them, and outlives restarts."""
+"""The test control plane starts, runs pods on fake nodes and survives restarts."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

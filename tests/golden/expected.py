@@ -1,8 +1,4 @@
-"""Golden files: bytes that we owe to others, compared or, on request, written anew.
-
-`make golden` sets SPRINGTIDE_REGENERATE and runs the tests that come here; the difference is then
-read like any other change before it is committed.
-"""
+"""Golden file comparison. `make golden` regenerates the files; review the diff."""
 
 import os
 import re
@@ -13,7 +9,7 @@ TIMING = re.compile(r"\bin [0-9]+\.[0-9]+ s\b")
 
 
 def assert_golden(path: Path, actual: str) -> None:
-    """Fails unless the file holds this text; writes it there if golden files are being made."""
+    """Compare text with a golden file, or write it when regenerating."""
     if is_regenerating():
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(actual, encoding="utf-8")
@@ -23,10 +19,9 @@ def assert_golden(path: Path, actual: str) -> None:
 
 
 def without_timings(text: str) -> str:
-    """The text with every duration replaced, because no two runs take the same time."""
+    """Replace durations with a constant."""
     return TIMING.sub("in 0.00 s", text)
 
 
 def is_regenerating() -> bool:
-    """Whether golden files are to be written instead of compared."""
     return bool(os.environ.get("SPRINGTIDE_REGENERATE"))

@@ -1,4 +1,4 @@
-"""What `springtide bench openb` prints of an invented trace, byte for byte but for times and machine."""
+"""Golden output of `springtide bench openb`, without timings and machine details."""
 
 from pathlib import Path
 from typing import Final

@@ -1,8 +1,6 @@
-"""Every answer that a document shows is the answer that the program gives.
+"""Command output in the documentation matches the program.
 
-A block of a document that starts with `$ springtide plan examples/...`, `$ springtide headroom
-examples/...`, `$ springtide replay examples/...`, `$ springtide profile ... examples/...` or `$ springtide why ... -f examples/...` is run from the root of the
-repository, and what it prints must be the rest of the block.
+Blocks that start with `$ springtide` and use `examples/` are run from the repository root.
 """
 
 import contextlib

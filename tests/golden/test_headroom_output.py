@@ -1,4 +1,4 @@
-"""What `springtide headroom` prints for examples, byte for byte, in every format and two widths."""
+"""Golden output of `springtide headroom` in every format and two widths."""
 
 from pathlib import Path
 from typing import Final

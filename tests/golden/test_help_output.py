@@ -1,4 +1,4 @@
-"""What every command says of itself in a terminal of 80 columns, byte for byte."""
+"""Golden help text of every command at 80 columns."""
 
 from pathlib import Path
 

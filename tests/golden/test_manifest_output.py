@@ -1,4 +1,4 @@
-"""What `springtide replicas manifest` prints, byte for byte, and the rules in deploy/ that are made of the same."""
+"""Golden output of `springtide replicas manifest`, and the alert rules in deploy/."""
 
 from pathlib import Path
 

@@ -1,7 +1,4 @@
-"""The published simulator's own placements on the public trace, node by node and GPU by GPU.
-
-Beside them stands the table that its authors print: allocation by arrival, failed pods, fragmentation.
-"""
+"""Placements and summary figures match the published simulator on the public trace."""
 
 from typing import NamedTuple
 

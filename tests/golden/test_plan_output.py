@@ -1,4 +1,4 @@
-"""What `springtide plan` prints for every example, byte for byte, also on terminals of two widths."""
+"""Golden output of `springtide plan` for every example."""
 
 from io import BytesIO
 from pathlib import Path

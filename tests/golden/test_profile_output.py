@@ -1,4 +1,4 @@
-"""What `springtide profile` prints for examples, byte for byte, in every format."""
+"""Golden output of `springtide profile` in every format."""
 
 from pathlib import Path
 from typing import Final

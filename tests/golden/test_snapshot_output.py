@@ -1,4 +1,4 @@
-"""What `springtide snapshot` writes, byte for byte: as it is, and under other names."""
+"""Golden output of `springtide snapshot`, plain and anonymized."""
 
 import io
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What `springtide why` prints for every example, byte for byte, on terminals of two widths."""
+"""Golden output of `springtide why` for every example, at two widths."""
 
 from io import BytesIO
 

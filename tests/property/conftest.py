@@ -1,4 +1,4 @@
-"""Generated tests have longer than others: hundreds of examples on a machine that is busy with more."""
+"""A longer timeout for property tests."""
 
 from pathlib import Path
 from typing import Final
@@ -10,7 +10,7 @@ LIMIT_S: Final = 300
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give every test of this folder its time; a limit of its own comes first."""
+    """Set the timeout on tests that do not have their own."""
     for each in items:
         if HERE in each.path.parents and each.get_closest_marker("timeout") is None:
             each.add_marker(pytest.mark.timeout(LIMIT_S))

@@ -1,7 +1,7 @@
-"""Large clusters from a seed: nodes, pods that run, pods to ask about, and storage.
+"""Seeded large clusters with nodes, pods and storage.
 
-Pods come in kinds, as replicas do; each kind asks a few things of many that can be asked, so that
-all rules have something to say and none has always the last word.
+Each kind of pod has a few random constraints, so every filter plugin is exercised and none
+dominates.
 """
 
 import random
@@ -55,7 +55,7 @@ PRESENT: Final = 27
 
 
 class RandomCluster:
-    """One cluster, and an endless supply of further nodes and replicas for it."""
+    """A cluster that can generate more nodes and replicas."""
 
     def __init__(self, seed: int, *, nodes: int, running: int) -> None:
         self._rng = random.Random(seed)
@@ -65,7 +65,7 @@ class RandomCluster:
         self.pending = [_kind(self._rng, f"kind-{index}") for index in range(KINDS)]
         self.pending.append(_only_one())
         present, self.absent = self.pending[:PRESENT], self.pending[PRESENT:]
-        """Of the absent kinds no pod runs yet, so that the first one makes a difference."""
+        """Some kinds have no running pod, to exercise the first-pod rules."""
         self.running = [
             replace(self.replica(self._rng.choice(present)), node_name=each.name)
             for each in self._rng.choices(self.nodes, k=running)
@@ -74,23 +74,20 @@ class RandomCluster:
             self.running[index] = replace(self.running[index], is_terminating=True)
 
     def another_node(self) -> Node:
-        """Return a further node."""
         self._count += 1
         return _node(self._rng, f"node-{self._count:04d}")
 
     def replica(self, pod: Pod) -> Pod:
-        """Return a further pod of the kind."""
         self._count += 1
         name = f"{pod.name}-{self._count}"
         return replace(pod, name=name, uid=name)
 
     def unrejected(self) -> Iterator[Pod]:
-        """Yield the pods whose claims are in order."""
+        """Yield the pending pods whose volume claims pass PreFilter."""
         return (each for each in self.pending if volumes.rejection(each, self.storage) is None)
 
 
 def random_cluster(seed: int, *, nodes: int, running: int) -> RandomCluster:
-    """Return the cluster of this seed."""
     return RandomCluster(seed, nodes=nodes, running=running)
 
 
@@ -156,7 +153,7 @@ def _node_terms(rng: random.Random) -> tuple[NodeSelectorTerm, ...]:
     if rng.random() < 0.3:
         name = f"node-{rng.randrange(1, 100):04d}"
         field = NodeSelectorRequirement(key="metadata.name", operator="In", values=(name,))
-        # Beside other terms, such a one restricts nothing; alone, the pod is for that node only.
+        # Alone, this term pins the pod to a node; with other terms it restricts nothing.
         terms = [NodeSelectorTerm(fields=(field,)), *terms[1:]]
     return tuple(terms)
 

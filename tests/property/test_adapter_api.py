@@ -1,8 +1,4 @@
-"""An adapter behaves as its OpenAPI says, whatever is sent to it over HTTP, and goes on answering.
-
-schemathesis makes the calls from the document that the process serves: those that follow it, and those
-that break it in one place. They come by way of the front proxy, and without it.
-"""
+"""Fuzzes the adapter from its OpenAPI document, with and without the front proxy."""
 
 import asyncio
 import threading

@@ -1,7 +1,6 @@
-"""Laws of the Ascend family over generated nodes and asks.
+"""Ascend's vectorized and exact fits agree, and never overcommit.
 
-Vector and exact verdicts agree: where `evaluate` is exact, `place` says the same in the same words;
-where it is not, it never refuses what `place` places. A placement never takes what is not there.
+An exact `evaluate` result matches `place`; an inexact one never rejects a node that fits.
 """
 
 import numpy as np

@@ -1,4 +1,4 @@
-"""An attempt says what the plain one says: with nominated pods, budgets, and rules between pods."""
+"""Scheduling attempts match the reference, with nominations, budgets and affinity."""
 
 from collections.abc import Sequence
 

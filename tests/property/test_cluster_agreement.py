@@ -1,7 +1,6 @@
-"""All rules at once say what the plain ones say, on clusters of hundreds of nodes.
+"""All filter plugins together match the reference on seeded clusters of hundreds of nodes.
 
-Clusters and what happens in them are drawn from a seed: too large for a search by examples, large
-enough that columns grow, answers are shared among asks, and every rule meets every other one.
+The size exercises column growth, shared caches and plugin interactions.
 """
 
 import random

@@ -1,7 +1,4 @@
-"""The live scheduler under everything that can happen: nothing leaks, nothing is given twice.
-
-Whatever comes in whatever order, a process that starts anew and sees only the objects holds the same.
-"""
+"""The extender's scheduler never leaks or double-allocates, and a restart rebuilds its state."""
 
 from hypothesis import settings
 from hypothesis import strategies as st

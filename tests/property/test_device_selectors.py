@@ -1,4 +1,4 @@
-"""Laws of what selectors compare: bytes have the order of the versions and quantities they stand for."""
+"""The byte encodings of versions and quantities preserve their order."""
 
 from hypothesis import given
 from hypothesis import strategies as st

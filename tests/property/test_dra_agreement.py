@@ -1,4 +1,4 @@
-"""The search for devices agrees with trying everything, and a node's answer with its search."""
+"""DRA allocation matches exhaustive search, and filter results match allocation."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st

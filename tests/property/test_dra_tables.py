@@ -1,4 +1,4 @@
-"""Tables of pods that claim devices stay true while pods come and go, also where nodes share devices."""
+"""Class tables for DRA pods stay correct under churn, including shared devices."""
 
 import numpy as np
 from hypothesis import given, settings

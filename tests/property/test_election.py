@@ -1,6 +1,6 @@
-"""Elections among several processes with clocks of their own, over a network that loses and delays.
+"""Leader election with clock skew and a lossy network.
 
-Nobody leads while another does, whatever happens, and somebody does again when everything is well.
+There is never more than one leader, and one is elected once the faults stop.
 """
 
 import heapq

@@ -1,4 +1,4 @@
-"""Laws of the estimator."""
+"""Invariants of the estimator."""
 
 from collections.abc import Sequence
 from random import Random

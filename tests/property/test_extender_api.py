@@ -1,8 +1,4 @@
-"""An extender behaves as its OpenAPI says, whatever is sent to it over HTTP, and goes on answering.
-
-schemathesis makes the calls from the document that the process serves: those that follow it, and those
-that break it in one place.
-"""
+"""Fuzzes the extender with valid and invalid requests from its OpenAPI document."""
 
 import asyncio
 import threading

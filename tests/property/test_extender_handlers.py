@@ -1,4 +1,4 @@
-"""Whatever is sent to an extender is answered, and the next call is answered as if nothing had been."""
+"""The extender responds to arbitrary bodies, and later requests are unaffected."""
 
 import asyncio
 from typing import Any

@@ -1,4 +1,4 @@
-"""The policy `fragmentation` says what its definition says, and tables say it after any changes."""
+"""The `fragmentation` policy and its cached scores match the reference."""
 
 from collections.abc import Mapping, Sequence
 

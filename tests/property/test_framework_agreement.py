@@ -1,4 +1,4 @@
-"""The columnar rules say of every node what the plain ones say, whatever the cluster and the pod."""
+"""Vectorized filter plugins match the reference on every node."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Laws of plans with gangs."""
+"""Invariants of plans with gangs."""
 
 from collections import Counter
 from collections.abc import Sequence

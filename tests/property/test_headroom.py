@@ -1,4 +1,4 @@
-"""The law of headroom: it equals placing one pod after the other until none fits."""
+"""Headroom equals the result of placing pods one by one."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Going through a filter call in steps finds what reading it at once finds, or the same fault."""
+"""Incremental and one-shot decoding of filter requests give the same result or error."""
 
 import json
 from typing import Any

@@ -1,7 +1,6 @@
-"""What an informer tells, whatever happens to the objects, the connection and the server meanwhile.
+"""Informer events reproduce the server's state despite connection and server failures.
 
-Applied to an empty dictionary it gives what the server has: at each Synced as of its version, and in
-the end as of now. Each change must make sense to somebody who applies all of them in order.
+Applied in order, they must be consistent, and match the server at each sync and at the end.
 """
 
 import asyncio

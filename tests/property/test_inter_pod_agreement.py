@@ -1,4 +1,4 @@
-"""The rules between pods say of every node what the plain ones say, also after many changes."""
+"""Topology spread and inter-pod affinity match the reference after incremental changes."""
 
 import numpy as np
 from hypothesis import event, given, settings

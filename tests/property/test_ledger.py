@@ -1,4 +1,4 @@
-"""Laws of the ledger: columns are the sum of the holdings, whatever happens in between."""
+"""Ledger columns always equal the sum of the pods' usage."""
 
 from random import Random
 

@@ -1,4 +1,4 @@
-"""Filling cards by columns takes the very cards that placing pod after pod takes."""
+"""Vectorized headroom uses the same cards as pod-by-pod placement."""
 
 import numpy as np
 from hypothesis import given, settings

@@ -1,9 +1,7 @@
-"""Pods placed one by one: kept tables, no tables and a plain reference decide the same.
+"""Cached tables, fresh tables and the reference make the same placements.
 
-Clusters of cards of every mode, and pods under every policy that come and go, are drawn from a seed.
-The plain reference asks node after node: the rules in official order, then the cards one by one, and
-takes the first node with the highest score. Topology policies have no plain reference; there the two
-ways of tables are held against the exact fit of every node.
+Seeded clusters cover all card modes and policies. Topology policies have no reference and are
+compared with the exact fit on every node.
 """
 
 import random

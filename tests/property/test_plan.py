@@ -1,4 +1,4 @@
-"""Laws of the plan."""
+"""Invariants of scale-up plans."""
 
 from collections import Counter
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Whatever happens to nodes and profiles, the end depends on nothing but how they are then."""
+"""Profile verification converges to a state that depends only on the final objects."""
 
 from collections.abc import Callable
 from typing import Any

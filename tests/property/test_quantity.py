@@ -1,4 +1,4 @@
-"""Laws of quantities, against plain fractions."""
+"""Quantity arithmetic matches exact fractions."""
 
 from fractions import Fraction
 

@@ -1,4 +1,4 @@
-"""Laws of quotas: what is counted, what following others' pods changes, and what no plan may exceed."""
+"""Quota accounting, cache invalidation and enforcement in plans."""
 
 from collections.abc import Sequence
 

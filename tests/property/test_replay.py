@@ -1,4 +1,4 @@
-"""Laws of a replay: it is sound, it repeats, and it depends on nothing but the input and the policy."""
+"""Replays are valid, deterministic and depend only on the input and policy."""
 
 import random
 from collections.abc import Iterator, Sequence

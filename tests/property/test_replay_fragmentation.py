@@ -1,4 +1,4 @@
-"""The law of fragmentation: on clusters such as traces know, it is the published measure."""
+"""Replay fragmentation equals the published measure on trace-like clusters."""
 
 from collections.abc import Sequence
 

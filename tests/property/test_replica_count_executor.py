@@ -1,4 +1,4 @@
-"""Laws of executors that tell a number: never below who must serve, one fewer at a time, and at rest in the end."""
+"""Count-based executors respect the floor, scale down by one and converge."""
 
 from collections import deque
 

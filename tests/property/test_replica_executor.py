@@ -1,7 +1,6 @@
-"""Laws of executors, in a naive world whose orders fail, hang, or have their effect late.
+"""Per-member executors with failed, hung and delayed operations.
 
-Nobody is started who is there already, nobody stopped who must serve, one member stops at a time, and when
-the faults end there are as many members as wanted.
+No member starts twice or stops while needed, members stop one at a time, and the count converges.
 """
 
 from collections import deque

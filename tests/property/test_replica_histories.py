@@ -1,4 +1,4 @@
-"""Laws of whole histories: any order of news, looks, stops and lost stores, on several members."""
+"""Member invariants under any order of events, ticks, shutdowns and store losses."""
 
 from decimal import Decimal
 from itertools import pairwise

@@ -1,4 +1,4 @@
-"""Laws of holds: nobody shrinks while one stands, and an outage is over only after a calm window."""
+"""Holds block scale-down, and an outage ends only after a stabilization window."""
 
 from decimal import Decimal
 

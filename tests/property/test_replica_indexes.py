@@ -1,4 +1,4 @@
-"""Numbers that members claim: whoever comes, goes, dies or is cut off, no two that live have one."""
+"""Live members never share an index, despite churn, crashes and partitions."""
 
 import asyncio
 from typing import Final

@@ -1,4 +1,4 @@
-"""Law of leadership: with one lock that runs out, no two members lead at one time."""
+"""An expiring lock never allows two leaders at once."""
 
 from hypothesis import given
 from hypothesis import strategies as st

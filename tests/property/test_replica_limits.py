@@ -1,4 +1,4 @@
-"""Laws of a policy's own limits: they hold back, and never turn a wish around."""
+"""Per-policy limits reduce a change but never reverse it."""
 
 from decimal import Decimal
 

@@ -1,8 +1,7 @@
-"""A Deployment whose controller picks by its own order, against the coordination of its members.
+"""Member coordination against the Deployment controller's deletion order.
 
-Ten seconds a turn, and a minute for each part of a round. Members follow their labels, drain when
-they like, and lose Kubernetes' readiness only while they do not serve. The autoscaler takes the
-larger of both numbers, up to two turns late.
+A tick is 10 s and a round phase 60 s. Members drain at arbitrary times and are unready only while
+not serving. The HPA uses the larger metric, up to two ticks late.
 """
 
 from typing import Final, NamedTuple

@@ -1,4 +1,4 @@
-"""Laws of replicas: against the naive reference, and for whole histories of a workload."""
+"""Replica recommendations match the reference and keep their invariants over time."""
 
 from decimal import Decimal
 

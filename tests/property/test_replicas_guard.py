@@ -1,4 +1,4 @@
-"""A guard never lets replicas with state be taken away, and nothing that is sent to it is a surprise."""
+"""The guard never allows removing stateful replicas, and handles arbitrary input."""
 
 import json
 from typing import Any

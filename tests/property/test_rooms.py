@@ -1,6 +1,6 @@
-"""The example service in bad weather: kills, pauses, cuts, wrong clocks and wiped stores, from seeds.
+"""The rooms example under seeded fault injection.
 
-`python tools/rooms.py --seeds 500` lives many more; a seed that went wrong there stays here.
+`python tools/rooms.py --seeds 500` runs more seeds; add failing ones here.
 """
 
 import pytest

@@ -1,4 +1,4 @@
-"""Whatever stands in a configuration, it is read or refused, and what is read can be judged."""
+"""Any scheduler configuration is either rejected or usable."""
 
 import gzip
 import json

@@ -1,4 +1,4 @@
-"""Columnar scores say of every node what the plain ones say, also after pods have come and gone."""
+"""Vectorized scores match the reference after pod churn."""
 
 import numpy as np
 from hypothesis import event, given, settings

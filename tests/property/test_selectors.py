@@ -1,4 +1,4 @@
-"""Laws of selectors."""
+"""Properties of label selectors."""
 
 from hypothesis import event, given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""A session, a call without state and a plan say the same of every node, reasons included."""
+"""Sessions, stateless calls and plans give the same results and reasons."""
 
 import json
 from typing import Any

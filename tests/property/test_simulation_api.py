@@ -1,8 +1,4 @@
-"""The simulation's server behaves as its OpenAPI says, whatever is sent to it, and goes on answering.
-
-schemathesis makes the calls from the document that the server serves, over TLS and as a listed client:
-those that follow it, and those that break it in one place.
-"""
+"""Fuzzes the simulation server from its OpenAPI document, as an authorized client."""
 
 import asyncio
 import threading

@@ -1,7 +1,4 @@
-"""Every change that is proposed lets the pod fit, and nothing smaller of its kind does.
-
-The clusters are so small that everything smaller can be tried, one by one, on tables made anew.
-"""
+"""Each suggested change makes the pod fit and is minimal, checked exhaustively."""
 
 from collections.abc import Sequence
 from itertools import combinations

@@ -1,4 +1,4 @@
-"""A snapshot plans like what it was made of, under other names too, and tells none of the old ones."""
+"""Snapshots give the same plan as their source, and anonymized ones leak no names."""
 
 import gzip
 import io

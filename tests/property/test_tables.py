@@ -1,4 +1,4 @@
-"""Tables that followed many changes equal tables made anew, and both equal asking directly."""
+"""Incrementally updated class tables equal fresh tables and direct evaluation."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Incremental replays place every pod where the plain rules do, and never more than there is."""
+"""Incremental trace replay matches the reference and never overcommits."""
 
 import math
 

@@ -1,4 +1,4 @@
-"""The columnar volume rules say of every node what the plain ones say, whatever the storage."""
+"""Vectorized volume plugins match the reference on every node."""
 
 from collections.abc import Sequence
 

@@ -1,6 +1,6 @@
-"""Which situations from the field have tests, and which have none yet, and why.
+"""Every reported production problem has a test or a stated exclusion.
 
-A case is a test named after its number (`test_fc_012_...`), or a row of a table with its id (`FC-041`).
+Cases are found by test name (`test_fc_012_...`) or parameter ID (`FC-041`).
 """
 
 import re

@@ -1,6 +1,6 @@
-"""Which rows of the device scheduler's own test tables have tests, and which have none yet, and why.
+"""Every HAMi test case has a test here or a stated exclusion.
 
-A row is a test named after its number (`test_t105_...`), or a row of a table with its id (`T15`).
+Cases are found by test name (`test_t105_...`) or parameter ID (`T15`).
 """
 
 import re

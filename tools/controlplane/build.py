@@ -1,10 +1,8 @@
-"""Builds the control plane that end-to-end tests run against, once, into a cache outside the tree.
+"""Build the control plane for end-to-end tests into the user's cache directory.
 
-The module beside this file names the four programs as tools of Go and pins all that they are made of.
-They are built without C, without paths and without symbols, so that a build is the same everywhere, and
-kept by what the module says: a change of a version is a new folder. Takes minutes the first time.
-
-Where KUBEBUILDER_ASSETS names a folder that has all four, that one is taken and nothing is built.
+The adjacent Go module pins the four binaries. Builds are reproducible (no cgo, paths or symbols)
+and cached by the module's hash. The first build takes minutes. It is skipped if KUBEBUILDER_ASSETS
+has all four binaries.
 """
 
 import fcntl
@@ -22,7 +20,7 @@ from typing import Final
 VARIABLE: Final = "KUBEBUILDER_ASSETS"
 MODULE: Final = Path(__file__).resolve().parent
 PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-# Go names a program after its folder, and a folder named for a major version does not count.
+# Go names a binary after its directory, ignoring a major version suffix.
 NAMES: Final = {"server": "etcd"}
 KUBERNETES: Final = "1.37.2"
 MAJOR, MINOR, _ = KUBERNETES.split(".")
@@ -43,7 +41,7 @@ NO_BUILD: Final = (
 
 
 def main() -> int:
-    """Builds what is not there yet, and prints the folder."""
+    """Build the binaries if needed, and print their directory."""
     folder = find_binaries()
     if folder is None:
         if shutil.which("go") is None:
@@ -64,19 +62,17 @@ def main() -> int:
 def find_binaries(
     names: Sequence[str] = PROGRAMS, *, environ: Mapping[str, str] = os.environ
 ) -> Path | None:
-    """The folder with these programs: the one that the environment names, else the cached one."""
+    """Return the directory with these binaries; KUBEBUILDER_ASSETS overrides the cache."""
     named = environ.get(VARIABLE)
     candidates = ([Path(named)] if named else []) + [cache_dir(environ)]
     return next((each for each in candidates if has_binaries(each, names)), None)
 
 
 def has_binaries(folder: Path, names: Sequence[str] = PROGRAMS) -> bool:
-    """Whether all these programs are in it."""
     return all((folder / name).is_file() for name in names)
 
 
 def cache_dir(environ: Mapping[str, str] = os.environ) -> Path:
-    """Where the built programs lie."""
     home = environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     digest = hashlib.sha256()
     for name in ("go.mod", "go.sum"):
@@ -86,7 +82,7 @@ def cache_dir(environ: Mapping[str, str] = os.environ) -> Path:
 
 @contextmanager
 def build_lock(folder: Path) -> Iterator[None]:
-    """Lets a second build wait for the first, however the first ends."""
+    """Serialize concurrent builds with a file lock."""
     folder.parent.mkdir(parents=True, exist_ok=True)
     with folder.with_name(f"{folder.name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -94,7 +90,7 @@ def build_lock(folder: Path) -> Iterator[None]:
 
 
 def build(folder: Path) -> None:
-    """Compiles all four, so that nobody ever finds half of them."""
+    """Compile all binaries and install them atomically."""
     print(f"Building {', '.join(PROGRAMS)}: minutes, once.", file=sys.stderr, flush=True)
     with tempfile.TemporaryDirectory(dir=folder.parent) as name:
         part = Path(name) / "programs"
@@ -107,16 +103,16 @@ def build(folder: Path) -> None:
 
 
 def command(folder: Path) -> list[str]:
-    """The one call of Go that compiles every tool of the module."""
+    """Return the Go command that compiles every tool of the module."""
     package = "k8s.io/component-base/version"
     flags = ["-s", "-w", *(f"-X={package}.{key}={value}" for key, value in VERSION.items())]
-    # The version is asked for under two names: what clients see, and what programs say of themselves.
+    # client-go has its own copy of the version variables.
     flags += [f"-X=k8s.io/client-go/pkg/version.{key}={value}" for key, value in VERSION.items()]
     return ["go", "build", "-trimpath", "-ldflags", " ".join(flags), "-o", f"{folder}/", "tool"]
 
 
 def environment() -> dict[str, str]:
-    """The caller's, less what would change the programs."""
+    """Return the environment without settings that would change the binaries."""
     kept = {
         key: value for key, value in os.environ.items() if key not in ("GOFLAGS", "GOOS", "GOARCH")
     }

@@ -1,9 +1,7 @@
-"""Recorded answers of the Cluster Autoscaler, compared with ours.
+"""Replays recorded Cluster Autoscaler estimates and schedulability checks.
 
-How many new nodes an estimate needs, and which pods fit the nodes that exist. A case goes the
-product's own way: its objects are decoded, existing nodes and their pods make a ledger, and the
-engine is asked. In an estimate, every entry of the pending pods is one batch. The result is a list of
-differences as texts; none means equal.
+Cases use the production decoder and engine. In an estimate, each pending pod entry is one batch.
+Replay functions return a list of differences, empty on a match.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -40,15 +38,14 @@ _OTHERS: Final = frozenset({"volumes.persistentVolumeClaim", "volumes.disk", "re
 
 
 class FrozenClock:
-    """A clock that never moves: no recorded case came near its limit of time."""
+    """A stopped clock: no recorded case approached its time limit."""
 
     def monotonic_s(self) -> float:
-        """Return zero."""
         return 0.0
 
 
 def skip_reason(case: Case) -> str | None:
-    """Return which rules the case needs that are not built yet, or None if it needs none."""
+    """Return the unsupported features that the case needs, or None."""
     given, parts = case["input"], DecodeCache()
     needed = _fields(_pods(given), parts) & _OTHERS
     return f"not built yet: {', '.join(sorted(needed))}" if needed else None
@@ -60,7 +57,7 @@ def replay_estimate(case: Case) -> list[str]:
 
 
 def replay_schedulable(case: Case) -> list[str]:
-    """Return where our filling of existing nodes differs from the recorded one."""
+    """Return where our placement on existing nodes differs from the recorded one."""
     given, parts = case["input"], DecodeCache()
     state = state_of(given, parts)
     overlay = Overlay(state.picture.ledger)
@@ -77,12 +74,12 @@ REPLAYS: Final[Mapping[str, Callable[[Case], list[str]]]] = {
     "estimate": replay_estimate,
     "filter-out-schedulable": replay_schedulable,
 }
-"""By the kind of a case; other kinds cannot be replayed yet."""
+"""Replay function by case kind."""
 
 
 def to_recorded(answer: NodeEstimate) -> dict[str, Any]:
     """Return an estimate in the form of a recorded result."""
-    # The peer also counts nodes that were there before and took a pod.
+    # Cluster Autoscaler also counts existing nodes that received a pod.
     return {
         "nodeCount": answer.node_count + len(answer.elsewhere),
         "scheduled": [pod.name for pod in answer.placed],
@@ -161,7 +158,7 @@ def state_of(given: Case, parts: DecodeCache) -> ClusterState:
 
 
 def copies_of(raw: Case, indices: Iterable[int], parts: DecodeCache) -> Iterator[Pod]:
-    """Yield the pods of an entry: its pod under the names of these indices."""
+    """Yield one copy of the pod per index."""
     first = pod_of(raw, parts)
     for index in indices:
         name = f"{first.name}-{index}"
@@ -169,12 +166,10 @@ def copies_of(raw: Case, indices: Iterable[int], parts: DecodeCache) -> Iterator
 
 
 def pod_of(raw: Case, parts: DecodeCache) -> Pod:
-    """Return the model record of a pod."""
     return decode_pod(msgspec.json.encode(raw), parts)
 
 
 def node_of(raw: Case, parts: DecodeCache) -> Node:
-    """Return the model record of a node."""
     return decode_node(msgspec.json.encode(raw), parts)
 
 

@@ -1,11 +1,8 @@
-"""Recorded scale-up decisions of the Cluster Autoscaler, compared with ours.
+"""Replays recorded Cluster Autoscaler scale-up decisions.
 
-A case goes the product's own way from templates to the decision: groups and their nodes become
-templates, pending pods become batches (here by controller, as the original groups them), and the
-engine decides. What the recording's provider and record keeper know is given to the engine as it
-would be live: groups in backoff, groups that are not safe to grow, prices, priorities.
-
-`random` is left out of a chain: the recording, too, takes the first of equal options.
+Templates and decisions come from the production code. Pending pods are grouped by controller, as
+upstream does. Backoff, group health, prices and priorities come from the recording. The `random`
+expander is omitted, because the recording also takes the first of equal options.
 """
 
 from collections import Counter, defaultdict
@@ -80,10 +77,11 @@ def replay_scale_up(case: Case) -> list[str]:
 
 
 def listed_difference(case: Case) -> str | None:
-    """Return the one thing that we do otherwise on purpose and that explains all, or None.
+    """Return the intentional difference that explains the whole mismatch, or None.
 
-    The original lets groups of all or none share new nodes, and so leaves them with a part. It counts the nodes that were there before and took a pod as new ones; quotas of the
-    original take all nodes of a group, new ones too, to be as large as the first that it saw.
+    Upstream balances across all-or-nothing groups and leaves them partly scaled. It counts existing
+    nodes that received a pod as new. Its quotas assume that every node of a group is as large as
+    the first one it saw.
     """
     recorded, given = case["result"], case["input"]
     if _shares_with_whole(recorded, given):
@@ -114,18 +112,16 @@ def _differences(recorded: Case, world: "_ScaleUpCase") -> list[str]:
 
 
 class _FirstNodeQuotaTracker(CapacityTracker):
-    """Quotas as the original counts them: every node of a group is as large as the first."""
+    """Upstream quota accounting: every node of a group is as large as its first."""
 
     def __init__(self, quotas: Sequence[CapacityQuota], first: Mapping[str, Node]) -> None:
         super().__init__(quotas)
         self._first = first
 
     def allowed(self, template: NodeTemplate, wanted: int) -> QuotaAllowance:
-        """Return how many new nodes are allowed if they are like the group's first."""
         return super().allowed(self._as_seen(template), wanted)
 
     def consume(self, template: NodeTemplate, count: int) -> None:
-        """Count new nodes as if they were like the group's first."""
         super().consume(self._as_seen(template), count)
 
     def _as_seen(self, template: NodeTemplate) -> NodeTemplate:
@@ -135,7 +131,7 @@ class _FirstNodeQuotaTracker(CapacityTracker):
 
 
 class _ScaleUpCase:
-    """One case's cluster, provider and record keeper."""
+    """The cluster, cloud provider and cluster state registry of one case."""
 
     def __init__(
         self,
@@ -163,10 +159,9 @@ class _ScaleUpCase:
         self.overlay = Overlay(self.state.picture.ledger)
         self.starts: dict[str, EstimationContext] = {}
 
-    # What is given to the engine
+    # Engine input
 
     def scene(self) -> ScaleUpInput:
-        """Return what is decided on."""
         waiting = list(self._batches(pending_of(self.given, self.parts)))
         tables = self.state.tables
         known = [each for each in self.templates.values() if isinstance(each, NodeTemplate)]
@@ -187,7 +182,7 @@ class _ScaleUpCase:
         )
 
     def chain(self) -> Sequence[Expander]:
-        """Return the expanders, without chance."""
+        """Return the expanders, without `random`."""
         prices = PriceModel(
             per_core_hour=self.options["podPricePerCoreHour"],
             per_gib_hour=self.options["podPricePerGiBHour"],
@@ -254,7 +249,7 @@ class _ScaleUpCase:
         )
 
     def _template(self, group: NodeGroup) -> NodeTemplate | Rejection:
-        """Return the group's template, with the pods that the provider says a node starts with."""
+        """Return the group's template, with the provider's initial pods."""
         found = build_template(group, self.nodes[group.name], self.fleet)
         if isinstance(found, Rejection) or found.source is not TemplateSource.INPUT:
             return found
@@ -282,13 +277,13 @@ class _ScaleUpCase:
         )
 
     def _price(self, template: NodeTemplate) -> float | None:
-        """Return what the provider takes for a node: by the pool in its label."""
+        """Return the provider's hourly price for the node's pool label."""
         pool = template.node.labels.get(_POOL)
         prices = {each["id"]: each.get("pricePerHour") for each in self.given["nodeGroups"]}
         return prices.get(pool or "")
 
     def _closed(self, name: str) -> Rejection | None:
-        """Return what the record keeper says: no request is open, so the target is what is due."""
+        """Return why the group cannot scale up, assuming no scale-up is in progress."""
         has_failed = name in self.options.get("backedOffNodeGroups", ())
         # A back-off is kept by template, so a group without one cannot be in it.
         if not self._is_healthy(name) or isinstance(self.templates[name], Rejection):
@@ -315,7 +310,7 @@ class _ScaleUpCase:
         )
 
     def _batches(self, pods: Iterable[Pod]) -> Iterator[PodBatch]:
-        """Yield the pods as the original parts them: by controller, labels and spec."""
+        """Group pods as upstream does: by controller, labels and spec."""
         found: list[list[Pod]] = []
         remembered: dict[str, list[list[Pod]]] = defaultdict(list)
         for each in pods:
@@ -330,7 +325,7 @@ class _ScaleUpCase:
         for item in found:
             yield PodBatch(self.state.classifier.classify(item[0]), tuple(item))
 
-    # What is compared
+    # Comparison
 
     def shown(self, decision: ScaleUpDecision) -> dict[str, Any]:
         """Return the decision in the form of a recorded result."""
@@ -366,7 +361,7 @@ class _ScaleUpCase:
         }
 
     def _events(self, decision: ScaleUpDecision) -> Iterator[str]:
-        """Yield what is written on pods, with how many; the original's order within is of chance."""
+        """Yield pod events with counts, sorted because upstream's order is random."""
         if decision.growths:
             grown = sorted(decision.growths, key=lambda growth: growth.name)
             text = events.triggered_message([(each, self._max_size(each.name)) for each in grown])
@@ -384,10 +379,9 @@ class _ScaleUpCase:
 
 
 class _FirstRng:
-    """A source of chance for chains that have none."""
+    """A placeholder RNG for deterministic expander chains."""
 
     def choice_index(self, count: int) -> int:
-        """Return the first."""
         return 0
 
 
@@ -402,7 +396,7 @@ def _are_alike(one: Pod, other: Pod) -> bool:
 
 
 def _priorities(text: str | None) -> PriorityRules:
-    """Return the rules of a text; without a valid one all groups are equal."""
+    """Parse priority rules; invalid or missing text makes all groups equal."""
     try:
         return priorities.read(text or "")
     except MalformedObjectError:
@@ -410,7 +404,7 @@ def _priorities(text: str | None) -> PriorityRules:
 
 
 def _marked(of: Node) -> tuple[tuple[str, Inventory], ...]:
-    """Return that the node has devices if its label says so, which is all that a price looks at."""
+    """Return an empty inventory for a node with the accelerator label; pricing needs no more."""
     if _ACCELERATOR not in of.labels:
         return ()
     return ((_ACCELERATOR, Inventory(_ACCELERATOR, ())),)
@@ -444,13 +438,13 @@ def _reasons(refusal: Rejection) -> list[str]:
 
 
 def _as_reported(refusal: Rejection) -> Rejection:
-    """Return the refusal as it is told: without reason for a pod tied to another node by name."""
+    """Drop the reason that upstream omits for a pod pinned to another node by name."""
     reasons = tuple(each for each in refusal.reasons if not each.startswith(TIED_BY_NAME))
     return structs.replace(refusal, reasons=reasons)
 
 
 def _in_order(text: str) -> str:
-    """Return an event's text with what it lists sorted by text, as the recording has it."""
+    """Sort the list in an event message, as the recording does."""
     start, colon, listed = text.partition(": ")
     return f"{start}{colon}{', '.join(sorted(listed.split(', ')))}"
 

@@ -1,9 +1,7 @@
-"""Recorded answers about quantities, selectors and tolerations, compared with ours.
+"""Replays recorded Kubernetes results for quantities, selectors and tolerations.
 
-Each function takes one recorded case and returns the differences as texts; none means equal. Two
-fields are not compared: a quantity's `string`, which is a text that Kubernetes happens to have
-cached, and the format of JSON null, which it leaves empty. `is_listed_difference` knows the cases in
-which we differ on purpose.
+Replay functions return a list of differences, empty on a match. Two fields are ignored: a
+quantity's `string`, which Kubernetes caches, and the format of JSON null, which it leaves empty.
 """
 
 from collections.abc import Callable, Mapping
@@ -32,12 +30,11 @@ _FIELDS = ("value", "milli", "canonical", "format", "as_int64_ok", "as_int64", "
 
 
 def replay_quantity(case: Case) -> list[str]:
-    """Return where our reading of a quantity differs from the recorded one."""
     expected = case["expect"]
     try:
         ours = _quantity(case)
-    except MalformedQuantityError as fault:
-        return _differences({"error": expected.get("error")}, {"error": fault.reason}, prefix="")
+    except MalformedQuantityError as error:
+        return _differences({"error": expected.get("error")}, {"error": error.reason}, prefix="")
     if "error" in expected:
         return [f"error: recorded {expected['error']!r}, ours accepts it as {ours}"]
     found = _quantity_differences(expected, ours, prefix="")
@@ -47,15 +44,15 @@ def replay_quantity(case: Case) -> list[str]:
 
 
 def is_listed_difference(case: Case) -> bool:
-    """Say whether all differences of a quantity case are of the kinds that we make on purpose.
+    """Return whether all differences of a quantity case are intentional.
 
-    These are: an exponent that no quantity can need; value and milli outside 64 bits; and value and
-    milli of a negative quantity that Kubernetes holds as a big decimal.
+    These are extreme exponents, value and milli outside 64 bits, and value and milli of a negative
+    quantity that Kubernetes holds as a big decimal.
     """
     try:
         ours = _quantity(case)
-    except MalformedQuantityError as fault:
-        return "beyond what any quantity needs" in fault.reason
+    except MalformedQuantityError as error:
+        return "beyond what any quantity needs" in error.reason
     quantities = {"": ours}
     if "other" in case:
         other = quantity.parse(case["other"])
@@ -70,7 +67,6 @@ def is_listed_difference(case: Case) -> bool:
 
 
 def replay_selector(case: Case) -> list[str]:
-    """Return where our reading or matching of a selector differs from the recorded one."""
     match case["kind"]:
         case "text":
             return _label_differences(case, lambda: parse_selector(case["text"]))
@@ -83,7 +79,6 @@ def replay_selector(case: Case) -> list[str]:
 
 
 def replay_toleration(case: Case) -> list[str]:
-    """Return where our tolerating differs from the recorded one."""
     tolerations = [_toleration(each) for each in case["tolerations"]]
     marks = [Taint(**each) for each in case["taints"]]
     ours: dict[str, object] = {}
@@ -97,7 +92,7 @@ def replay_toleration(case: Case) -> list[str]:
 
 
 def _toleration(raw: Case) -> Toleration:
-    # How long a toleration lasts has no part in scheduling.
+    # tolerationSeconds does not affect scheduling.
     return Toleration(**{key: value for key, value in raw.items() if key != "tolerationSeconds"})
 
 
@@ -162,8 +157,8 @@ def _object_differences(case: Case) -> list[str]:
 def _label_differences(case: Case, read: Callable[[], Selector]) -> list[str]:
     try:
         selector = read()
-    except MalformedSelectorError as fault:
-        return _differences(case["expect"], {"error": fault.reason}, prefix="")
+    except MalformedSelectorError as error:
+        return _differences(case["expect"], {"error": error.reason}, prefix="")
     ours = {
         "string": str(selector),
         "empty": selector.is_empty,
@@ -175,19 +170,19 @@ def _label_differences(case: Case, read: Callable[[], Selector]) -> list[str]:
 
 def _node_differences(case: Case) -> list[str]:
     terms = [_term(each) for each in case["node_selector"].get("nodeSelectorTerms") or ()]
-    fault = node_selector_error(terms)
+    error = node_selector_error(terms)
     matches: list[dict[str, object]] = []
     for labels, name in zip(case["labels"], case["names"], strict=True):
         is_match = any_term_matches(terms, labels, name=name)
         answer: dict[str, object] = {"match": is_match}
-        if fault is None:
+        if error is None:
             answer["strict_match"] = is_match
         elif not is_match:
-            answer["error"] = fault
+            answer["error"] = error
         matches.append(answer)
     ours: dict[str, object] = {"matches": matches}
-    if fault is not None:
-        ours["error"] = fault
+    if error is not None:
+        ours["error"] = error
     return _differences(case["expect"], ours, prefix="")
 
 

@@ -1,7 +1,7 @@
-"""Recorded answers of kube-scheduler about its configuration, compared with ours.
+"""Replays kube-scheduler's recorded handling of configuration files.
 
-A document goes the product's own way: decoded strictly, filled in, validated, set up. Each step's
-recorded outcome is compared; texts must be equal but for places in the source code of the build.
+Strict decoding, defaulting, validation and profile set-up are each compared. Messages must match
+except for Go source locations.
 """
 
 import re
@@ -46,7 +46,7 @@ def _recorded(name: str, value: Any) -> Any:
         case "decode_error" if value is not None:
             return _SOURCE.sub("", value)
         case "defaulted" if value is not None:
-            # Fields that are left out and fields that say nothing are the same.
+            # Omitted and empty fields are equivalent.
             return decode_without_defaults(msgspec.json.encode(value))
         case "effective" if value is not None:
             return {profile: dict(points) for profile, points in value.items()}

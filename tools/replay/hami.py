@@ -1,15 +1,11 @@
-"""Recorded HAMi decisions, replayed step by step through our own device families and compared.
+"""Replays recorded HAMi decisions step by step through the device families.
 
-A `World` keeps the cluster of one scenario: nodes as they register, pods as they are stored, a ledger
-of who holds what. Every recorded step is performed with our own reading, placement and accounting,
-and its recorded outcome compared: results, nodes, annotations, reasons, scores and the use of every
-card afterwards. On the way every vector verdict and every class table is held against the exact
-placement.
+Compares results, nodes, annotations, reasons, scores and device usage. Vectorized results and class
+tables are also checked against exact placement.
 
-Where we differ on purpose a `Difference` says so. Such a step counts as skipped, never as passed, and
-what HAMi made of it is taken over, so that the steps after it are compared from one state again.
-Node locks and the timing of the register loop are not replayed: the tool takes from the
-recording which nodes HAMi had registered, and checks that it reads the same devices.
+A step with a `KnownDifference` counts as skipped, and HAMi's result is adopted so that later steps
+start from the same state. Node locks and registration timing are not replayed: the recording
+determines which nodes are registered.
 """
 
 import gzip
@@ -45,18 +41,18 @@ from tools.replay.hami_state import State
 __all__ = ["DIFFERENCES", "PlacementReplay", "ScenarioReport", "load", "replay", "replay_scenario"]
 
 STABLE_MAX: Final = 12
-"""Up to so many devices HAMi's sort is stable, as ours always is."""
+"""HAMi's sort is stable up to this many devices; ours always is."""
 
 
 def replay_scenario(scenario: Json, configs: Mapping[str, str]) -> list[str]:
-    """Return where our answers differ from the recorded ones without a listed rule."""
+    """Return the differences that are not known ones."""
     return replay(scenario, configs).differences
 
 
 def replay(
     scenario: Json, configs: Mapping[str, str], *, is_strict: bool = False
 ) -> ScenarioReport:
-    """Replay one scenario; strictly, with HAMi's peculiarities of placement."""
+    """Replay one scenario; `is_strict` reproduces HAMi's placement quirks."""
     run = partial(_replay, scenario, configs)
     if is_strict:
         return run(is_strict=True)
@@ -92,10 +88,7 @@ def load(path: Path) -> list[Json]:
 
 
 class PlacementReplay:
-    """The cluster of one scenario as we see it.
-
-    `is_lost` once HAMi's state cannot be taken over after a step that was skipped.
-    """
+    """The state of one scenario. `is_lost` is set when HAMi's state cannot be adopted."""
 
     def __init__(
         self,
@@ -145,7 +138,7 @@ class PlacementReplay:
     # Steps
 
     def performed(self, step: Json) -> list[str]:
-        """Perform one step and return what differs; what is skipped is taken over."""
+        """Run a step and return its differences. A skipped step adopts HAMi's result."""
         before = self.report.skipped.total()
         self.compare.found = []
         try:
@@ -194,10 +187,10 @@ class PlacementReplay:
         return [text for found in answers.values() for text in self._judged(found)]
 
     def _judged(self, answers: list[list[str]]) -> list[str]:
-        """Return what differs from the answers that HAMi gave with one node.
+        """Combine the differences from several recorded outcomes.
 
-        Where chance decided, there are several; each of them has to be possible for us. Where it
-        decided between groups of devices, ours has to be one of them, in any order of the groups.
+        Each outcome must be possible for us. If HAMi chose randomly between device groups, matching
+        one outcome is enough.
         """
         if self._is_by_chance:
             return min(answers, key=len)
@@ -258,7 +251,7 @@ class PlacementReplay:
         self.compare.read_back(pod, given, node)
 
     def _store(self, pod: Pod, written: Mapping[str, str], step: Json, node: str) -> None:
-        """Store a placed pod as the cluster has it from then on."""
+        """Store a pod with its allocation annotations."""
         is_bound = step.get("bind", True)
         placed = structs.replace(
             pod,
@@ -285,7 +278,7 @@ class PlacementReplay:
             self._compare_service(pod, step, outcome)
 
     def _compare_service(self, pod: Pod, step: Json, outcome: Json) -> None:
-        """Ask the simulation service, too, which knows nothing of quotas and of what is registered."""
+        """Also check the simulation service, which ignores quotas and live registrations."""
         if self.state.ledger.quotas.limited(pod.namespace):
             self.report.skipped["quota in a simulation"] += 1
             return
@@ -367,7 +360,7 @@ class PlacementReplay:
         self.state.untrack(pod.uid)
 
     def _bind(self, step: Json, outcome: Json) -> None:
-        """Leave locks out; a pod that is bound holds its cards, one whose node is gone holds none."""
+        """Replay a bind without locks. A pod whose node is gone holds no devices."""
         pod = self.pods.get(step["pod"])
         if pod is not None and outcome["result"] == "bound":
             self._store(pod, outcome["annotations"], step, step["node"])
@@ -381,10 +374,10 @@ class PlacementReplay:
         (limits.set if step["do"] == "setQuota" else limits.delete)(step["quota"])
         self.state.sync_quotas()
 
-    # Taking over
+    # Adopting HAMi's state
 
     def _adopt(self, step: Json) -> None:
-        """Take over what HAMi made of a step; the world is lost where that cannot be."""
+        """Adopt HAMi's result of a step, or set `is_lost`."""
         outcome = step.get("outcome") or step["outcomes"][0]["outcome"]
         if outcome["result"] == "panic":
             return
@@ -437,7 +430,7 @@ class PlacementReplay:
         return quota_denial(answer, self.families, quotas=self.state.ledger.quotas) or answer
 
     def _leave_out_others(self, spec: PodSpec) -> None:
-        """Skip pods that ask for devices of families which are not built yet."""
+        """Skip pods that request unsupported device families."""
         if not self.has_others:
             return
         ours = frozenset(

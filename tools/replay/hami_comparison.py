@@ -1,7 +1,7 @@
-"""What a replay compares of each step with the recorded outcome, and which differences are listed.
+"""Compares a replayed step with its recorded outcome.
 
-A listed difference is noted in the report, or ends the step by a `Skip` where nothing of it can be
-compared any more. Whatever else differs is found.
+A known difference is counted in the report, or raises `KnownDifferenceError` if the rest of the
+step cannot be compared.
 """
 
 import json
@@ -29,10 +29,10 @@ from tools.replay.hami_state import State
 
 
 class Comparison:
-    """Compares one scenario step by step; `found` is what differs of the step at hand.
+    """Collects the current step's differences in `found`.
 
-    With `is_any_order` chance has decided the order of devices. `has_others` says that there may be
-    families that are not built yet, `is_stable` that HAMi's sort is, as ours always is.
+    `is_any_order`: device order was random. `has_others`: unsupported families may be present.
+    `is_stable`: HAMi's sort was stable.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class Comparison:
         self._is_stable = is_stable
 
     def expect(self, what: str, recorded: object, ours: object) -> None:
-        """Note what differs."""
+        """Record a difference if the values are unequal."""
         if recorded == ours:
             return
         if not self._is_stable:
@@ -61,7 +61,7 @@ class Comparison:
         self.found.append(f"{what}: recorded {recorded!r}, ours {ours!r}")
 
     def admission(self, pod: Pod, spec: PodSpec, recorded: Json) -> None:
-        """Compare what every container asks once it is admitted, changed or not."""
+        """Compare each container's resources after admission."""
         changed = recorded.get("containers", {})
         given = {each.name: each for each in (*pod.spec.init_containers, *pod.spec.containers)}
         for container in (*spec.init_containers, *spec.containers):
@@ -78,7 +78,7 @@ class Comparison:
             )
 
     def senseless(self, refusal: Rejection, pod: Pod, outcome: Json) -> None:
-        """Compare a pod whose ask makes no sense; HAMi lets most of them pass."""
+        """Compare a pod with an invalid request; HAMi accepts most of them."""
         if outcome["result"] == "error":
             ours = f"calcScore failed {refusal.text} for pod {pod.name}"
             self.expect("error", outcome["error"], ours)
@@ -88,13 +88,13 @@ class Comparison:
         self.report.skipped["senseless quantity"] += 1
 
     def failed(self, ours: Mapping[str, tuple[str, ...]], recorded: Json | None) -> None:
-        """Compare why nodes refuse; of several families on a node any may have spoken first."""
+        """Compare rejection reasons. With several families, any may be reported first."""
         told = recorded or {}
         failed = {
             name: told[name] if told.get(name) in reasons else reasons[0]
             for name, reasons in ours.items()
         }
-        # HAMi knows the node by the devices of another family, and says that it has too few of ours.
+        # HAMi knows the node through another family and reports too few devices.
         for name in failed.keys() & told.keys():
             is_known = name in self.state.foreign or name in self.state.registered
             if is_known and told[name] == TOO_FEW and NODE_UNREGISTERED in ours[name]:
@@ -116,7 +116,7 @@ class Comparison:
         self.expect("node", node, node if scores.get(node) == best else sorted(scores))
 
     def annotations(self, ours: Mapping[str, str], pod: Pod, recorded: Json) -> None:
-        """Compare what is written on a placed pod."""
+        """Compare the annotations of a placed pod."""
         is_padded = True
         for key in sorted(self.text_keys() & ours.keys()):
             theirs, text = self._ordered(recorded.get(key, "")), self._ordered(ours[key])
@@ -139,13 +139,13 @@ class Comparison:
             self.expect(key, *documents)
 
     def _ordered(self, text: str) -> str:
-        """Return an allocation, the devices of each container sorted where their order is chance."""
+        """Sort each container's devices if their order was random."""
         if not self.is_any_order:
             return text
         return ";".join(":".join(sorted(segment.split(":"))) for segment in text.split(";"))
 
     def read_back(self, pod: Pod, given: tuple[Allocation, ...], node: str) -> None:
-        """Compare what a placed pod is charged with what was given."""
+        """Compare the usage charged to a pod with its allocation."""
         if self.state.reads_short and pod.uid in self.state.unpadded:
             return
         held = dict(self.state.ledger.holdings[pod.uid].shares)
@@ -171,7 +171,7 @@ class Comparison:
         self.expect("quota", self.state.limits.known(recorded), ours)
 
     def is_state(self, recorded: Json) -> bool:
-        """Return whether our use of cards is the recorded one, if need be as HAMi reads lists."""
+        """Return whether usage matches, falling back to HAMi's reading of unpadded lists."""
         expected = self._known_cards(recorded["usage"])
         if usage_of(self.state.ledger) != expected:
             self.state.reread(reads_short=True)
@@ -198,7 +198,7 @@ class Comparison:
         return {name: cards for name, cards in known.items() if cards}
 
     def text_keys(self) -> frozenset[str]:
-        """Return the annotations that say container by container what a pod holds."""
+        """Return the keys of per-container allocation annotations."""
         return frozenset(key for kind in self.kinds for key in kind.texts)
 
 

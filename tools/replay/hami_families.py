@@ -1,8 +1,4 @@
-"""What a replay of HAMi's recordings has to know about one family beyond the family itself.
-
-Which flags and configuration set it up, under which words HAMi keeps its devices and in which
-annotations they are registered, which of the webhook's denials are its own, and what it writes.
-"""
+"""Per-family replay settings: configuration, annotations and webhook denials."""
 
 import json
 from collections.abc import Callable, Mapping
@@ -23,14 +19,15 @@ Json = Mapping[str, Any]
 
 
 class RecordedFamily(msgspec.Struct, frozen=True, kw_only=True):
-    """One family set up as a scenario has it.
+    """A device family, configured for one scenario.
 
-    `registers` names by HAMi's word, in HAMi's order, the annotation that registers its devices and
-    the resource whose number says that they are there; `handshakes` are the annotations by which a
-    plugin reports, `is_reread_on_report` whether HAMi then reads the node again. `texts` are the annotations of a pod that
-    say container by container what it holds, `documents` those in JSON. `at_once` is the node
-    annotation that counts at once. `has_mode` says whether a registered mode is kept as it is,
-    `groups_by_chance` whether HAMi chooses by chance between equal groups of devices.
+    - `registers`: registration annotation and count resource by HAMi device type, in HAMi's order.
+    - `handshakes`: the plugin's handshake annotations.
+    - `is_reread_on_report`: whether a handshake makes HAMi read the node again.
+    - `texts`, `documents`: per-container and JSON allocation annotations.
+    - `at_once`: the node annotation that takes effect immediately.
+    - `has_mode`: whether the registered mode is preserved.
+    - `groups_by_chance`: whether HAMi breaks ties between device groups randomly.
     """
 
     family: DeviceFamily
@@ -46,17 +43,15 @@ class RecordedFamily(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FamilyFactory(Protocol):
-    """Sets a family up as a configuration and flags have it."""
+    """Builds a family from HAMi's configuration and flags."""
 
-    def __call__(self, config: str, flags: Json, /, *, is_strict: bool) -> RecordedFamily:
-        """Return the family."""
-        ...
+    def __call__(self, config: str, flags: Json, /, *, is_strict: bool) -> RecordedFamily: ...
 
 
 def recorded_families(
     vendor: str, config: str, flags: Json, *, is_strict: bool = False
 ) -> tuple[RecordedFamily, ...]:
-    """Return the families of a recording, by the word that its scenario ids begin with."""
+    """Return the families for the vendor prefix of a scenario ID."""
     makers = [_KINDS[vendor]] if vendor in _KINDS else (_nvidia, _ascend)
     return tuple(make(config, flags, is_strict=is_strict) for make in makers)
 

@@ -1,4 +1,4 @@
-"""What we read and hold, in the form in which HAMi's recordings write it."""
+"""Converts inventories, usage and scores to the format of the HAMi recordings."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -16,7 +16,6 @@ from tools.replay.hami_families import Json, RecordedFamily
 
 
 def schema_pod(pod: Json) -> schema.Pod:
-    """Return a pod object as read."""
     return msgspec.json.decode(json.dumps({"kind": "Pod", **pod}), type=schema.Pod)
 
 
@@ -108,7 +107,7 @@ def without_profiles(usage: Json) -> dict[str, dict[str, Any]]:
 
 
 def allocations_of(pod: Pod) -> list[str]:
-    """Return the annotations in which families wrote what the pod holds."""
+    """Return the keys of the pod's allocation annotations."""
     return [key for key in pod.annotations if key.endswith("-allocated")]
 
 
@@ -118,12 +117,12 @@ def unpadded(text: str) -> str:
 
 
 def nano(quantities: Mapping[str, Quantity]) -> dict[str, int]:
-    """Return quantities by value, whatever their spelling."""
+    """Return quantities as comparable integers."""
     return {name: quantity.nano for name, quantity in quantities.items()}
 
 
 def texts(scores: Mapping[str, float]) -> dict[str, str]:
-    """Return scores as HAMi writes them; the sign only says which end is preferred."""
+    """Format scores as HAMi does, without the sign that encodes the policy."""
     return {name: f"{abs(score):.2f}" for name, score in scores.items()}
 
 

@@ -1,8 +1,7 @@
-"""Recorded HAMi decisions, replayed through the live scheduler: admission, filter, bind, informers, quotas.
+"""Replays recorded HAMi decisions through the extender's scheduler.
 
-Beside `hami`, which holds the parts to the recordings, this holds the whole: what the process would
-answer and write. The API server is played here, with the recording's clock that stands still. Where we
-differ on purpose a `Difference` says so; from there on a scenario is not compared.
+Covers admission, filter, bind, informer events and quotas, with a fake API server and the
+recording's frozen clock. A scenario is compared up to its first `KnownDifference`.
 """
 
 import json
@@ -149,7 +148,7 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> S
 
 
 class SchedulerReplay:
-    """The API server of one scenario, and the live scheduler beside it."""
+    """The fake API server and the scheduler of one scenario."""
 
     def __init__(
         self, scenario: Json, configs: Mapping[str, str], *, is_strict: bool = False
@@ -186,7 +185,7 @@ class SchedulerReplay:
             self._see_node(json.loads(json.dumps(node)))
 
     def perform(self, step: Json) -> list[str]:
-        """Perform one step and return what came out differently."""
+        """Run a step and return its differences."""
         self.events.clear()
         self.has_cordoned |= self.kind.at_once in step.get("annotations", {})
         self.written = {}
@@ -201,7 +200,7 @@ class SchedulerReplay:
             self._excuse(step, done, outcomes[0])
         return differences
 
-    # Doing
+    # Steps
 
     def _done(self, step: Json) -> Any:
         performers: dict[str, Callable[[Json], Any]] = {
@@ -301,8 +300,8 @@ class SchedulerReplay:
 
     def _run(self, pod: Pod, node: str) -> None:
         stored = self.pods[pod.key]
-        notes = {**stored.annotations, BIND_PHASE: "success", BIND_TIME: str(int(NOW_S))}
-        self._see(structs.replace(stored, annotations=notes, node_name=node, phase="Running"))
+        annotations = {**stored.annotations, BIND_PHASE: "success", BIND_TIME: str(int(NOW_S))}
+        self._see(structs.replace(stored, annotations=annotations, node_name=node, phase="Running"))
 
     def _bind(self, step: Json) -> str | None:
         namespace, _, name = step["pod"].partition("/")
@@ -363,7 +362,7 @@ class SchedulerReplay:
         self._limit()
 
     def _limit(self) -> None:
-        # HAMi's own way of keeping limits is that of `hami_quotas`.
+        # `hami_quotas` reproduces how HAMi tracks limits.
         self.live.restrict(self.limits.scaled())
 
     # The API server
@@ -374,8 +373,8 @@ class SchedulerReplay:
 
     def _see_node(self, node: dict[str, Any]) -> None:
         name = node["metadata"]["name"]
-        notes = node["metadata"].setdefault("annotations", {})
-        notes |= {key: _moment(text) for key, text in notes.items()}
+        annotations = node["metadata"].setdefault("annotations", {})
+        annotations |= {key: _moment(text) for key, text in annotations.items()}
         self.nodes[name] = node
         self.versions[name] += 1
         read = to_node(msgspec.json.decode(json.dumps(node), type=schema.Node), self.parts)
@@ -406,8 +405,8 @@ class SchedulerReplay:
                 self.written |= command.annotations
                 return self._patch_pod(command)
             case ReadNode():
-                notes = self.nodes[command.name]["metadata"].get("annotations", {})
-                return NodeRead(annotations=notes, version=str(self.versions[command.name]))
+                annotations = self.nodes[command.name]["metadata"].get("annotations", {})
+                return NodeRead(annotations=annotations, version=str(self.versions[command.name]))
             case ReadPod():
                 return self._read_pod(f"{command.namespace}/{command.name}")
             case _:
@@ -415,11 +414,11 @@ class SchedulerReplay:
                 return self._create(command)
 
     def _patch_node(self, command: PatchNode) -> CommandResult:
-        notes = self.nodes[command.name]["metadata"].setdefault("annotations", {})
-        notes |= command.annotations
+        annotations = self.nodes[command.name]["metadata"].setdefault("annotations", {})
+        annotations |= command.annotations
         for key, text in command.annotations.items():
             if text is None:
-                del notes[key]
+                del annotations[key]
         self.versions[command.name] += 1
         version = str(self.versions[command.name])
         if not command.bind:
@@ -428,8 +427,8 @@ class SchedulerReplay:
 
     def _patch_pod(self, command: PatchPod) -> CommandResult:
         pod = next(each for each in self.pods.values() if each.uid == command.uid)
-        notes = {**pod.annotations, **command.annotations}
-        kept = {key: text for key, text in notes.items() if text is not None}
+        annotations = {**pod.annotations, **command.annotations}
+        kept = {key: text for key, text in annotations.items() if text is not None}
         self._see(structs.replace(pod, annotations=kept))
         return CommandSucceeded()
 
@@ -479,16 +478,13 @@ class SchedulerReplay:
             pairs.append(("annotations", forms[0], forms[1]))
         return pairs
 
-    def _forms(self, notes: Mapping[str, str]) -> dict[str, object]:
-        """Return annotations to be compared, without those that tell of no device."""
-        forms = {key: self._form(key, text) for key, text in notes.items()}
+    def _forms(self, annotations: Mapping[str, str]) -> dict[str, object]:
+        """Normalize annotations and drop those that list no device."""
+        forms = {key: self._form(key, text) for key, text in annotations.items()}
         return {key: form for key, form in forms.items() if form}
 
     def _form(self, key: str, text: str) -> object:
-        """Return an annotation to be compared: times masked, documents read, padding left out.
-
-        Where chance decides between groups of devices, their order is chance too.
-        """
+        """Normalize an annotation: mask times, parse JSON, drop padding and sort random orders."""
         if key in TIMES:
             return "<time>"
         if key in self.kind.documents:
@@ -501,20 +497,20 @@ class SchedulerReplay:
 
     def _of_bind(self, done: Any, step: Json, outcome: Json) -> list[tuple[str, object, object]]:
         locks = {
-            name: {NODE_LOCK: _masked(notes[NODE_LOCK])}
+            name: {NODE_LOCK: _masked(annotations[NODE_LOCK])}
             for name, node in self.nodes.items()
-            if NODE_LOCK in (notes := node["metadata"].get("annotations", {}))
+            if NODE_LOCK in (annotations := node["metadata"].get("annotations", {}))
         }
         recorded = {
             name: {key: _masked(text) for key, text in each.items()}
             for name, each in outcome["locks"].items()
         }
         del step
-        notes = {key: self._form(key, text) for key, text in self.written.items() if text}
+        annotations = {key: self._form(key, text) for key, text in self.written.items() if text}
         return [
             ("error", outcome.get("error", ""), done),
             ("locks", recorded, locks),
-            ("annotations", outcome.get("annotations", {}), notes),
+            ("annotations", outcome.get("annotations", {}), annotations),
         ]
 
     def _of_devices(self, devices: Json) -> list[tuple[str, object, object]]:
@@ -540,10 +536,10 @@ class SchedulerReplay:
         self.live.ledger.check()
         return usage_of(self.live.ledger)
 
-    # Listed differences
+    # Known differences
 
     def _excuse(self, step: Json, done: Any, outcome: Json) -> None:
-        """Raise the rule by which a step may come out differently, if there is one."""
+        """Raise the known difference that applies to the step, if any."""
         if self.scenario["maxDevicesPerNode"] > STABLE_MAX:
             raise KnownDifferenceError("stable sort")
         rule = self._rule(step, done, outcome)
@@ -575,7 +571,7 @@ class SchedulerReplay:
         return "init lock" if self.family.ask(structs.replace(pod, spec=apps)) is None else ""
 
     def _registration_rule(self, devices: Json) -> str:
-        """Return the rule by which some node has other devices here than in HAMi."""
+        """Return the known difference that explains a node's inventory."""
         for name, node in self.nodes.items():
             allocatable = node["status"].get("allocatable", {})
             counts = {allocatable.get(count, "0") for _, count in self.kind.registers.values()}
@@ -589,7 +585,7 @@ class SchedulerReplay:
         return self._pod_rule()
 
     def _pod_rule(self) -> str:
-        """Return a rule about who holds what, if some pod here falls under it."""
+        """Return a known accounting difference that applies to any pod."""
         if self.has_cordoned:
             return "cordon at once"
         for pod in self.pods.values():
@@ -600,17 +596,17 @@ class SchedulerReplay:
 
 
 class _MismatchError(Exception):
-    """Something that has to be equal is not, before a step has come to its end."""
+    """A comparison failed in the middle of a step."""
 
 
 def _rule_of(pod: Pod) -> str:
-    notes = pod.annotations
-    place = notes.get("hami.io/vgpu-node")
+    annotations = pod.annotations
+    place = annotations.get("hami.io/vgpu-node")
     if pod.is_finished or place is None:
         return ""
     if pod.node_name and pod.node_name != place:
         return "elsewhere"
-    if notes.get(BIND_PHASE) == "failed" and not pod.node_name:
+    if annotations.get(BIND_PHASE) == "failed" and not pod.node_name:
         return "failed bind"
     if pod.is_terminating:
         return "terminating"

@@ -1,7 +1,6 @@
-"""The nodes of a replayed scenario: as they stand, and as HAMi had registered them.
+"""The nodes of a replayed scenario and their registrations.
 
-Which nodes HAMi holds, and when it reads one again, is taken from the recording; what it reads then
-has to be what we read.
+The recording determines when HAMi reads a node; we must decode the same devices.
 """
 
 import json
@@ -30,7 +29,7 @@ PARTS: Final = (
     ("capacity", "status"),
     ("allocatable", "status"),
 )
-"""What a step may change of a node, and where it stands."""
+"""Node fields that a step can change, with their paths."""
 
 
 class Nodes:

@@ -1,7 +1,6 @@
-"""What we answer to one pod on many nodes, three ways that must agree.
+"""Evaluates a pod by exact placement, vectorized fit and class tables.
 
-The exact placement on every node is what is compared with HAMi; on the way vector verdicts and class
-tables are held against it.
+Exact placement is compared with HAMi; the other two must agree with it.
 """
 
 from collections.abc import Iterable, Mapping
@@ -27,7 +26,7 @@ Answer = Allocation | Rejection
 
 
 class NodePlacements(msgspec.Struct, frozen=True):
-    """What each node gives, and what the families say where at least one refuses."""
+    """Allocations of feasible nodes and rejection reasons of the others."""
 
     allocations: Mapping[str, tuple[Allocation, ...]]
     failed: Mapping[str, tuple[str, ...]]
@@ -51,7 +50,6 @@ class PlacementChecker:
         self._expect = expect
 
     def answers(self, pod_class: PodClass, names: Iterable[str]) -> NodePlacements:
-        """Return what fits where, and why not elsewhere."""
         allocations: dict[str, tuple[Allocation, ...]] = {}
         failed: dict[str, tuple[str, ...]] = {}
         for name in dict.fromkeys(names):
@@ -100,7 +98,7 @@ class PlacementChecker:
             self._expect("vector refusal", answer, family.refusal(ask, verdicts.codes[0]))
 
     def _check_tables(self, pod_class: PodClass, row: int, answers: list[Answer]) -> None:
-        """Note where the class tables answer otherwise than the first refusal, or what is given."""
+        """Record any disagreement between the class tables and exact placement."""
         answer = self._tables.place(pod_class, row)
         ours = list(answer.allocations) if isinstance(answer, Placement) else answer
         plain = next((each for each in answers if isinstance(each, Rejection)), answers)

@@ -1,7 +1,7 @@
-"""The quotas of one scenario of HAMi's recordings, as objects come and go.
+"""Tracks ResourceQuota limits as HAMi does.
 
-HAMi keeps one limit a namespace and resource: the last object that is seen sets it, and the deletion
-of any object that names it takes it away.
+HAMi keeps one limit per namespace and resource. The last object seen sets it, and deleting any
+object that names it removes it.
 """
 
 from collections.abc import Iterable, Mapping
@@ -18,18 +18,16 @@ Json = Mapping[str, Any]
 
 
 class QuotaLimits:
-    """Limits by namespace and resource, in the unit of users."""
+    """Limits by namespace and resource, in the units of the ResourceQuota."""
 
     def __init__(self, families: Iterable[DeviceFamily]) -> None:
         self._factors = {k: v for family in families for k, v in family.quota_factors().items()}
         self._limits: dict[str, dict[str, int]] = {}
 
     def set(self, quota: Json) -> None:
-        """Take in an object that is there."""
         self._limits.setdefault(quota["namespace"], {}).update(self._read(quota))
 
     def delete(self, quota: Json) -> None:
-        """Take in that an object is gone."""
         limits = self._limits.get(quota["namespace"], {})
         for resource in self._read(quota):
             limits.pop(resource, None)
@@ -57,7 +55,7 @@ class QuotaLimits:
         return found
 
     def known(self, recorded: Json) -> dict[str, dict[str, Any]]:
-        """Return of recorded limits and use those of resources that our families have."""
+        """Restrict recorded quotas to the resources of supported families."""
         found = {
             namespace: {name: entry for name, entry in entries.items() if name in self._factors}
             for namespace, entries in recorded.items()

@@ -1,4 +1,4 @@
-"""What comes of a replayed scenario, and the rules by which we differ on purpose."""
+"""Replay results and the list of known differences from HAMi."""
 
 from collections import Counter
 from typing import Final
@@ -7,7 +7,7 @@ import msgspec
 
 
 class KnownDifference(msgspec.Struct, frozen=True):
-    """A rule by which we answer differently on purpose, or do not answer here, and why."""
+    """An intentional difference or unsupported feature, with its reason."""
 
     name: str
     why: str
@@ -52,10 +52,10 @@ DIFFERENCES: Final = (
 
 
 class ScenarioReport(msgspec.Struct):
-    """What came of one scenario: steps that are equal, differences, skipped steps by rule.
+    """Matching, differing and skipped steps of one scenario.
 
-    `judged` counts answers of one node to one pod, `unlike` says where class tables and the exact
-    placement gave different ones.
+    `judged` counts pod-node evaluations. `unlike` lists disagreements between class tables and
+    exact placement.
     """
 
     equal: int = 0
@@ -71,4 +71,4 @@ class ScenarioReport(msgspec.Struct):
 
 
 class KnownDifferenceError(Exception):
-    """This step cannot be compared, by a listed rule."""
+    """A known difference prevents comparing this step."""

@@ -1,7 +1,7 @@
-"""Recorded simulations, asked of the simulation service: every node, with its reason if it refuses.
+"""Replays recorded simulations through the simulation service.
 
-A registration is taken as it stands, as HAMi takes it; the service resets what belongs to the copied node
-alone unless it is told otherwise. Nodes with devices of several families may give the reason of any.
+Registrations are used unchanged, as in HAMi; by default the service would reset node-specific
+state. A node with several families may report the reason of any.
 """
 
 from collections.abc import Mapping, Sequence
@@ -28,9 +28,9 @@ class SimulationChecker:
     def failed(
         self, pod: Pod, nodes: Sequence[Node]
     ) -> tuple[dict[str, tuple[str, ...]], list[str]]:
-        """Return why nodes refuse a pod, and which of them because they cannot be read.
+        """Return rejection reasons by node, and the nodes with malformed registrations.
 
-        The first reason is the service's; the others are what the devices of another family say.
+        The service's reason comes first, followed by those of other families.
         """
         groups = filter_nodes(pod, nodes, self._sight)
         failed: dict[str, tuple[str, ...]] = {}

@@ -1,4 +1,4 @@
-"""The device state of a replayed scenario, tracked by the extender's own `Live`.
+"""The device state of a replayed scenario, tracked by the extender's own `DeviceScheduler`.
 
 Pods go through its informer handlers. Nodes are registered when the recording shows that HAMi
 registered them; `hami_live` replays the registration itself.

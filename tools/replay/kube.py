@@ -1,9 +1,8 @@
-"""Recorded kube-scheduler answers about filters and scores, compared with ours.
+"""Replays recorded kube-scheduler filter and score results.
 
-A recorded case goes the product's own way: its objects are decoded, its nodes and assigned pods make
-a ledger, and the framework judges the pending pod. The differences come back as texts; none means
-equal. What each of the framework's rules says alone (PreFilter and Filter) is compared in every
-case, what all rules say together, and the whole attempt, only where no other rule has a part in it.
+Cases use the production decoder and framework. Each plugin's PreFilter and Filter results are
+always compared; the combined result and the scheduling attempt only when no other plugin is
+involved.
 """
 
 from collections import Counter
@@ -84,13 +83,13 @@ TOPICS: Final = (
     "preemption",
     "profiles",
 )
-"""The topics that the framework's rules decide alone."""
+"""Topics decided by the framework's plugins alone."""
 MIXED: Final = "combined"
-"""The topic of everything at once."""
+"""The topic that combines all plugins."""
 
 
 def replay_filters(case: Case) -> list[str]:
-    """Return where our verdicts differ from the recorded ones."""
+    """Return where our filter results differ from the recorded ones."""
     replay = _Replay(case)
     alone = replay.each_rule_alone() + replay.scores()
     made = kube_attempt.run_attempt(replay)
@@ -219,7 +218,7 @@ class _Replay:
     def _refusals(
         self, prepared: PreFilterState, verdicts: FilterResults
     ) -> dict[str, Rejection | None]:
-        """Return each node's refusal, None where the pod fits."""
+        """Return each node's rejection, or None where the pod fits."""
         columns = (verdicts.rule, verdicts.detail, verdicts.unresolvable)
         rows = zip(self.ledger.names, *(column.tolist() for column in columns), strict=True)
         return {
@@ -238,7 +237,7 @@ class _Replay:
     def _told(
         self, prepared: PreFilterState, refusals: Mapping[str, Rejection | None]
     ) -> dict[str, object]:
-        """Return what becomes of the nodes, and the sentence if none is left."""
+        """Return the node statuses, and the FitError if no node is feasible."""
         refused = {name: refusal for name, refusal in refusals.items() if refusal is not None}
         inside = {name: each for name, each in refused.items() if each is not prepared.outside}
         told: dict[str, object] = {
@@ -256,7 +255,7 @@ class _Replay:
 
 
 def _aborted(error: str) -> dict[str, object]:
-    """Return what is told of an attempt that a rule ended because it could not judge the pod."""
+    """Return the recorded form of an attempt aborted by a plugin error."""
     plugin = error.split('"')[1]
     combined = {"plugin": plugin, "code": "Error", "reasons": [error]}
     return {"pre_filter_combined": combined, "feasible": [], "fit_error": error}
@@ -333,14 +332,14 @@ def _status(recorded: Case) -> Status:
 
 
 def _no_text(recorded: Case) -> Status:
-    """Return a verdict without the text of a fault of DynamicResources."""
+    """Return a status without the message of a DynamicResources error."""
     status = _status(recorded)
     is_fault = status["code"] == "Error" and status["plugin"] == kube_devices.RULE
     return {**status, **kube_devices.FAULT} if is_fault else status
 
 
 def _no_error(recorded: Case) -> Status:
-    """Return a verdict; what stops kube-scheduler with an error is a refusal of ours."""
+    """Map kube-scheduler's Error status to our unresolvable rejection."""
     status = _status(recorded)
     final = _code(is_unresolvable=True)
     return {**status, "code": final} if status["code"] == "Error" else status

@@ -1,4 +1,4 @@
-"""Whole recorded scheduling attempts: nominated pods, what preemption finds, the event's text."""
+"""Replays recorded scheduling attempts: nominated pods, preemption and events."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol
@@ -23,7 +23,7 @@ Case = Mapping[str, Any]
 
 
 class AttemptCase(Protocol):
-    """What a case amounts to, as the product has decoded it."""
+    """A decoded case."""
 
     pod: Pod
     ask: PodInfo
@@ -34,7 +34,6 @@ class AttemptCase(Protocol):
 
 
 def run_attempt(scene: AttemptCase) -> SchedulingAttempt:
-    """Return our attempt at a recorded case."""
     ledger = scene.ledger
     setting = AttemptContext(
         overlay=Overlay(ledger),
@@ -54,7 +53,7 @@ def differences(case: Case, made: SchedulingAttempt) -> list[str]:
         "unschedulable_plugins": expected.get("unschedulable_plugins", []),
         "pending_plugins": expected.get("pending_plugins", []),
     }
-    # An attempt that gets as far as this is over for whoever does not choose among nodes.
+    # The attempt ends before scoring, so it cannot reproduce PreScore errors.
     if expected.get("fit_error", "").startswith("running PreScore plugin"):
         recorded["outcome"] = AttemptOutcome.SCHEDULABLE
     ours = {
@@ -62,7 +61,7 @@ def differences(case: Case, made: SchedulingAttempt) -> list[str]:
         "num_all_nodes": len(made.names),
         "event": made.text or None if made.outcome is AttemptOutcome.UNSCHEDULABLE else None,
         "post_filter": _ours(made),
-        # Where no other node would do either, it was not recorded.
+        # Recorded only if another node was feasible too.
         "nominated_node_taken": made.taken is not None and len(made.feasible) > 1,
         "unschedulable_plugins": list(made.unschedulable_plugins),
         "pending_plugins": [],
@@ -75,10 +74,10 @@ def differences(case: Case, made: SchedulingAttempt) -> list[str]:
 
 
 def is_listed_difference(case: Case, found: Iterable[str]) -> bool:
-    """Return whether what was found is that preemption takes pods off a count that left them out.
+    """Return whether the mismatch comes from preempting terminating pods.
 
-    PodTopologySpread does not count pods that are being deleted, but kube-scheduler subtracts them
-    when it tries what evicting them would change.
+    PodTopologySpread does not count them, but kube-scheduler subtracts them during the preemption
+    dry run.
     """
     pre_filter: Iterable[Case] = case["expect"]["pre_filter"]
     spread = next(each for each in pre_filter if each["plugin"] == "PodTopologySpread")

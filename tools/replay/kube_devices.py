@@ -1,8 +1,4 @@
-"""Devices in recorded kube-scheduler answers: the claims of a pod, and what nodes give them.
-
-Texts of faults need not be the recorded ones, so only their place is compared. What claims are given
-is compared device by device.
-"""
+"""Compares recorded DRA results device by device. Error messages are not compared."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
@@ -48,14 +44,14 @@ RULE = "DynamicResources"
 
 
 FAULT: Final = {"code": "Error", "reasons": []}
-"""A fault; its text is nobody's business."""
+"""An error status without its message."""
 
 
 SELECTORS: Final = CelEvaluator()
 
 
 def verdict(recorded: Iterable[Case]) -> dict[str, Any] | None:
-    """Return what the rule says of a node, without the text of a fault."""
+    """Return the plugin's status for a node, without any error message."""
     for each in recorded:
         if each["plugin"] == RULE:
             shown = {"plugin": RULE, "code": each["code"], "reasons": each.get("reasons", [])}
@@ -64,7 +60,6 @@ def verdict(recorded: Iterable[Case]) -> dict[str, Any] | None:
 
 
 def device_selectors() -> DeviceSelectors:
-    """Return what evaluates selectors of devices."""
     return SELECTORS
 
 

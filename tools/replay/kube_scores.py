@@ -1,7 +1,6 @@
-"""Recorded kube-scheduler scores, compared with ours: every plugin's, and the total of each node.
+"""Compares recorded kube-scheduler scores, per plugin and in total.
 
-Asked about are the nodes that fit according to the recording, so that scores are compared also
-where they do not agree with ours.
+The recording's feasible nodes are scored, so a filter difference does not hide a score difference.
 """
 
 from collections.abc import Mapping
@@ -26,7 +25,7 @@ Case = Mapping[str, Any]
 
 
 class ScoreCase(Protocol):
-    """What a case amounts to, as the product has decoded it."""
+    """A decoded case."""
 
     pod: Pod
     ask: PodInfo
@@ -39,7 +38,7 @@ def score_differences(case: Case, scene: ScoreCase) -> list[str]:
     """Return where our scores differ from the recorded ones."""
     ledger = scene.ledger
     expected = case["expect"]
-    # Among nodes of which nobody was asked there is nothing to compare.
+    # Scoring did not run in this case.
     if not expected.keys() & {"scores", "score_error"}:
         return []
     names = [name for name in ledger.names if name in expected["feasible"]]

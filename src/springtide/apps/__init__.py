@@ -1,1 +1,1 @@
-"""Processes: each package composes the core and the edge into one program."""
+"""Applications: each package composes the engine and I/O into one command or server."""

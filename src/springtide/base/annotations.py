@@ -1,6 +1,6 @@
-"""Names of annotations and labels by which schedulers and device plugins hand a pod to each other.
+"""Annotation and label keys shared between schedulers and device plugins.
 
-They are HAMi's, and what unmodified device plugins read and write, whatever the maker of the device.
+The `hami.io` keys are read and written by the unmodified device plugins of every vendor.
 """
 
 from typing import Final
@@ -9,7 +9,7 @@ NODE: Final = "hami.io/vgpu-node"
 """On a pod: the node that its devices are charged to (also a label)."""
 
 RESERVED_AT: Final = "hami.io/vgpu-time"
-"""On a pod: when its devices were chosen, in Unix seconds."""
+"""On a pod: when its devices were reserved, in Unix seconds."""
 
 BIND_PHASE: Final = "hami.io/bind-phase"
 BIND_TIME: Final = "hami.io/bind-time"
@@ -17,10 +17,10 @@ BIND_ALLOCATING: Final = "allocating"
 BIND_FAILED: Final = "failed"
 
 NODE_LOCK: Final = "hami.io/mutex.lock"
-"""On a node: which pod's devices its plugins are to allocate next, and since when."""
+"""On a node: the pod that the device plugins allocate next, and when it took the lock."""
 
 RETRY_AT: Final = "springtide.io/retry-at"
-"""Springtide's own, on a pending pod: changed to make kube-scheduler retry it, in Unix seconds."""
+"""On a pending pod: updated to make kube-scheduler retry it, in Unix seconds."""
 
 TEMPLATE_LABEL: Final = "cluster-autoscaler.kubernetes.io/template-node"
 """Cluster Autoscaler's label for simulated nodes."""
@@ -30,7 +30,7 @@ DEVICE_POLICY: Final = "hami.io/gpu-scheduler-policy"
 SCORING_WEIGHTS: Final = "hami.io/device-scoring-weights"
 
 NUMA_BIND: Final = "nvidia.com/numa-bind"
-"""On a pod: devices of one NUMA node are tried together, whatever the maker."""
+"""On a pod: allocate devices from one NUMA node. Applies to all vendors."""
 
 POLICY_KEYS: Final = frozenset({NODE_POLICY, DEVICE_POLICY, SCORING_WEIGHTS, NUMA_BIND})
 

@@ -1,31 +1,26 @@
-"""The two things a decision may not fetch for itself: the time and chance.
+"""Injectable sources of time and randomness.
 
-Shells pass a real clock and a real source; simulations and tests pass virtual, seeded ones, which is
-why a recorded story replays to the same bytes.
+Simulations and tests pass virtual clocks and seeded generators, so replays are deterministic.
 """
 
 from typing import Protocol
 
 
 class Clock(Protocol):
-    """Tells how much time has passed; only differences between two readings mean anything."""
+    """A monotonic clock; only differences between readings are meaningful."""
 
-    def monotonic_s(self) -> float:
-        """Return seconds that never run backwards."""
-        ...
+    def monotonic_s(self) -> float: ...
 
 
 class WallClock(Protocol):
-    """Tells what time it is, as people and other machines count it."""
-
     def unix_s(self) -> float:
-        """Return the seconds since 1970 in UTC; they may jump, also backwards."""
+        """Return Unix time in seconds, which may jump in either direction."""
         ...
 
 
 class Rng(Protocol):
-    """Breaks ties where any choice is right."""
+    """A source of randomness for breaking ties."""
 
     def choice_index(self, count: int) -> int:
-        """Return one of the indices 0 to count - 1; count is at least 1."""
+        """Return an index in `range(count)`; `count` is at least 1."""
         ...

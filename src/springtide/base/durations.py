@@ -1,4 +1,4 @@
-"""Durations as Go and Kubernetes write them: `10m0s`, `500ms`, `-1.5s`. Exact, in nanoseconds."""
+"""Parses and formats Go durations (`10m0s`, `500ms`, `-1.5s`) as exact nanoseconds."""
 
 import re
 from typing import Final
@@ -14,11 +14,11 @@ _LARGEST_NS: Final = 2**63
 
 
 class MalformedDurationError(ValueError):
-    """A text is no duration; the message is Go's."""
+    """A string is not a valid duration; the message matches Go's."""
 
 
 def parse_duration_ns(text: str) -> int:
-    """Return the nanoseconds of a text, or raise MalformedDuration."""
+    """Parse a duration, or raise MalformedDurationError."""
     sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text.removeprefix("+"))
     if rest == "0":
         return 0
@@ -35,7 +35,7 @@ def parse_duration_ns(text: str) -> int:
 
 
 def format_duration(nanoseconds: int) -> str:
-    """Return the text as Go writes it: `1m30s`, `500ms`, `0s`."""
+    """Format a duration as Go does: `1m30s`, `500ms`, `0s`."""
     if not nanoseconds:
         return "0s"
     sign, rest = ("-", -nanoseconds) if nanoseconds < 0 else ("", nanoseconds)
@@ -69,7 +69,7 @@ def _invalid(text: str) -> MalformedDurationError:
 
 
 def _decimal(value: int, unit: int) -> str:
-    """Return value/unit; the unit is a power of ten, so the digits end."""
+    """Format `value / unit` exactly; `unit` is a power of ten."""
     whole, rest = divmod(value, unit)
     digits = str(rest).rjust(len(str(unit)) - 1, "0").rstrip("0") if rest else ""
     return f"{whole}.{digits}" if digits else str(whole)

@@ -1,7 +1,7 @@
-"""What makes a label key or a label value valid.
+"""Validation of label keys and values.
 
-A key is an optional DNS prefix and a name, `example.com/role`; a value may be empty. Faults are
-returned in the words of the Kubernetes API, because its clients already match on them.
+A key is a name with an optional DNS prefix, such as `example.com/role`; a value may be empty.
+Messages match the Kubernetes API, because clients compare them.
 """
 
 import re
@@ -42,52 +42,50 @@ _SUBDOMAIN_ERROR: Final = (
 
 
 def is_subdomain(name: str) -> bool:
-    """Return whether an object without a stricter rule may have this name."""
+    """Return whether the name is an RFC 1123 subdomain, as most object names must be."""
     return len(name) <= PREFIX_BYTES_MAX and _SUBDOMAIN.fullmatch(name) is not None
 
 
 def label_key_errors(key: str) -> tuple[str, ...]:
-    """Return what is wrong with a label key, nothing if it is valid."""
     prefix, slash, name = key.rpartition("/")
     if "/" in prefix:
         return (_KEY_ERROR,)
-    prefix_faults = _prefix_errors(prefix) if slash else ()
+    prefix_errors = _prefix_errors(prefix) if slash else ()
     return (
-        *(f"prefix part {fault}" for fault in prefix_faults),
-        *(f"name part {fault}" for fault in _name_errors(name)),
+        *(f"prefix part {error}" for error in prefix_errors),
+        *(f"name part {error}" for error in _name_errors(name)),
     )
 
 
 def label_value_errors(value: str) -> tuple[str, ...]:
-    """Return what is wrong with a label value, nothing if it is valid."""
-    faults = []
+    errors = []
     if _byte_count(value) > VALUE_BYTES_MAX:
-        faults.append(f"must be no more than {VALUE_BYTES_MAX} bytes")
+        errors.append(f"must be no more than {VALUE_BYTES_MAX} bytes")
     if _VALUE.fullmatch(value) is None:
-        faults.append(_VALUE_ERROR)
-    return tuple(faults)
+        errors.append(_VALUE_ERROR)
+    return tuple(errors)
 
 
 def _prefix_errors(prefix: str) -> tuple[str, ...]:
     if not prefix:
         return ("must be non-empty",)
-    faults = []
+    errors = []
     if _byte_count(prefix) > PREFIX_BYTES_MAX:
-        faults.append(f"must be no more than {PREFIX_BYTES_MAX} bytes")
+        errors.append(f"must be no more than {PREFIX_BYTES_MAX} bytes")
     if _SUBDOMAIN.fullmatch(prefix) is None:
-        faults.append(_SUBDOMAIN_ERROR)
-    return tuple(faults)
+        errors.append(_SUBDOMAIN_ERROR)
+    return tuple(errors)
 
 
 def _name_errors(name: str) -> tuple[str, ...]:
-    faults = []
+    errors = []
     if not name:
-        faults.append("must be non-empty")
+        errors.append("must be non-empty")
     elif _byte_count(name) > NAME_BYTES_MAX:
-        faults.append(f"must be no more than {NAME_BYTES_MAX} bytes")
+        errors.append(f"must be no more than {NAME_BYTES_MAX} bytes")
     if _NAME.fullmatch(name) is None:
-        faults.append(_NAME_ERROR)
-    return tuple(faults)
+        errors.append(_NAME_ERROR)
+    return tuple(errors)
 
 
 def _byte_count(text: str) -> int:

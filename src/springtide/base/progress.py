@@ -1,29 +1,25 @@
-"""How whoever does long work says how far it is, without knowing who looks on.
-
-The core calls it wherever something is done and never waits for it. Whoever looks on decides what
-to show of it and how often; nothing that is told may change an answer.
-"""
+"""Progress reporting for long computations. A reporter must not affect results."""
 
 from typing import Protocol
 
 
 class ProgressReporter(Protocol):
-    """Is told what is being done; called often, so it costs no more than a note."""
+    """Receives frequent progress updates; implementations must be cheap and not block."""
 
     def begin(self, doing: str) -> None:
-        """Note what is being done from now on, as in `Planning: step 3`."""
+        """Report the start of a phase, such as `Planning: step 3`."""
         ...
 
     def placed(self, done: int, total: int) -> None:
-        """Note how many of the pods have a place by now."""
+        """Report how many pods have been placed."""
         ...
 
 
 class NullProgress:
-    """Nobody looks on."""
+    """A progress reporter that discards all updates."""
 
     def begin(self, doing: str) -> None:
-        """Forget it."""
+        """Do nothing."""
 
     def placed(self, done: int, total: int) -> None:
-        """Forget it."""
+        """Do nothing."""

@@ -1,12 +1,12 @@
 """Exact Kubernetes quantities: `500m`, `16Gi`, `1e3`.
 
-A quantity is a whole number of nano units and the format that it was written in. Nothing here ever
-becomes a float: parsing, rounding and arithmetic agree with Kubernetes 1.37's resource.Quantity to
-the last digit. We differ on purpose in three ways: `value` and `milli` saturate at 64 bits instead of
-wrapping, they round negative fractions correctly, and exponents that no quantity can need are refused.
+A quantity is an integer number of nano units plus its format. Parsing, rounding and arithmetic
+match resource.Quantity of Kubernetes 1.37, with three intentional differences: `value` and `milli`
+saturate at 64 bits instead of wrapping, they round negative fractions correctly, and excessive
+exponents are rejected.
 
-Equality and hash look at all fields, because how a quantity was written decides what `as_int64`
-answers. Ask `compare` (or compare `nano`) for the order of values.
+Equality and hashing use all fields, because `as_int64` depends on the notation. Use `compare` or
+`nano` to compare values.
 """
 
 import re
@@ -38,7 +38,7 @@ _NUMBER_ERROR: Final = "unable to parse numeric part of quantity"
 
 
 class QuantityFormat(StrEnum):
-    """How a quantity was written, and therefore how it is written again."""
+    """The notation of a quantity, which is preserved when it is formatted."""
 
     DECIMAL_SI = "DecimalSI"
     BINARY_SI = "BinarySI"
@@ -46,7 +46,7 @@ class QuantityFormat(StrEnum):
 
 
 class MalformedQuantityError(SpringtideError):
-    """A text is not a quantity; `reason` keeps the words that Kubernetes uses."""
+    """A string is not a valid quantity; `reason` matches the Kubernetes message."""
 
     def __init__(self, text: str, reason: str) -> None:
         shown = text if len(text) <= _SHOWN_LENGTH_MAX else text[:_SHOWN_LENGTH_MAX] + "…"
@@ -61,9 +61,8 @@ _SHOWN_LENGTH_MAX: Final = 80
 class Quantity(Struct, frozen=True, kw_only=True, gc=False):
     """A number of nano units with its format.
 
-    `scale` is the power of ten that Kubernetes keeps beside a 64-bit integer while it can, and None
-    once it has fallen back to big decimals. It never changes the value; only `as_int64` and the
-    scale of sums depend on it.
+    `scale` is the exponent of Kubernetes' int64 representation, or None where Kubernetes falls back
+    to arbitrary precision. It affects only `as_int64` and the scale of sums.
     """
 
     nano: int
@@ -71,22 +70,22 @@ class Quantity(Struct, frozen=True, kw_only=True, gc=False):
     scale: int | None = 0
 
     def value(self) -> int:
-        """Return whole units, rounded away from zero and held within 64 bits."""
+        """Return whole units, rounded away from zero and clamped to int64."""
         return _clamp_int64(_divided_away_from_zero(self.nano, NANO))
 
     def milli(self) -> int:
-        """Return thousandths, rounded away from zero and held within 64 bits."""
+        """Return milli-units, rounded away from zero and clamped to int64."""
         return _clamp_int64(_divided_away_from_zero(self.nano, NANO // MILLI))
 
     def as_int64(self) -> int | None:
-        """Return the value where Kubernetes' AsInt64 has one: spelling decides, `1000m` has none."""
+        """Return the result of Kubernetes' AsInt64, which is None even for `1000m`."""
         if self.scale is None or self.scale < 0:
             return None
         units = self.nano // NANO
         return units if INT64_MIN <= units <= INT64_MAX else None
 
     def canonical(self) -> str:
-        """Return the one spelling that Kubernetes writes for this value and format."""
+        """Return the canonical Kubernetes string for this value and format."""
         if self.nano == 0:
             return "0"
         if self.format is QuantityFormat.BINARY_SI and _prints_binary(self.nano):
@@ -119,20 +118,20 @@ ZERO: Final = Quantity(nano=0)
 
 
 def compare(left: Quantity, right: Quantity) -> int:
-    """Return -1, 0 or 1 as the left value is below, equal to or above the right; formats are ignored."""
+    """Compare by value, ignoring formats, and return -1, 0 or 1."""
     return (left.nano > right.nano) - (left.nano < right.nano)
 
 
 def from_int(value: int) -> Quantity:
-    """Return a whole number of units, written in DecimalSI."""
+    """Return a quantity of whole units in DecimalSI format."""
     fits = INT64_MIN <= value <= INT64_MAX
     return Quantity(nano=value * NANO, scale=0 if fits else None)
 
 
 def from_json(value: str | float | None) -> Quantity:
-    """Read a decoded JSON value: null is zero, strings are trimmed, numbers count as their text.
+    """Parse a decoded JSON value; null is zero and strings are trimmed.
 
-    A float has lost its spelling; where the format matters, hand the raw text to `from_json_text`.
+    A float has lost its notation. Use `from_json_text` where the format matters.
     """
     if value is None:
         return ZERO
@@ -146,7 +145,7 @@ def from_json(value: str | float | None) -> Quantity:
 
 
 def from_json_text(text: str) -> Quantity:
-    """Read a JSON value that is still text: `null`, `"16Gi"` or a bare number."""
+    """Parse raw JSON: `null`, `"16Gi"` or a bare number."""
     if text == "null":
         return ZERO
     quoted = len(text) > 1 and text[0] == text[-1] == '"'
@@ -155,7 +154,7 @@ def from_json_text(text: str) -> Quantity:
 
 @lru_cache(maxsize=PARSE_CACHE_ENTRIES)
 def parse(text: str) -> Quantity:
-    """Read a quantity, or raise MalformedQuantity."""
+    """Parse a quantity, or raise MalformedQuantityError."""
     plain = _PLAIN.fullmatch(text)
     if plain is not None:
         digits, suffix = plain.groups()
@@ -165,7 +164,7 @@ def parse(text: str) -> Quantity:
     return _parse_general(text)
 
 
-# Nearly every quantity in a cluster looks like one of these; they skip the general grammar.
+# Fast path for the forms that nearly all quantities in a cluster use.
 _PLAIN: Final = re.compile(r"([0-9]{1,18})(|m|Ki|Mi|Gi)")
 _PLAIN_SUFFIXES: Final = {
     "": (NANO, QuantityFormat.DECIMAL_SI, 0, 18),
@@ -175,7 +174,7 @@ _PLAIN_SUFFIXES: Final = {
     "Gi": (NANO << 30, QuantityFormat.BINARY_SI, 0, 5),
 }
 
-# Possessive, so that a hostile text costs one pass.
+# Possessive quantifiers keep matching linear on hostile input.
 _GRAMMAR: Final = re.compile(
     r"(?P<sign>[+-]?+)0*+(?P<whole>[0-9]*+)(?:\.(?P<fraction>[0-9]*+))?+"
     r"(?P<suffix>[eEinumkKMGTP]*+[+-]?+[0-9]*+)"
@@ -204,7 +203,7 @@ def _parse_general(text: str) -> Quantity:
     else:
         exponent, format_ = _decimal_exponent(text, suffix)
         magnitude = _decimal(whole or "0", fraction or "", exponent=exponent, format_=format_)
-    # Kubernetes' integer path takes a missing number for 0, its decimal path refuses it.
+    # Kubernetes' integer path treats a missing number as 0; its decimal path rejects it.
     if magnitude.scale is None and not has_digits:
         raise MalformedQuantityError(text, _NUMBER_ERROR)
     if sign != "-":
@@ -270,7 +269,7 @@ def _too_long() -> str:
 
 
 def _scale_of_sum(left: Quantity, right: Quantity, *, nano: int) -> int | None:
-    """Say which scale Kubernetes keeps for left plus (right with this `nano`), None if it overflows."""
+    """Return the scale of `left` plus `nano` at `right`'s scale, or None on overflow."""
     if left.scale is None or right.scale is None:
         return None
     if nano == 0:
@@ -302,5 +301,5 @@ def _decimal_text(nano: int, *, with_exponent: bool) -> str:
         exponent += 3
     if with_exponent:
         return f"{mantissa}e{exponent}" if exponent else str(mantissa)
-    # Beyond exa Kubernetes knows no suffix and writes none: 1000E becomes "1".
+    # Kubernetes omits the suffix above exa: 1000E becomes "1".
     return f"{mantissa}{_DECIMAL_NAMES.get(exponent, '')}"

@@ -1,8 +1,8 @@
-"""Which kind of resource a resource name stands for.
+"""Classification of resource names.
 
-kube-scheduler keeps cpu, memory, ephemeral-storage and pods as native numbers, counts a second group
-by name ("scalars": extended resources, huge pages, other kubernetes.io names and attachable volumes),
-and ignores every other name. This module draws those lines.
+kube-scheduler tracks cpu, memory, ephemeral-storage and pods natively. It tracks scalar resources
+(extended resources, huge pages, other kubernetes.io names and attachable volumes) by name, and
+ignores all others.
 """
 
 from functools import lru_cache
@@ -26,7 +26,7 @@ _ATTACHABLE_PREFIX: Final = "attachable-volumes-"
 
 @lru_cache(maxsize=NAME_CACHE_ENTRIES)
 def is_extended_resource(name: str) -> bool:
-    """Say whether the name is an extended resource such as `nvidia.com/gpu`."""
+    """Return whether the name is an extended resource such as `nvidia.com/gpu`."""
     if "/" not in name or _NATIVE_DOMAIN in name or name.startswith(_QUOTA_PREFIX):
         return False
     # Quotas prefix the name, so it must stay valid with the prefix.
@@ -35,7 +35,7 @@ def is_extended_resource(name: str) -> bool:
 
 @lru_cache(maxsize=NAME_CACHE_ENTRIES)
 def is_scalar_resource(name: str) -> bool:
-    """Say whether kube-scheduler counts this resource by its name."""
+    """Return whether kube-scheduler tracks this resource by name."""
     return (
         name.startswith((_HUGE_PAGES_PREFIX, _ATTACHABLE_PREFIX))
         or _NATIVE_DOMAIN in name

@@ -1,7 +1,7 @@
-"""Versions of objects in a cluster, which are numbers that grow wherever they are numbers at all."""
+"""Comparison of Kubernetes resource versions."""
 
 
 def is_older(version: str, known: str) -> bool:
-    """Return whether a version is known to come before another one."""
+    """Return whether `version` precedes `known`; False unless both are numeric."""
     are_numbers = version.isdecimal() and known.isdecimal()
     return are_numbers and int(version) < int(known)

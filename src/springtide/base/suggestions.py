@@ -1,4 +1,4 @@
-"""The nearest known word to a mistyped one."""
+"""Suggestions for mistyped names."""
 
 from collections.abc import Sequence
 
@@ -6,8 +6,8 @@ _SIMILARITY_MIN = 0.5
 
 
 def closest_match(word: str, known: Sequence[str]) -> str | None:
-    """Return the known word that is most like this one in any case, or None if none is like it."""
-    # Only a mistake needs it, and every start would pay for loading it.
+    """Return the most similar known word, ignoring case, or None if none is close."""
+    # Imported late to keep start-up fast.
     from difflib import get_close_matches  # noqa: PLC0415
 
     by_lower = {each.lower(): each for each in reversed(known)}

@@ -1,8 +1,7 @@
-"""Taints, tolerations, and whether one tolerates the other.
+"""Taint and toleration matching, as in kube-scheduler 1.37.
 
-The rules are those of kube-scheduler 1.37. Its numeric operators `Lt` and `Gt` are behind a feature
-gate that is off by default, so every question takes `numeric`. How long a toleration lasts plays no
-part in scheduling and is not kept.
+The `Lt` and `Gt` operators are behind a feature gate that is off by default; `numeric` enables
+them. `tolerationSeconds` does not affect scheduling and is omitted.
 """
 
 import re
@@ -18,15 +17,13 @@ BLOCKING_EFFECTS: Final = frozenset({NO_SCHEDULE, NO_EXECUTE})
 
 
 class Taint(Struct, frozen=True, kw_only=True, gc=False):
-    """A mark on a node that keeps pods away."""
-
     key: str
     value: str = ""
     effect: str = NO_SCHEDULE
 
 
 class Toleration(Struct, frozen=True, kw_only=True, gc=False):
-    """A pod's permission to ignore taints; an empty key or effect stands for every one."""
+    """A pod toleration; an empty key or effect matches all."""
 
     key: str = ""
     operator: str = ""
@@ -37,7 +34,7 @@ class Toleration(Struct, frozen=True, kw_only=True, gc=False):
 def first_untolerated(
     taints: Sequence[Taint], tolerations: Sequence[Toleration], *, numeric: bool = False
 ) -> int | None:
-    """Return the index of the first NoSchedule or NoExecute taint that nothing tolerates."""
+    """Return the index of the first untolerated NoSchedule or NoExecute taint."""
     for index, taint in enumerate(taints):
         if taint.effect in BLOCKING_EFFECTS and not any(
             tolerates(toleration, taint, numeric=numeric) for toleration in tolerations
@@ -47,7 +44,6 @@ def first_untolerated(
 
 
 def tolerates(toleration: Toleration, taint: Taint, *, numeric: bool = False) -> bool:
-    """Say whether the toleration covers the taint."""
     if toleration.effect and toleration.effect != taint.effect:
         return False
     if toleration.key and toleration.key != taint.key:
@@ -70,7 +66,7 @@ def _compares(toleration: Toleration, taint: Taint) -> bool:
     return tainted < tolerated if toleration.operator == "Lt" else tainted > tolerated
 
 
-# Signs, blanks and leading zeros other than these would have failed API validation.
+# API validation rejects plus signs, whitespace and leading zeros.
 _CANONICAL: Final = re.compile(r"0|-?[1-9][0-9]{0,18}")
 
 

@@ -1,7 +1,7 @@
-"""What may be told beside the answer, and from which level of verbosity on.
+"""Verbose logging with kubectl's `-v` levels.
 
-The levels are kubectl's. Whoever tells gives an event's name in snake_case and facts by name; how
-they are printed, and whether at all, is the business of the command. No secrets are told.
+Callers pass a snake_case event name and key-value fields, never secrets. The command decides how to
+print them.
 """
 
 from enum import IntEnum
@@ -9,7 +9,7 @@ from typing import Protocol
 
 
 class LogLevel(IntEnum):
-    """How much somebody wants to be told, at least, to be told this."""
+    """The minimum verbosity at which an event is logged."""
 
     DECISION = 2
     DEBUG = 4
@@ -18,24 +18,21 @@ class LogLevel(IntEnum):
 
 
 class VerboseLogger(Protocol):
-    """Takes one event and its facts."""
-
     def __call__(self, level: LogLevel, event: str, **facts: str | float) -> None:
-        """Tell it to whoever wants to know so much."""
+        """Log an event if its level is enabled."""
         ...
 
     def hears(self, level: LogLevel) -> bool:
-        """Return whether anybody does, so that facts that take work are made only then."""
+        """Return whether a level is enabled, so that callers can skip expensive fields."""
         ...
 
 
 class NullLogger:
-    """Nobody wants to know."""
+    """A logger that discards all events."""
 
     def __call__(self, level: LogLevel, event: str, **facts: str | float) -> None:
-        """Keep it."""
+        """Do nothing."""
 
     def hears(self, level: LogLevel) -> bool:
-        """Return that nobody does."""
         del level
         return False

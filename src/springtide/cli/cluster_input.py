@@ -1,4 +1,4 @@
-"""A live cluster as input of a command: its faults as endings, and what is missing as sentences."""
+"""Reads a live cluster, mapping errors to exit codes and gaps to notes."""
 
 from collections.abc import Sequence
 
@@ -15,27 +15,27 @@ from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource
 def read(
     cluster: ClusterOptions, resources: Sequence[ApiResource], *, onlooker: Reporter
 ) -> kube.ClusterDump:
-    """Return what the cluster has of these resources, or end the command."""
+    """List these resources. Raises `CommandError`."""
     access = kube.ConnectionOptions(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
     onlooker.progress.begin("Reading the cluster")
     progress = _KindProgress(len(resources), onlooker.progress)
-    patience = kube.ApiBackoff(rng=SeededRng(random_seed()))
+    backoff = kube.ApiBackoff(rng=SeededRng(random_seed()))
     try:
         return kube.dump_cluster(
-            access, resources, patience=patience, progress=progress, tell=onlooker.tell
+            access, resources, patience=backoff, progress=progress, tell=onlooker.tell
         )
-    except kube.KubeconfigError as fault:
-        raise CommandError(str(fault), USAGE) from fault
-    except kube.ForbiddenError as fault:
-        raise CommandError(str(fault), DENIED) from fault
-    except kube.ClusterError as fault:
-        raise CommandError(str(fault), UNREACHABLE) from fault
+    except kube.KubeconfigError as error:
+        raise CommandError(str(error), USAGE) from error
+    except kube.ForbiddenError as error:
+        raise CommandError(str(error), DENIED) from error
+    except kube.ClusterError as error:
+        raise CommandError(str(error), UNREACHABLE) from error
 
 
 def notes(harvest: kube.ClusterDump) -> tuple[str, ...]:
-    """Return what the cluster did not give, and what to do about it."""
+    """Return notes on the resources that are forbidden or not served."""
     found = []
     if harvest.denied:
         names = ", ".join(dict.fromkeys(each.name for each in harvest.denied))
@@ -63,7 +63,7 @@ def problems(harvest: kube.ClusterDump) -> tuple[InputProblem, ...]:
 
 
 class _KindProgress:
-    """Counts the kinds that are read, and notes it."""
+    """Reports progress as each kind is listed."""
 
     def __init__(self, total: int, progress: ProgressReporter) -> None:
         self._total = total
@@ -71,7 +71,6 @@ class _KindProgress:
         self._progress = progress
 
     def __call__(self, name: str) -> None:
-        """Note that one more kind is read."""
         self._done += 1
         far = f"{self._done} of {self._total} kinds, {name} last"
         self._progress.begin(f"Reading the cluster: {far}")

@@ -1,4 +1,4 @@
-"""Endings of a command that is over before its answer: a sentence, and the exit code that it means."""
+"""Exit codes, and the exception that carries one."""
 
 from typing import Final
 
@@ -11,12 +11,12 @@ DENIED: Final = 4
 # EX_SOFTWARE of sysexits.h.
 INTERNAL_ERROR: Final = 70
 INTERRUPTED: Final = 130
-# As a shell says of a program that the signal of a broken pipe ended.
+# 128 + SIGPIPE, as shells report it.
 BROKEN_PIPE: Final = 141
 
 
 class CommandError(SpringtideError):
-    """The command ends here with this code; the message goes to standard error."""
+    """Ends the command with a message on standard error and this exit code."""
 
     def __init__(self, message: str, code: int) -> None:
         super().__init__(message)

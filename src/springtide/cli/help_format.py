@@ -1,4 +1,4 @@
-"""Help that calls the program what people typed: as a plugin, examples start with `kubectl` too."""
+"""Help formatting. As a kubectl plugin, examples start with `kubectl springtide`."""
 
 import re
 from typing import Final
@@ -9,23 +9,21 @@ PROGRAM: Final = "springtide"
 
 
 class ProgramNameFormatter(click.HelpFormatter):
-    """Writes help for a program that is called something else than its texts say."""
+    """Replaces the program name in examples with the one that was invoked."""
 
     called = PROGRAM
     commands: tuple[str, ...] = ()
 
     def write_text(self, text: str) -> None:
-        """Write a text, its command lines as people have to type them."""
         named = "|".join(map(re.escape, self.commands))
         example = rf"(?<![\w./-]){PROGRAM}(?= (?:{named})\b)"
         super().write_text(re.sub(example, self.called, text))
 
 
 class HelpContext(click.Context):
-    """The context of every command, which knows what people typed."""
+    """A click context that formats help with the invoked program name."""
 
     def make_formatter(self) -> click.HelpFormatter:
-        """Return what formats the help of the command."""
         root = self.find_root()
         called = root.info_name or PROGRAM
         if called == PROGRAM or not isinstance(root.command, click.Group):

@@ -1,4 +1,4 @@
-"""The input of a command: what files say, and the live cluster where that is asked for."""
+"""Reads a command's input from files and, if requested, from a live cluster."""
 
 import sys
 from operator import attrgetter
@@ -23,9 +23,9 @@ def read_input(
     keeps_raws: bool = False,
     keeps_order: bool = False,
 ) -> DecodedInput:
-    """Return all that was found; raises what reading and decoding raise, and `Ended` for a cluster.
+    """Read and decode the input. Cluster errors become `CommandError`.
 
-    Nodes and pods are sorted as kubectl lists them, so that their order in files breaks no ties.
+    Nodes and pods are sorted as kubectl lists them, so that file order breaks no ties.
     """
     started_s = clock.monotonic_s()
     found = _read(paths, cluster, onlooker=onlooker, keeps_raws=keeps_raws)
@@ -58,16 +58,16 @@ def _read(
     if cluster is None:
         progress.begin(reading_message(sources))
         return decode(sources, keeps_raws=keeps_raws)
-    # Only what talks to a cluster loads what it takes to do so.
+    # Imported late: the Kubernetes client is slow to load.
     from springtide.cli import cluster_input  # noqa: PLC0415
     from springtide.wire.k8s.api_resources import planning_resources  # noqa: PLC0415
 
-    harvest = cluster_input.read(cluster, planning_resources(), onlooker=onlooker)
-    sources = [*sources, *harvest.sources]
+    dump = cluster_input.read(cluster, planning_resources(), onlooker=onlooker)
+    sources = [*sources, *dump.sources]
     progress.begin(reading_message(sources))
     found = decode(sources, keeps_raws=keeps_raws)
     return replace(
         found,
-        notes=(*found.notes, *cluster_input.notes(harvest)),
-        problems=(*found.problems, *cluster_input.problems(harvest)),
+        notes=(*found.notes, *cluster_input.notes(dump)),
+        problems=(*found.problems, *cluster_input.problems(dump)),
     )

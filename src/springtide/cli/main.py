@@ -1,6 +1,6 @@
-"""The `springtide` command: one group of commands, and what their endings mean to a shell.
+"""The `springtide` command group, and the mapping from errors to exit codes.
 
-Also installed as `kubectl-springtide`, which kubectl finds as `kubectl springtide`.
+Also installed as `kubectl-springtide`, which kubectl runs as `kubectl springtide`.
 """
 
 import errno
@@ -75,7 +75,7 @@ def main() -> NoReturn:
 
 
 def complete() -> NoReturn:
-    """Answer kubectl, which asks how the words of a command line may go on, and exit."""
+    """Handle a completion request from kubectl and exit."""
     from springtide.cli.completion import run as completer  # noqa: PLC0415 - only completion needs it
 
     click.echo(completer.candidates(springtide, sys.argv[1:]), nl=False)
@@ -109,7 +109,7 @@ def _report_internal_error(error: Exception, *, is_server: bool) -> None:
 
 
 def program_name(path: str) -> str | None:
-    """Return the name people typed; None leaves it to click, which knows `python -m`."""
+    """Return the invoked name, or None to let click detect `python -m`."""
     name = path.replace("\\", "/").rpartition("/")[2].removesuffix(".exe")
     if name == _PLUGIN:
         return "kubectl springtide"
@@ -117,29 +117,29 @@ def program_name(path: str) -> str | None:
 
 
 def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
-    """Run one command line and return its exit code; faults become sentences on standard error."""
+    """Run a command line and return its exit code, printing errors to standard error."""
     try:
-        ended = springtide.main(list(arguments), prog_name, standalone_mode=False)
+        result = springtide.main(list(arguments), prog_name, standalone_mode=False)
         if sys.stdout is not None:
             sys.stdout.flush()
     except click.Abort:
         return INTERRUPTED
-    except click.ClickException as fault:
+    except click.ClickException as error:
         message = io.StringIO()
-        fault.show(message)
+        error.show(message)
         write_error(message.getvalue().removesuffix("\n"))
         return USAGE
-    except SpringtideError as fault:
-        write_error(f"Error: {fault}")
-        return fault.code if isinstance(fault, CommandError) else USAGE
+    except SpringtideError as error:
+        write_error(f"Error: {error}")
+        return error.code if isinstance(error, CommandError) else USAGE
     except (BrokenPipeError, SystemExit):
-        # The latter is how click ends where whoever read the answer is gone.
+        # click raises SystemExit on a broken pipe.
         return _on_broken_pipe()
-    except OSError as fault:
-        if fault.errno not in _FULL:
+    except OSError as error:
+        if error.errno not in _FULL:
             raise
-        return _on_disk_full(fault)
-    return ended if isinstance(ended, int) else 0
+        return _on_disk_full(error)
+    return result if isinstance(result, int) else 0
 
 
 def _on_broken_pipe() -> int:
@@ -148,12 +148,12 @@ def _on_broken_pipe() -> int:
     return BROKEN_PIPE
 
 
-def _on_disk_full(fault: OSError) -> int:
+def _on_disk_full(error: OSError) -> int:
     _discard_output(sys.stdout)
-    write_error(f"Error: standard output cannot be written: {fault.strerror}. Make room.")
+    write_error(f"Error: standard output cannot be written: {error.strerror}. Make room.")
     return USAGE
 
 
 def _discard_output(stream: TextIO) -> None:
-    """Keep what is still buffered from failing at exit."""
+    """Redirect a stream to /dev/null, so that flushing it at exit cannot fail."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())

@@ -1,4 +1,4 @@
-"""Options that several commands share, and words that offer the nearest one when mistyped."""
+"""Shared options, and parameter types that suggest corrections for typos."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ DEVICE_POLICIES: Final = (
 
 
 class ClusterOptions(NamedTuple):
-    """Which live cluster is meant, and whose pods: no namespace means those of all of them."""
+    """The flags that select a live cluster. An empty `namespace` means all."""
 
     kubeconfig: str = ""
     context: str = ""
@@ -43,10 +43,9 @@ class ClusterOptions(NamedTuple):
     timeout_s: float = 0.0
 
     def is_asked(self, *, has_paths: bool) -> bool:
-        """Return whether the cluster is to be read.
+        """Return whether to read the cluster.
 
-        A kubeconfig or a context asks for it in any case, a namespace only where there is nothing
-        else that it could be about.
+        `--kubeconfig` and `--context` always select it; `-n` and `-A` only without other input.
         """
         if self.kubeconfig or self.context:
             return True
@@ -61,9 +60,9 @@ def resolve_inputs(
     *,
     how: str = "name a file or folder",
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
-    """Return the paths to read, and the live cluster if it is to be read as well.
+    """Return the paths to read, and the cluster if it is selected.
 
-    `how` says how to name a path.
+    `how` is the error message's hint on passing a path.
     """
     if cluster.is_asked(has_paths=bool(named)):
         return named, cluster
@@ -71,7 +70,7 @@ def resolve_inputs(
 
 
 def _sources(ctx: click.Context, named: tuple[str, ...], *, how: str) -> tuple[str, ...]:
-    """Return the paths to read; without any, what is piped in. `how` says how to name one."""
+    """Return the given paths, or standard input if it is not a terminal."""
     if named:
         return named
     if sys.stdin is None or sys.stdin.isatty():
@@ -93,15 +92,14 @@ def is_piped() -> bool:
 
 
 class DurationParam(click.ParamType[float]):
-    """Seconds, or a duration as Go writes it; 0 is no limit."""
+    """Seconds or a Go duration; 0 means no limit."""
 
     name = "duration"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> float:
-        """Return the seconds, or end with a usage error."""
-        # Only a command line that says how long needs it.
+        # Imported late to keep --help fast.
         from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns  # noqa: PLC0415
 
         text = str(value)
@@ -115,10 +113,7 @@ class DurationParam(click.ParamType[float]):
 
 
 def cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Give a command the options that name a live cluster; it takes them as one `cluster`.
-
-    A command that always means the whole cluster takes `whole_cluster_options`.
-    """
+    """Add the cluster options, including `--namespace`, as one `cluster` argument."""
 
     @wraps(command)
     def with_cluster(*arguments: Any, namespace: str, **rest: Any) -> ResultT:
@@ -131,7 +126,7 @@ def cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
 
 
 def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Give a command the options that name a live cluster, but none that picks a namespace."""
+    """Add the cluster options, without `--namespace`, as one `cluster` argument."""
 
     @wraps(command)
     def with_cluster(
@@ -189,21 +184,20 @@ _CLUSTER: Final = (
 
 
 class SuggestingGroup(click.Group):
-    """Commands by name; for an unknown one the nearest is named."""
+    """A command group that suggests the closest name for an unknown command."""
 
     context_class: type[click.Context] = HelpContext
 
     def add_command(self, cmd: click.Command, name: str | None = None) -> None:
-        """Take a command, whose help calls the program what people typed."""
+        """Add a command and give it the shared help formatting."""
         cmd.context_class = HelpContext
         super().add_command(cmd, name)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Return the command that the first argument names, or end with a usage error."""
         is_unknown = bool(args) and self.get_command(ctx, args[0]) is None
-        # A command line that is being completed may hold anything.
+        # Never fail during shell completion.
         if is_unknown and not args[0].startswith("-") and not ctx.resilient_parsing:
             known = self.list_commands(ctx)
             ctx.fail(f"There is no command {args[0]!r}.{did_you_mean(args[0], known)}")
@@ -211,19 +205,18 @@ class SuggestingGroup(click.Group):
 
 
 class SuggestingChoice(click.Choice[str]):
-    """One word of a few; for an unknown one the nearest is named."""
+    """A choice that suggests the closest value for a typo."""
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> str:
-        """Return the word, or end with a usage error."""
         if value not in self.choices:
             self.fail(_unknown(str(value), self.choices), param, ctx)
         return str(value)
 
 
 class ChoiceListParam(click.ParamType[tuple[str, ...]]):
-    """Some of a few words, separated by commas, in an order that counts."""
+    """An ordered, comma-separated list of choices."""
 
     name = "chain"
 
@@ -231,7 +224,6 @@ class ChoiceListParam(click.ParamType[tuple[str, ...]]):
         self.words = tuple(words)
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        """Return what stands for the value in help texts."""
         return "NAME[,NAME]..."
 
     def convert(
@@ -240,7 +232,6 @@ class ChoiceListParam(click.ParamType[tuple[str, ...]]):
         param: click.Parameter | None,
         ctx: click.Context | None,
     ) -> tuple[str, ...]:
-        """Return the words, or end with a usage error."""
         if isinstance(value, tuple):
             return value
         words = tuple(word.strip() for word in str(value).split(","))
@@ -252,7 +243,7 @@ class ChoiceListParam(click.ParamType[tuple[str, ...]]):
     def shell_complete(
         self, ctx: click.Context, param: click.Parameter, incomplete: str
     ) -> list[CompletionItem[str]]:
-        """Return the chain so far, going on with each word that it lacks."""
+        """Complete the last item with the choices not yet used."""
         from click.shell_completion import CompletionItem  # noqa: PLC0415 - seldom needed
 
         before, comma, begun = incomplete.rpartition(",")
@@ -265,7 +256,7 @@ class ChoiceListParam(click.ParamType[tuple[str, ...]]):
 
 
 class LimitParam(click.ParamType[tuple[str, int]]):
-    """The most there may be of something that has a name: NAME:NUMBER, a quantity for a resource."""
+    """A limit in the form `NAME:QUANTITY`."""
 
     name = "limit"
 
@@ -274,7 +265,6 @@ class LimitParam(click.ParamType[tuple[str, int]]):
         self._example = example
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        """Return what stands for the value in help texts."""
         return self._metavar
 
     def convert(
@@ -283,10 +273,9 @@ class LimitParam(click.ParamType[tuple[str, int]]):
         param: click.Parameter | None,
         ctx: click.Context | None,
     ) -> tuple[str, int]:
-        """Return the name and the number, or end with a usage error."""
         if isinstance(value, tuple):
             return value
-        # Types of devices are names with spaces; the number is what stands behind the last colon.
+        # Device types are free-form text, so split at the last colon.
         named, _, amount = str(value).rpartition(":")
         try:
             limit = parse(amount.strip()).value()
@@ -299,16 +288,13 @@ class LimitParam(click.ParamType[tuple[str, int]]):
 
 
 def did_you_mean(word: str, known: Sequence[str]) -> str:
-    """Return a question that offers the nearest known word, with a space before, or nothing."""
+    """Return a suggestion with a leading space, or an empty string."""
     close = closest_match(word, known)
     return "" if close is None else f" Did you mean {close}?"
 
 
 def _unknown(word: str, known: Sequence[str]) -> str:
     return f"{word!r} is none of {', '.join(known)}.{did_you_mean(word, known)}"
-
-
-# Options that are the same wherever they are
 
 
 filename_option: Final = click.option(
@@ -334,12 +320,12 @@ groups_option: Final = click.option(
 
 
 def policy_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Give a command the options for pods that do not say how their devices are to be chosen."""
+    """Add the options for default placement policies and the device model."""
     return _NODE_POLICY(_DEVICE_POLICY(_STRICT_HAMI(_DEVICE_MODEL(command))))
 
 
 def display_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Give a command the options that say how much is told around the answer."""
+    """Add `--warnings` and `--no-headers`."""
     return _WARNINGS(_NO_HEADERS(command))
 
 

@@ -1,4 +1,4 @@
-"""What commands that serve share: their document, their lines, their end."""
+"""Start-up code shared by the server commands."""
 
 import asyncio
 import sys
@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 def read_config_document(config: str) -> tuple[Origin, object]:
-    """Return the one document of a file and where it comes from, or end the command."""
+    """Read a file with exactly one document; return its origin and value."""
     source = files.read((config,), sys.stdin.buffer)[0]
     found = yaml.load_documents(source.data, source.name)
     if len(found) != 1:

@@ -1,13 +1,13 @@
-"""A client of the simulation service, for programs that wait and for those that do not.
+"""Synchronous and asynchronous clients for the simulation service.
 
-`Client` and `AsyncClient` ask without state; `session` opens a session that ends with its block, in which
-`fork` begins what is taken back unless it is committed. Answers are the records of `wire.simulation`; what
-is no answer is one of the `errors`. Calls are made again where that cannot do anything twice, which holds
-for all of them: changes carry an id.
+`filter` and `estimate` are stateless. `session` opens a session for a `with` block, in which `fork`
+starts changes that are rolled back unless committed. Responses are `wire.simulation` records;
+failures raise `SimulationClientError`. Retries are always safe, because mutations carry an
+operation ID.
 
-    with Client(Server(url="https://springtide:9444", ca_file="ca.crt", token_file="token")) as client:
-        with client.session(nodes) as session, session.fork():
-            print(session.place([(pod, "node-1")]).results)
+    server = Server(url="https://springtide:9444", ca_file="ca.crt", token_file="token")
+    with Client(server) as client, client.session(nodes) as session, session.fork():
+        print(session.place([(pod, "node-1")]).results)
 """
 
 from springtide.client.asynchronous import AsyncClient, AsyncSession

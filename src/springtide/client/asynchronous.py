@@ -1,4 +1,4 @@
-"""The client for programs that do something else while they wait: the same calls, to be awaited."""
+"""The asyncio client."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 
 class AsyncClient:
-    """Asks one service; close it at the end, or enter it as a block."""
+    """A simulation service client. Use it with `async with`, or call `close`."""
 
     def __init__(self, server: Server) -> None:
         self._server = server
@@ -47,7 +47,7 @@ class AsyncClient:
     async def filter(
         self, pod: Object, nodes: Sequence[Object], *, keeps_dynamic: bool = False
     ) -> SimulationResult:
-        """Return which of these nodes take a pod, and why the others do not."""
+        """Return the nodes that fit a pod, and the reasons for the others."""
         return await self.call(calls.filter_call(pod, nodes, keeps_dynamic=keeps_dynamic))
 
     async def estimate(
@@ -58,9 +58,9 @@ class AsyncClient:
         nodes_max: int = 0,
         rules: EstimateRules = EstimateRules.ALL,
     ) -> responses.EstimateAnswer:
-        """Return how many nodes of each template so many pods of each kind need."""
-        said = session_state.estimate_request(templates, pods, nodes_max=nodes_max, rules=rules)
-        return await self.call(calls.estimate_call(said))
+        """Estimate the nodes of each template that the (pod, count) pairs need."""
+        request = session_state.estimate_request(templates, pods, nodes_max=nodes_max, rules=rules)
+        return await self.call(calls.estimate_call(request))
 
     @asynccontextmanager
     async def session(
@@ -70,7 +70,7 @@ class AsyncClient:
         copies: Sequence[Copies] = (),
         lease_s: float | None = None,
     ) -> AsyncIterator["AsyncSession"]:
-        """Open a session on nodes, and end it with the block."""
+        """Open a session on these nodes, and close it when the block exits."""
         opened = await self.call(
             calls.open_call(session_state.open_request(nodes, copies, lease_s))
         )
@@ -81,27 +81,27 @@ class AsyncClient:
                 await self.call(calls.close_call(opened.id))
 
     async def call(self, call: ApiCall[T]) -> T:
-        """Return what a call is answered, or raise a SimulationFault."""
+        """Send a request with retries. Raises `SimulationClientError`."""
         server = self._server
         steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
         step = next(steps)
         loop = asyncio.get_running_loop()
         while True:
-            begun_s = loop.time()
+            started_s = loop.time()
             outcome: AttemptResult = ServiceUnreachableError("")
             if isinstance(step, SendStep):
                 outcome = await self._sent(call, step.timeout_s)
             else:
                 await asyncio.sleep(step.seconds)
             try:
-                step = steps.send((outcome, loop.time() - begun_s))
+                step = steps.send((outcome, loop.time() - started_s))
             except StopIteration as end:
-                made: T = end.value
-                return made
+                result: T = end.value
+                return result
 
     async def _sent(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
-            came = await self._http.request(
+            response = await self._http.request(
                 call.method,
                 call.path,
                 content=call.body,
@@ -111,13 +111,13 @@ class AsyncClient:
                 },
                 timeout=timeout_s,
             )
-        except (httpx2.RequestError, OSError) as fault:
-            return unreachable_error(self._server, fault)
-        return to_raw_response(came)
+        except (httpx2.RequestError, OSError) as error:
+            return unreachable_error(self._server, error)
+        return to_raw_response(response)
 
 
 class AsyncSession:
-    """One what-if; it ends with the block that opened it."""
+    """A hypothetical cluster, valid within the block that opened it."""
 
     def __init__(self, client: AsyncClient, held: ClientSessionState) -> None:
         self._client = client
@@ -125,12 +125,11 @@ class AsyncSession:
 
     @property
     def id(self) -> str:
-        """Return its name."""
         return self._held.id
 
     @property
     def revision(self) -> int:
-        """Return what names its present state."""
+        """Return the last known revision of the session."""
         return self._held.revision
 
     async def evaluate(
@@ -140,19 +139,19 @@ class AsyncSession:
         *,
         allocations: bool = False,
     ) -> tuple[responses.PodEvaluation, ...]:
-        """Return which nodes take each pod by itself."""
+        """Return the nodes that fit each pod, without placing any."""
         call = self._held.evaluation(pods, nodes, allocations=allocations)
         return (await self._client.call(call)).evaluations
 
     async def place(
         self, pods: Sequence[PodOnNode], *, all_or_nothing: bool = False
     ) -> responses.PlaceAnswer:
-        """Place pods on nodes, one after the other."""
+        """Place (pod, node name) pairs in order."""
         call = self._held.placement(pods, all_or_nothing=all_or_nothing)
         return self._held.take(await self._client.call(call))
 
     async def remove(self, uids: Sequence[str]) -> responses.RemoveAnswer:
-        """Take pods away."""
+        """Remove placed pods by UID."""
         return self._held.take(await self._client.call(self._held.removal(uids)))
 
     async def add(self, nodes: Sequence[Object] = (), *, copies: Sequence[Copies] = ()) -> None:
@@ -160,12 +159,12 @@ class AsyncSession:
         self._held.take(await self._client.call(self._held.growth(nodes, copies)))
 
     async def remove_nodes(self, names: Sequence[str]) -> responses.RemoveAnswer:
-        """Take nodes away with the pods on them."""
+        """Remove nodes and their pods."""
         return self._held.take(await self._client.call(self._held.shrinking(names)))
 
     @asynccontextmanager
     async def fork(self) -> AsyncIterator[None]:
-        """Take back at the end of the block what was done in it, unless it was committed."""
+        """Roll back the block's changes on exit, unless `commit` was called."""
         await self._step("fork")
         level = self._held.forks
         try:
@@ -175,11 +174,11 @@ class AsyncSession:
                 await self._step("revert")
 
     async def commit(self) -> None:
-        """Keep what was done since the last fork."""
+        """Keep the changes since the last fork."""
         await self._step("commit")
 
     async def content(self) -> tuple[responses.NodeContent, ...]:
-        """Return what is placed where."""
+        """Return the pods on each node."""
         return (await self._client.call(calls.get_call(self.id))).content
 
     async def _step(self, verb: str) -> None:

@@ -1,6 +1,6 @@
-"""The calls as values: what is sent, and how what comes back is read. Nothing is sent here.
+"""Builds requests and decodes responses, without I/O.
 
-Pods and nodes are plain objects as the API server has them, or JSON texts of such.
+Pods and nodes are Kubernetes objects, as mappings or JSON bytes.
 """
 
 import secrets
@@ -38,12 +38,12 @@ _BY_CLASS: Final[Mapping[str, tuple[type[errors.ProblemError], int]]] = {
     "Overloaded": (errors.OverloadedError, 429),
     "DeadlineExceeded": (errors.DeadlineExceededError, 504),
 }
-"""What filter calls say in the body of a 200."""
+"""Error classes that filter calls report inside a 200 response."""
 _BAD_REQUEST: Final = 400
 
 
 class ApiCall(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
-    """One call; `answer` is the type of what comes back, None where nothing does."""
+    """A request. `answer` is the response type, or None for an empty response."""
 
     method: str
     path: str
@@ -52,27 +52,23 @@ class ApiCall(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
 
 
 class RawResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What came back."""
-
     status: int
     body: bytes
     retry_after: str = ""
 
 
 def raw(value: Object) -> msgspec.Raw:
-    """Return an object as it goes into a body."""
+    """Encode an object for embedding in a request body."""
     return msgspec.Raw(value if isinstance(value, bytes) else msgspec.json.encode(value))
 
 
 def new_operation_id() -> str:
-    """Return an id that no other change has."""
     return secrets.token_hex(OPERATION_BYTES)
 
 
 def filter_call(
     pod: Object, nodes: Sequence[Object], *, keeps_dynamic: bool
 ) -> ApiCall[SimulationResult]:
-    """Return the call that asks which of these nodes take a pod."""
     body = {"Pod": raw(pod), "Nodes": {"items": [raw(each) for each in nodes]}}
     said = f"?dynamicFields={requests.DynamicFields.KEEP}" if keeps_dynamic else ""
     return ApiCall(
@@ -84,45 +80,40 @@ def filter_call(
 
 
 def estimate_call(said: requests.Estimate) -> ApiCall[responses.EstimateAnswer]:
-    """Return the call that asks how many nodes pods need."""
     body = msgspec.json.encode(said)
     return ApiCall(method="POST", path=ESTIMATE, body=body, answer=responses.EstimateAnswer)
 
 
 def open_call(said: requests.OpenSession) -> ApiCall[responses.SessionAnswer]:
-    """Return the call that opens a session."""
     body = msgspec.json.encode(said)
     return ApiCall(method="POST", path=SESSIONS, body=body, answer=responses.SessionAnswer)
 
 
 def session_call(name: str, verb: str, said: msgspec.Struct, answer: type[T]) -> ApiCall[T]:
-    """Return a call of a session."""
     path = f"{SESSIONS}/{name}:{verb}"
     return ApiCall(method="POST", path=path, body=msgspec.json.encode(said), answer=answer)
 
 
 def get_call(name: str) -> ApiCall[responses.SessionContent]:
-    """Return the call that asks what is placed where."""
     return ApiCall(method="GET", path=f"{SESSIONS}/{name}", answer=responses.SessionContent)
 
 
 def close_call(name: str) -> ApiCall[None]:
-    """Return the call that ends a session."""
     return ApiCall(method="DELETE", path=f"{SESSIONS}/{name}")
 
 
 def decode_response(call: ApiCall[T], answer: RawResponse) -> T:
-    """Return what was answered, or raise a SimulationFault."""
+    """Decode a response. Raises `SimulationClientError`."""
     if answer.status >= _BAD_REQUEST:
         raise _problem(answer)
     if call.answer is None:
         return None  # type: ignore[return-value]  # such a call is one of None
     try:
         found = msgspec.json.decode(answer.body, type=call.answer)
-    except msgspec.MsgspecError as fault:
+    except msgspec.MsgspecError as error:
         raise errors.ServiceUnreachableError(
-            f"{call.path}: what came is no answer ({fault}). Check that the address is the service's."
-        ) from fault
+            f"{call.path}: what came is no answer ({error}). Check that the address is the service's."
+        ) from error
     if isinstance(found, SimulationResult) and found.error:
         raise _filter_error(found.error, answer)
     return found
@@ -143,7 +134,7 @@ def _problem(answer: RawResponse) -> errors.ProblemError:
 
 
 def _error_text(answer: RawResponse) -> str:
-    """Return what is said of a filter call that is refused, or else the body as it is."""
+    """Return the error of a filter result, or else the raw body."""
     try:
         return msgspec.json.decode(answer.body, type=SimulationResult).error
     except msgspec.MsgspecError:

@@ -1,30 +1,19 @@
-"""What is no answer, sorted by what the caller can do about it.
-
-SimulationFault
-├── Unreachable      no whole answer came: check address, network and certificates
-└── ProblemFault     the service says why not
-    ├── Denied         have the identity listed, or show who you are
-    ├── Overloaded     ask again after `retry_after_s`
-    ├── TimedOut       ask about less, or wait longer
-    ├── SessionGone    open a session from your snapshot, which is the truth
-    ├── RevisionMoved  somebody else changed the session: look at it again
-    └── Invalid        correct the call
-"""
+"""Client errors, grouped by what the caller can do."""
 
 from springtide.base.errors import SpringtideError
 from springtide.wire.simulation.responses import Problem
 
 
 class SimulationClientError(SpringtideError):
-    """A call was not answered."""
+    """Base class of all failed calls."""
 
 
 class ServiceUnreachableError(SimulationClientError):
-    """The service could not be spoken to."""
+    """No valid response arrived. Check the address, network and certificates."""
 
 
 class ProblemError(SimulationClientError):
-    """The service says why there is no answer."""
+    """The service returned an error; `problem` has the details."""
 
     def __init__(self, problem: Problem, retry_after_s: float | None = None) -> None:
         super().__init__(f"{problem.title} {problem.detail}".strip())
@@ -33,24 +22,24 @@ class ProblemError(SimulationClientError):
 
 
 class AccessDeniedError(ProblemError):
-    """The client may not call."""
+    """The client is not authenticated, or its identity is not allowlisted."""
 
 
 class OverloadedError(ProblemError):
-    """Too much is asked at once."""
+    """The service is overloaded. Retry after `retry_after_s`."""
 
 
 class DeadlineExceededError(ProblemError):
-    """The answer took longer than it may."""
+    """The request timed out. Send a smaller one or raise the timeout."""
 
 
 class SessionGoneError(ProblemError):
-    """There is no such session, or no longer."""
+    """The session does not exist or has expired. Open a new one from your own snapshot."""
 
 
 class StaleRevisionError(ProblemError):
-    """The session is at another revision, which the problem names."""
+    """The session was changed concurrently; `problem` has its current revision."""
 
 
 class BadRequestError(ProblemError):
-    """The call cannot be read, or says what cannot be."""
+    """The request is malformed or inconsistent."""

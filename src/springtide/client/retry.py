@@ -1,7 +1,7 @@
-"""How often a call is made, and how long is waited in between: the same for programs that wait and others.
+"""The retry policy of both clients, without I/O.
 
-Every call may be made again: most change nothing, and those that do carry an id by which the service knows
-them. A session that is ended twice is as much ended. The service is told how much time is left.
+Every call is idempotent: mutations carry an operation ID, and closing a session twice is harmless.
+Each attempt gets the remaining time as its timeout.
 """
 
 from collections.abc import Generator
@@ -19,26 +19,25 @@ WAIT_FIRST_S: Final = 0.1
 
 
 class SendStep(msgspec.Struct, frozen=True):
-    """Make the call, for so long at most."""
+    """Send the request with this timeout."""
 
     timeout_s: float
 
 
 class WaitStep(msgspec.Struct, frozen=True):
-    """Wait for so long."""
+    """Sleep before the next attempt."""
 
     seconds: float
 
 
 RetryStep: TypeAlias = SendStep | WaitStep
 AttemptResult: TypeAlias = RawResponse | ServiceUnreachableError
-"""What came of a call."""
 
 
 def retry_steps(
     call: ApiCall[T], *, timeout_s: float, tries_max: int
 ) -> Generator[RetryStep, tuple[AttemptResult, float], T]:
-    """Say what is to be done next, until there is an answer; each step is told how long it took."""
+    """Yield steps until the call ends. The caller sends back each result and duration."""
     left_s = timeout_s
     for tries in range(1, tries_max + 1):
         outcome, took_s = yield SendStep(left_s)
@@ -52,8 +51,8 @@ def retry_steps(
             if call.answer is None and tries > 1:
                 return None  # type: ignore[return-value]  # such a call is one of None
             raise
-        except OverloadedError as fault:
-            pause_s = max(pause_s, fault.retry_after_s or 0.0)
+        except OverloadedError as error:
+            pause_s = max(pause_s, error.retry_after_s or 0.0)
             if tries == tries_max or pause_s >= left_s:
                 raise
         except ServiceUnreachableError:

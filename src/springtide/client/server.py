@@ -1,4 +1,4 @@
-"""Where the service is, and how its client shows who it is."""
+"""Connection settings for the simulation service."""
 
 import ssl
 from pathlib import Path
@@ -10,10 +10,10 @@ from springtide.model.scheduler_config import ExtenderTLSConfig
 
 
 class Server(msgspec.Struct, frozen=True, kw_only=True):
-    """The address, the authority of its certificate, and a certificate or a token of ours.
+    """The service's URL and CA, with a client certificate or bearer token.
 
-    A token file is read for every call, since the tokens of pods are renewed. A call with its retries takes
-    `timeout_s` at most, and is made `tries_max` times.
+    `token_file` is read for every request, because service account tokens rotate. `timeout_s`
+    covers a call with all its attempts, of which there are at most `tries_max`.
     """
 
     url: str
@@ -26,7 +26,7 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
     tries_max: int = 3
 
     def context(self) -> ssl.SSLContext:
-        """Return how servers are checked and which certificate is shown, or raise edge.http.Unusable."""
+        """Build the TLS context. Raises `HttpConfigError`."""
         return client_context(
             ExtenderTLSConfig(
                 ca_file=self.ca_file, cert_file=self.cert_file, key_file=self.key_file
@@ -34,7 +34,7 @@ class Server(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def headers(self) -> dict[str, str]:
-        """Return what every call says of us."""
+        """Return the authorization header, if there is a token."""
         token = self.token
         if self.token_file:
             token = Path(self.token_file).read_text(encoding="utf-8").strip()

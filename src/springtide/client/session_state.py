@@ -1,6 +1,6 @@
-"""What a session is to its client: its name, its revision, and the calls that belong to it.
+"""Client-side session state and request builders.
 
-Changes are for the revision that the client knows: nobody else is meant to change its session.
+Every mutation is conditional on the last known revision, because a session has a single writer.
 """
 
 from collections.abc import Sequence
@@ -12,11 +12,11 @@ from springtide.wire.simulation import requests, responses
 AnswerT = TypeVar("AnswerT", bound=responses.SessionAnswer)
 
 PodOnNode = tuple[Object, str]
-"""A pod, and the node that it is to be placed on."""
+"""A pod and the name of its target node."""
 
 
 class ClientSessionState:
-    """A session that is open."""
+    """Tracks a session's revision and fork depth, and builds its requests."""
 
     def __init__(self, opened: responses.SessionAnswer) -> None:
         self.id = opened.id
@@ -24,70 +24,69 @@ class ClientSessionState:
         self.forks = opened.forks
 
     def take(self, answer: AnswerT) -> AnswerT:
-        """Know the state after a change."""
+        """Record the state from a mutation's response."""
         self.revision, self.forks = answer.revision, answer.forks
         return answer
 
     def evaluation(
         self, pods: Sequence[Object], nodes: Sequence[str] | None, *, allocations: bool
     ) -> ApiCall[responses.EvaluationAnswer]:
-        """Return the call that asks which nodes take pods."""
-        said = requests.Evaluate(
+        """Build an `evaluate` request."""
+        request = requests.Evaluate(
             pods=tuple(map(raw, pods)),
             nodes=None if nodes is None else tuple(nodes),
             allocations=allocations,
         )
-        return session_call(self.id, "evaluate", said, responses.EvaluationAnswer)
+        return session_call(self.id, "evaluate", request, responses.EvaluationAnswer)
 
     def placement(
         self, pods: Sequence[PodOnNode], *, all_or_nothing: bool
     ) -> ApiCall[responses.PlaceAnswer]:
-        """Return the call that places pods."""
+        """Build a `place` request."""
         placings = tuple(requests.Placing(pod=raw(pod), node=node) for pod, node in pods)
-        said = requests.Place(
+        request = requests.Place(
             operation_id=new_operation_id(),
             if_revision=self.revision,
             pods=placings,
             all_or_nothing=all_or_nothing,
         )
-        return session_call(self.id, "place", said, responses.PlaceAnswer)
+        return session_call(self.id, "place", request, responses.PlaceAnswer)
 
     def removal(self, uids: Sequence[str]) -> ApiCall[responses.RemoveAnswer]:
-        """Return the call that takes pods away."""
-        said = requests.Remove(
+        """Build a `remove` request."""
+        request = requests.Remove(
             operation_id=new_operation_id(), if_revision=self.revision, pods=tuple(uids)
         )
-        return session_call(self.id, "remove", said, responses.RemoveAnswer)
+        return session_call(self.id, "remove", request, responses.RemoveAnswer)
 
     def growth(
         self, nodes: Sequence[Object], copies: Sequence[requests.Copies]
     ) -> ApiCall[responses.SessionAnswer]:
-        """Return the call that adds nodes."""
-        said = requests.AddNodes(
+        """Build an `addNodes` request."""
+        request = requests.AddNodes(
             operation_id=new_operation_id(),
             if_revision=self.revision,
             nodes=tuple(map(raw, nodes)),
             copies=tuple(copies),
         )
-        return session_call(self.id, "addNodes", said, responses.SessionAnswer)
+        return session_call(self.id, "addNodes", request, responses.SessionAnswer)
 
     def shrinking(self, nodes: Sequence[str]) -> ApiCall[responses.RemoveAnswer]:
-        """Return the call that takes nodes away."""
-        said = requests.RemoveNodes(
+        """Build a `removeNodes` request."""
+        request = requests.RemoveNodes(
             operation_id=new_operation_id(), if_revision=self.revision, nodes=tuple(nodes)
         )
-        return session_call(self.id, "removeNodes", said, responses.RemoveAnswer)
+        return session_call(self.id, "removeNodes", request, responses.RemoveAnswer)
 
     def step(self, verb: str) -> ApiCall[responses.SessionAnswer]:
-        """Return the call that forks, reverts or commits."""
-        said = requests.Change(operation_id=new_operation_id(), if_revision=self.revision)
-        return session_call(self.id, verb, said, responses.SessionAnswer)
+        """Build a `fork`, `revert` or `commit` request."""
+        request = requests.Change(operation_id=new_operation_id(), if_revision=self.revision)
+        return session_call(self.id, verb, request, responses.SessionAnswer)
 
 
 def open_request(
     nodes: Sequence[Object], copies: Sequence[requests.Copies], lease_s: float | None
 ) -> requests.OpenSession:
-    """Return what opens a session."""
     return requests.OpenSession(
         operation_id=new_operation_id(),
         nodes=tuple(map(raw, nodes)),
@@ -97,7 +96,7 @@ def open_request(
 
 
 def copies_of(template: Object, count: int, *, name_prefix: str = "") -> requests.Copies:
-    """Return copies of a template."""
+    """Describe `count` copies of a node template, which the server expands."""
     return requests.Copies(template=raw(template), count=count, name_prefix=name_prefix)
 
 
@@ -108,7 +107,6 @@ def estimate_request(
     nodes_max: int,
     rules: requests.EstimateRules,
 ) -> requests.Estimate:
-    """Return what asks how many nodes of each template pods need."""
     return requests.Estimate(
         templates=tuple(requests.EstimateTemplate(node=raw(each)) for each in templates),
         pods=tuple(requests.PodGroup(pod=raw(pod), count=count) for pod, count in pods),

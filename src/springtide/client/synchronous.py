@@ -1,4 +1,4 @@
-"""The client for programs that wait for answers."""
+"""The blocking client."""
 
 import time
 from collections.abc import Iterator, Sequence
@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 
 class Client:
-    """Asks one service; close it at the end, or enter it as a block."""
+    """A simulation service client. Use it as a context manager, or call `close`."""
 
     def __init__(self, server: Server) -> None:
         self._server = server
@@ -46,7 +46,7 @@ class Client:
     def filter(
         self, pod: Object, nodes: Sequence[Object], *, keeps_dynamic: bool = False
     ) -> SimulationResult:
-        """Return which of these nodes take a pod, and why the others do not."""
+        """Return the nodes that fit a pod, and the reasons for the others."""
         return self.call(calls.filter_call(pod, nodes, keeps_dynamic=keeps_dynamic))
 
     def estimate(
@@ -57,9 +57,9 @@ class Client:
         nodes_max: int = 0,
         rules: EstimateRules = EstimateRules.ALL,
     ) -> responses.EstimateAnswer:
-        """Return how many nodes of each template so many pods of each kind need."""
-        said = session_state.estimate_request(templates, pods, nodes_max=nodes_max, rules=rules)
-        return self.call(calls.estimate_call(said))
+        """Estimate the nodes of each template that the (pod, count) pairs need."""
+        request = session_state.estimate_request(templates, pods, nodes_max=nodes_max, rules=rules)
+        return self.call(calls.estimate_call(request))
 
     @contextmanager
     def session(
@@ -69,7 +69,7 @@ class Client:
         copies: Sequence[Copies] = (),
         lease_s: float | None = None,
     ) -> Iterator["Session"]:
-        """Open a session on nodes, and end it with the block."""
+        """Open a session on these nodes, and close it when the block exits."""
         opened = self.call(calls.open_call(session_state.open_request(nodes, copies, lease_s)))
         try:
             yield Session(self, ClientSessionState(opened))
@@ -78,22 +78,22 @@ class Client:
                 self.call(calls.close_call(opened.id))
 
     def call(self, call: ApiCall[T]) -> T:
-        """Return what a call is answered, or raise a SimulationFault."""
+        """Send a request with retries. Raises `SimulationClientError`."""
         server = self._server
         steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
         step = next(steps)
         while True:
-            begun_s = time.monotonic()
+            started_s = time.monotonic()
             outcome: AttemptResult = ServiceUnreachableError("")
             if isinstance(step, SendStep):
                 outcome = self._sent(call, step.timeout_s)
             else:
                 time.sleep(step.seconds)
             try:
-                step = steps.send((outcome, time.monotonic() - begun_s))
+                step = steps.send((outcome, time.monotonic() - started_s))
             except StopIteration as end:
-                made: T = end.value
-                return made
+                result: T = end.value
+                return result
 
     def _sent(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
@@ -107,13 +107,13 @@ class Client:
                 },
                 timeout=timeout_s,
             )
-        except (httpx2.RequestError, OSError) as fault:
-            return unreachable_error(self._server, fault)
+        except (httpx2.RequestError, OSError) as error:
+            return unreachable_error(self._server, error)
         return to_raw_response(came)
 
 
 class Session:
-    """One what-if; it ends with the block that opened it."""
+    """A hypothetical cluster, valid within the block that opened it."""
 
     def __init__(self, client: Client, held: ClientSessionState) -> None:
         self._client = client
@@ -121,12 +121,11 @@ class Session:
 
     @property
     def id(self) -> str:
-        """Return its name."""
         return self._held.id
 
     @property
     def revision(self) -> int:
-        """Return what names its present state."""
+        """Return the last known revision of the session."""
         return self._held.revision
 
     def evaluate(
@@ -136,19 +135,19 @@ class Session:
         *,
         allocations: bool = False,
     ) -> tuple[responses.PodEvaluation, ...]:
-        """Return which nodes take each pod by itself."""
+        """Return the nodes that fit each pod, without placing any."""
         call = self._held.evaluation(pods, nodes, allocations=allocations)
         return self._client.call(call).evaluations
 
     def place(
         self, pods: Sequence[PodOnNode], *, all_or_nothing: bool = False
     ) -> responses.PlaceAnswer:
-        """Place pods on nodes, one after the other."""
+        """Place (pod, node name) pairs in order."""
         call = self._held.placement(pods, all_or_nothing=all_or_nothing)
         return self._held.take(self._client.call(call))
 
     def remove(self, uids: Sequence[str]) -> responses.RemoveAnswer:
-        """Take pods away."""
+        """Remove placed pods by UID."""
         return self._held.take(self._client.call(self._held.removal(uids)))
 
     def add(self, nodes: Sequence[Object] = (), *, copies: Sequence[Copies] = ()) -> None:
@@ -156,12 +155,12 @@ class Session:
         self._held.take(self._client.call(self._held.growth(nodes, copies)))
 
     def remove_nodes(self, names: Sequence[str]) -> responses.RemoveAnswer:
-        """Take nodes away with the pods on them."""
+        """Remove nodes and their pods."""
         return self._held.take(self._client.call(self._held.shrinking(names)))
 
     @contextmanager
     def fork(self) -> Iterator[None]:
-        """Take back at the end of the block what was done in it, unless it was committed."""
+        """Roll back the block's changes on exit, unless `commit` was called."""
         self._step("fork")
         level = self._held.forks
         try:
@@ -171,11 +170,11 @@ class Session:
                 self._step("revert")
 
     def commit(self) -> None:
-        """Keep what was done since the last fork."""
+        """Keep the changes since the last fork."""
         self._step("commit")
 
     def content(self) -> tuple[responses.NodeContent, ...]:
-        """Return what is placed where."""
+        """Return the pods on each node."""
         return self._client.call(calls.get_call(self.id)).content
 
     def _step(self, verb: str) -> None:
@@ -183,7 +182,6 @@ class Session:
 
 
 def to_raw_response(came: httpx2.Response) -> RawResponse:
-    """Return what came back."""
     return RawResponse(
         status=came.status_code,
         body=came.content,
@@ -192,10 +190,9 @@ def to_raw_response(came: httpx2.Response) -> RawResponse:
 
 
 def unreachable_error(server: Server, fault: Exception) -> ServiceUnreachableError:
-    """Return that nothing came back."""
-    words = str(fault) or type(fault).__name__
-    made = ServiceUnreachableError(
-        f"{server.url} did not answer: {words}. Check address and certificates."
+    cause = str(fault) or type(fault).__name__
+    result = ServiceUnreachableError(
+        f"{server.url} did not answer: {cause}. Check address and certificates."
     )
-    made.__cause__ = fault
-    return made
+    result.__cause__ = fault
+    return result

@@ -1,4 +1,4 @@
-"""The outside world: files, clusters, sockets. It moves bytes and decides nothing.
+"""I/O without scheduling logic: files, clusters and sockets.
 
-Each package has its own tree of faults in `errors`, sorted by what the caller can do.
+Each package defines its exceptions in `errors`, grouped by what the caller can do.
 """

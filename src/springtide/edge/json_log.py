@@ -1,4 +1,4 @@
-"""Log lines as JSON, one event each, for programs that collect what processes write."""
+"""Structured logging, with one JSON object per line."""
 
 import logging
 import sys
@@ -16,12 +16,12 @@ _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 
 
 class Log(Protocol):
-    """Takes one event of a process; who writes it down adds the time."""
+    """A structured logger. Implementations add the timestamp."""
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Tell it. Facts are texts, numbers, and maps and lists of them; never secrets.
+        """Log an event; `is_fault` selects the error level. Fields must not contain secrets.
 
-        A fact named `level` overrides the level, as in `level="warning"`.
+        A field named `level` overrides the level, as in `level="warning"`.
         """
         ...
 
@@ -36,14 +36,13 @@ def _traceback(error: BaseException | None) -> dict[str, str]:
 
 
 class JsonLogger:
-    """Writes to a stream; a stream that is gone ends nothing."""
+    """Writes to a stream, by default standard error, and ignores write errors."""
 
     def __init__(self, calendar: WallClock, stream: TextIO | None = None) -> None:
         self._calendar = calendar
         self._stream = stream
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Write one event."""
         stream = sys.stderr if self._stream is None else self._stream
         if stream is None:
             return
@@ -63,14 +62,13 @@ class JsonLogger:
 
 
 class JsonLogHandler(logging.Handler):
-    """Writes what libraries log as lines of ours."""
+    """Forwards warnings and errors from `logging` to a `JsonLogger`."""
 
     def __init__(self, lines: JsonLogger) -> None:
         super().__init__(logging.WARNING)
         self._lines = lines
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Write one record."""
         self._lines(
             "library",
             is_fault=record.levelno >= logging.ERROR,

@@ -1,4 +1,4 @@
-"""This machine's clock and cores, and sources of chance: what decisions may not fetch themselves."""
+"""System clocks, limits and random numbers, for injection into pure code."""
 
 import os
 import sys
@@ -11,24 +11,23 @@ _STEP: Final = 0x9E3779B97F4A7C15
 
 
 class MachineClock:
-    """The clock of the operating system."""
+    """The system's monotonic clock."""
 
     def monotonic_s(self) -> float:
-        """Return seconds that never run backwards."""
         return time.monotonic()
 
     def processor_s(self) -> float:
-        """Return how long this process has worked: what others do meanwhile does not count."""
+        """Return the CPU time of this process."""
         return time.process_time()
 
 
 def cores() -> int:
-    """Return on how many cores this process may run."""
+    """Return the number of CPUs available to this process."""
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
 def allow_open_files(wanted: int) -> int:
-    """Let this process have so many files and sockets open, as far as the system allows, and return how many."""
+    """Raise the open file limit towards `wanted`, and return the effective limit."""
     if sys.platform == "win32":
         return wanted
     import resource  # noqa: PLC0415 - there is none on Windows
@@ -43,36 +42,34 @@ def allow_open_files(wanted: int) -> int:
 
 
 class MachineWallClock:
-    """The time of day of the operating system."""
+    """The system's wall clock."""
 
     def unix_s(self) -> float:
-        """Return the seconds since 1970 in UTC."""
         return time.time_ns() / _NS
 
 
 def utc_offset_s() -> int:
-    """Return how far the local time is ahead of UTC."""
+    """Return the local time zone's offset east of UTC."""
     return time.localtime().tm_gmtoff
 
 
 def random_bytes(size: int) -> bytes:
-    """Return bytes that nobody can guess."""
+    """Return cryptographically secure random bytes."""
     return os.urandom(size)
 
 
 def random_seed() -> int:
-    """Return a number to seed chance with, where no run is to be repeated."""
     return int.from_bytes(random_bytes(8))
 
 
 class SeededRng:
-    """Draws the same choices for the same seed, on every version of Python (SplitMix64)."""
+    """A SplitMix64 generator, which is reproducible across Python versions."""
 
     def __init__(self, seed: int) -> None:
         self._state = seed & _WORD
 
     def choice_index(self, count: int) -> int:
-        """Return one of the indices 0 to count - 1."""
+        """Return a random index below `count`."""
         return self._next() * count >> 64
 
     def _next(self) -> int:

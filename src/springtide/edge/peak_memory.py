@@ -1,4 +1,4 @@
-"""How much memory this process had at most: of the system, where it keeps count of it."""
+"""Peak resident memory of this process."""
 
 import contextlib
 import resource
@@ -12,15 +12,15 @@ _KIB: Final = 1024
 
 
 def peak_mib() -> float:
-    """Return the most memory that this process had, since it was forgotten where that is possible."""
+    """Return the peak RSS since the last `reset_peak`, where that is supported."""
     with contextlib.suppress(OSError, StopIteration):
         lines = _STATUS.read_text(encoding="ascii").splitlines()
         return next(int(line.split()[1]) for line in lines if line.startswith(_PEAK)) / _KIB
-    # Elsewhere it is the peak since the start, in bytes.
+    # Without /proc (macOS), this is the peak since start-up, in bytes.
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / _KIB**2
 
 
 def reset_peak() -> None:
-    """Let the count start anew from what this process has now, where the system can do that."""
+    """Reset the peak to the current RSS, on Linux."""
     with contextlib.suppress(OSError):
         _CLEAR_REFS.write_text("5", encoding="ascii")

@@ -1,7 +1,7 @@
-"""A process beside this one that is kept running: started again when it ends, and ended with us.
+"""Supervises a subprocess: restarts it with backoff, and terminates it on cancellation.
 
-What it has to know is written to its standard input. It belongs to a session of its own, so that signals
-of a terminal come to us alone.
+Its configuration goes to its standard input. It runs in a new session, so terminal signals reach
+only the parent.
 """
 
 import asyncio
@@ -14,21 +14,21 @@ from springtide.base.backoff import backoff_delay
 WAIT_FIRST_S: Final = 1.0
 WAIT_MAX_S: Final = 60.0
 STEADY_S: Final = 60.0
-"""One that has lived so long is started again at once."""
+"""Uptime after which the backoff resets."""
 GRACE_S: Final = 15.0
-"""So long it may take to end when it is asked to."""
+"""Time between SIGTERM and SIGKILL."""
 
 ExitCallback = Callable[[int, float], None]
-"""Takes the exit code of a process that ended by itself, and when it is started again."""
+"""Receives the exit code and the restart delay."""
 
 
 async def supervise(command: Sequence[str], data: bytes, *, ended: ExitCallback) -> Never:
-    """Keep it running until cancelled."""
+    """Keep the command running until cancelled."""
     crash_count = 0
     while True:
-        begun_s = asyncio.get_running_loop().time()
+        started_s = asyncio.get_running_loop().time()
         code = await _run(command, data)
-        lived_s = asyncio.get_running_loop().time() - begun_s
+        lived_s = asyncio.get_running_loop().time() - started_s
         crash_count = 0 if lived_s >= STEADY_S else crash_count + 1
         wait_s = backoff_delay(crash_count, WAIT_FIRST_S, WAIT_MAX_S)
         ended(code, wait_s)
@@ -40,7 +40,7 @@ async def _run(command: Sequence[str], data: bytes) -> int:
         *command, stdin=asyncio.subprocess.PIPE, start_new_session=True
     )
     try:
-        # It may end without reading, which its exit code tells.
+        # The process may exit without reading; its exit code reports that.
         with suppress(ConnectionError):
             await process.communicate(data)
         return await process.wait()

@@ -1,7 +1,7 @@
-"""How much this process uses: processor time of all of it and of one thread, and memory that it holds now.
+"""CPU time and resident memory of this process.
 
-The loop's share is the processor time of its thread, which the system counts: any loop can be measured from any
-thread, and nothing is wrapped. A loop that sleeps in a blocking call counts as idle.
+Event loop usage is the CPU time of its thread, so any loop can be measured from any thread without
+instrumentation. A loop that sleeps in a blocking call counts as idle.
 """
 
 import contextlib
@@ -17,33 +17,32 @@ _RESIDENT: Final = 1
 
 
 class ProcessUsage(Protocol):
-    """Tells what was used so far; None where the system does not say it."""
+    """Resource usage. Each method returns None where the platform lacks the figure."""
 
     def processor_s(self) -> float | None:
-        """Return the processor time of the whole process, its own and the system's for it."""
+        """Return the user and system CPU time of the process."""
         ...
 
     def loop_s(self) -> float | None:
-        """Return the processor time of the thread that the event loop runs in."""
+        """Return the CPU time of the event loop's thread."""
         ...
 
     def resident_bytes(self) -> int | None:
-        """Return the memory that is held now."""
+        """Return the current RSS."""
         ...
 
 
 class MachineUsage:
-    """What this machine says of this process; make it in the thread of the event loop."""
+    """`ProcessUsage` from the operating system. Create it in the event loop's thread."""
 
     def __init__(self) -> None:
         self._clock = _thread_clock()
 
     def processor_s(self) -> float | None:
-        """Return the processor time of the whole process."""
         return time.process_time()
 
     def loop_s(self) -> float | None:
-        """Return the processor time of the thread that made this, None when it has ended."""
+        """Return the creating thread's CPU time, or None once it has exited."""
         if self._clock is None or sys.platform == "win32":
             return None
         with contextlib.suppress(OSError):
@@ -51,7 +50,7 @@ class MachineUsage:
         return None
 
     def resident_bytes(self) -> int | None:
-        """Return the memory that is held now, where there is a /proc."""
+        """Return the current RSS, or None without /proc."""
         with contextlib.suppress(OSError, ValueError, IndexError):
             pages = int(_STATM.read_text(encoding="ascii").split()[_RESIDENT])
             return pages * os.sysconf("SC_PAGE_SIZE")
@@ -59,7 +58,7 @@ class MachineUsage:
 
 
 def _thread_clock() -> int | None:
-    # It is looked up while the thread surely lives: afterwards that is undefined.
+    # Get the clock ID now: doing so after the thread has exited is undefined behaviour.
     if sys.platform == "win32" or not hasattr(time, "pthread_getcpuclockid"):
         return None
     return time.pthread_getcpuclockid(threading.get_ident())

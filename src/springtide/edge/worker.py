@@ -1,7 +1,6 @@
-"""One piece of work in a process of its own: it is fed, answers once, and ends, in time or by force.
+"""Runs a module in a one-shot subprocess, for work that would block the event loop.
 
-For work that would keep an event loop from everybody else. The process is a module of ours, started
-afresh; what is wrong with it goes to our own standard error.
+The subprocess shares our standard error and is killed on timeout.
 """
 
 import asyncio
@@ -20,13 +19,13 @@ _ENVIRONMENT: Final = {"OPENBLAS_NUM_THREADS": "1"}
 
 
 class WorkerError(SpringtideError):
-    """There is no answer: the process took too long, died, or said too much."""
+    """The worker timed out, failed or wrote too much output."""
 
 
 async def run_worker(module: str, pieces: Iterable[bytes], *, time_s_max: float) -> bytes:
-    """Return what a module answers to what it is fed, or raise AsideFault.
+    """Stream `pieces` to a module and return its output. Raises `WorkerError`.
 
-    Pieces are made one at a time, and others have their turn between them.
+    The pieces are produced lazily, yielding to the event loop after each.
     """
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-P", "-m", module),
@@ -38,17 +37,17 @@ async def run_worker(module: str, pieces: Iterable[bytes], *, time_s_max: float)
         async with asyncio.timeout(time_s_max):
             with suppress(BrokenPipeError, ConnectionResetError):
                 await _feed(process, pieces)
-            answer = await _read(process)
+            output = await _read(process)
             code = await process.wait()
-    except TimeoutError as fault:
-        raise WorkerError(f"There was no answer within {time_s_max:g} s.") from fault
+    except TimeoutError as error:
+        raise WorkerError(f"There was no answer within {time_s_max:g} s.") from error
     finally:
         if process.returncode is None:
             process.kill()
             await process.wait()
     if code:
         raise WorkerError(f"The process that was to answer ended with {code}.")
-    return answer
+    return output
 
 
 async def _feed(process: Process, pieces: Iterable[bytes]) -> None:
@@ -56,16 +55,16 @@ async def _feed(process: Process, pieces: Iterable[bytes]) -> None:
     for piece in pieces:
         process.stdin.write(piece)
         await process.stdin.drain()
-        # Where there is room nobody waits, but others must have their turn.
+        # drain() does not yield while the buffer has space.
         await asyncio.sleep(0)
     process.stdin.close()
 
 
 async def _read(process: Process) -> bytes:
     assert process.stdout is not None
-    answer = bytearray()
+    output = bytearray()
     while part := await process.stdout.read(_READ_BYTES):
-        answer += part
-        if len(answer) > OUTPUT_BYTES_MAX:
+        output += part
+        if len(output) > OUTPUT_BYTES_MAX:
             raise WorkerError(f"The answer is larger than {OUTPUT_BYTES_MAX >> 20} MiB.")
-    return bytes(answer)
+    return bytes(output)

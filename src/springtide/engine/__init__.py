@@ -1,7 +1,6 @@
-"""Verbs: decisions as pure functions over the model.
+"""Scheduling decisions as pure functions over the model.
 
-`framework` holds the scheduler's filter plugins over columns and `scoring` its score plugins,
-`placement` the protocol of a device family and what all families share, `simulation` the nodes
-that do not exist yet, `capacity` how many of them are needed, `trace` replays of recorded clusters.
-The engine knows no vendor, no wire format, no clock and no file.
+`scheduler` ports kube-scheduler, `devices` defines device families, and `placement` combines the
+two. Scale-up, gangs, the extender and simulation build on `placement`. The engine has no vendor
+code, wire formats or I/O, and receives the time from its caller.
 """

@@ -1,7 +1,7 @@
-"""How much the pods of each row like a newcomer, for every newcomer that was asked about.
+"""Incremental inter-pod affinity scores that scheduled pods give to incoming pods.
 
-An answer is worked out from all pods once; holding and releasing a pod changes one cell of each
-answer that it has a part in. What counts is a domain's sum over its rows, whoever asks for it.
+Scores are computed from all pods on the first query. Adding or removing a pod then updates one cell
+of each affected result. Callers sum the rows of a topology domain.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,14 +15,14 @@ from springtide.model.columns import Int64, Interner, grow_array
 
 INCOMING_PODS_MAX: Final = 1024
 WEIGHT, PREFERRED_COUNT, REQUIRED_COUNT = range(3)
-"""The lines of an answer: the sum of weights, and how many terms of either kind there are."""
+"""Indices into a result: the sum of weights, and the number of terms of each kind."""
 
 Labels = tuple[tuple[str, str], ...]
 """Sorted by key."""
 
 
 class IncomingPod(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """What pods that are there see of one that would come."""
+    """The attributes of a pod being scheduled that affinity terms can match."""
 
     namespace: str
     labels: Labels
@@ -30,11 +30,11 @@ class IncomingPod(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
 
 
 TopologyScores = dict[str, Int64]
-"""By node label, the three lines over all rows. Shared: do not change it."""
+"""A [3, rows] array per topology key. Shared: do not modify."""
 
 
 class AffinityScoreIndex:
-    """All leanings of one ledger by row, and the answers for those who asked."""
+    """The weighted terms of a ledger by row, with cached scores per incoming pod."""
 
     def __init__(self, rows: int) -> None:
         self._rows = rows
@@ -44,24 +44,23 @@ class AffinityScoreIndex:
         self._answering: list[list[TopologyScores] | None] = []
 
     def grow(self, rows: int) -> None:
-        """Make room for this many rows."""
         self._rows = rows
         self._answers = {
-            newcomer: {key: grow_array(lines, rows, axis=1) for key, lines in answer.items()}
-            for newcomer, answer in self._answers.items()
+            newcomer: {key: grow_array(planes, rows, axis=1) for key, planes in scores.items()}
+            for newcomer, scores in self._answers.items()
         }
         self._answering = [None] * len(self._leanings)
 
     def count(self, row: int, leanings: Sequence[WeightedAffinityTerm], sign: int) -> None:
-        """Let a pod with these leanings be on the row (sign 1), or not any more (sign -1)."""
-        for leaning in leanings:
-            code = self._code(leaning)
+        """Add a pod's terms to a row (sign 1) or remove them (sign -1)."""
+        for term in leanings:
+            code = self._code(term)
             adjust_count(self._counts[code], row, sign)
-            for answer in self._answers_about(code):
-                _add(self._lines(answer, leaning), leaning, row, sign)
+            for scores in self._answers_about(code):
+                _add(self._lines(scores, term), term, row, sign)
 
     def answer(self, newcomer: IncomingPod) -> Mapping[str, Int64]:
-        """Return how the pods of each row lean to a newcomer, by the node label that they mean."""
+        """Return the per-row scores of an incoming pod, by topology key."""
         found = self._answers.get(newcomer)
         if found is None:
             if len(self._answers) >= INCOMING_PODS_MAX:
@@ -71,24 +70,24 @@ class AffinityScoreIndex:
         return found
 
     def content(self) -> dict[WeightedAffinityTerm, dict[int, int]]:
-        """Return how many pods on which rows have each leaning."""
+        """Return the pod count per row of each term."""
         pairs = zip(self._leanings.values, self._counts, strict=True)
-        return {leaning: dict(rows) for leaning, rows in pairs if rows}
+        return {term: dict(rows) for term, rows in pairs if rows}
 
     def check(self, fresh: "AffinityScoreIndex") -> None:
-        """Assert that this counts exactly what was counted anew."""
+        """Assert that the index equals one rebuilt from scratch."""
         assert self.content() == fresh.content(), "leanings have drifted"
-        for newcomer, answer in self._answers.items():
+        for newcomer, scores in self._answers.items():
             expected = fresh.answer(newcomer)
-            for key, lines in answer.items():
+            for key, planes in scores.items():
                 wanted = expected.get(key, np.zeros((3, 0), np.int64))
-                shared = min(lines.shape[1], wanted.shape[1])
-                assert (lines[:, :shared] == wanted[:, :shared]).all(), "an answer has drifted"
-                assert not lines[:, shared:].any(), "an answer has drifted"
-            assert expected.keys() <= answer.keys(), "an answer has drifted"
+                shared = min(planes.shape[1], wanted.shape[1])
+                assert (planes[:, :shared] == wanted[:, :shared]).all(), "an answer has drifted"
+                assert not planes[:, shared:].any(), "an answer has drifted"
+            assert expected.keys() <= scores.keys(), "an answer has drifted"
 
-    def _code(self, leaning: WeightedAffinityTerm) -> int:
-        code = self._leanings.code(leaning)
+    def _code(self, term: WeightedAffinityTerm) -> int:
+        code = self._leanings.code(term)
         if code == len(self._counts):
             self._counts.append({})
             self._answering.append(None)
@@ -97,32 +96,32 @@ class AffinityScoreIndex:
     def _answers_about(self, code: int) -> list[TopologyScores]:
         found = self._answering[code]
         if found is None:
-            leaning = self._leanings.values[code]
+            term = self._leanings.values[code]
             found = self._answering[code] = [
-                answer
-                for newcomer, answer in self._answers.items()
-                if _matches(leaning, newcomer, dict(newcomer.labels))
+                scores
+                for newcomer, scores in self._answers.items()
+                if _matches(term, newcomer, dict(newcomer.labels))
             ]
         return found
 
-    def _lines(self, answer: TopologyScores, leaning: WeightedAffinityTerm) -> Int64:
-        lines = answer.get(leaning.topology_key)
-        if lines is None:
-            lines = answer[leaning.topology_key] = np.zeros((3, self._rows), np.int64)
-        return lines
+    def _lines(self, scores: TopologyScores, term: WeightedAffinityTerm) -> Int64:
+        planes = scores.get(term.topology_key)
+        if planes is None:
+            planes = scores[term.topology_key] = np.zeros((3, self._rows), np.int64)
+        return planes
 
     def _counted(self, newcomer: IncomingPod) -> TopologyScores:
-        answer: TopologyScores = {}
+        scores: TopologyScores = {}
         labels = dict(newcomer.labels)
-        for leaning, rows in zip(self._leanings.values, self._counts, strict=True):
-            if rows and _matches(leaning, newcomer, labels):
+        for term, rows in zip(self._leanings.values, self._counts, strict=True):
+            if rows and _matches(term, newcomer, labels):
                 counts = np.fromiter(rows.values(), np.int64, len(rows))
-                _add(self._lines(answer, leaning), leaning, list(rows), counts)
-        return answer
+                _add(self._lines(scores, term), term, list(rows), counts)
+        return scores
 
 
 def adjust_count(rows: dict[int, int], row: int, sign: int) -> None:
-    """Count one more (sign 1) or less (sign -1) on the row; rows without any are absent."""
+    """Add `sign` to a row's count, deleting the entry at zero."""
     count = rows.get(row, 0) + sign
     if count:
         rows[row] = count
@@ -130,18 +129,16 @@ def adjust_count(rows: dict[int, int], row: int, sign: int) -> None:
         del rows[row]
 
 
-def _matches(
-    leaning: WeightedAffinityTerm, newcomer: IncomingPod, labels: Mapping[str, str]
-) -> bool:
-    return leaning.concerns(newcomer.namespace, labels, dict(newcomer.namespace_labels))
+def _matches(term: WeightedAffinityTerm, newcomer: IncomingPod, labels: Mapping[str, str]) -> bool:
+    return term.concerns(newcomer.namespace, labels, dict(newcomer.namespace_labels))
 
 
 def _add(
-    lines: Int64, leaning: WeightedAffinityTerm, rows: int | list[int], counts: int | Int64
+    planes: Int64, term: WeightedAffinityTerm, rows: int | list[int], counts: int | Int64
 ) -> None:
-    """Count a leaning on rows, each of them named once."""
-    if leaning.weight is None:
-        lines[REQUIRED_COUNT, rows] += counts
+    """Add a term to the scores of these rows, which must be distinct."""
+    if term.weight is None:
+        planes[REQUIRED_COUNT, rows] += counts
     else:
-        lines[WEIGHT, rows] += leaning.weight * counts
-        lines[PREFERRED_COUNT, rows] += counts
+        planes[WEIGHT, rows] += term.weight * counts
+        planes[PREFERRED_COUNT, rows] += counts

@@ -1,7 +1,6 @@
-"""What a pod that is there thinks of others: whom it keeps away, and whom it likes near or far.
+"""Affinity and anti-affinity terms of scheduled pods, with default namespaces filled in.
 
-An attitude is a term of the pod's affinity with the pod's own namespace filled in, so that equal
-pods of one namespace share it. A malformed term voids the list that it stands in.
+Equal pods of one namespace share their terms. A malformed term invalidates its whole list.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -18,7 +17,7 @@ TERMS_CACHE_ENTRIES: Final = 4096
 
 
 class ResolvedAffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """Whom a pod keeps out of its domain of a node label: other pods by namespace and labels."""
+    """An affinity term that selects pods by namespace and labels."""
 
     topology_key: str
     selector: LabelSelector | None
@@ -28,7 +27,7 @@ class ResolvedAffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash
     def concerns(
         self, namespace: str, labels: Mapping[str, str], namespace_labels: Mapping[str, str]
     ) -> bool:
-        """Return whether a pod of this namespace with these labels is meant."""
+        """Return whether the term matches a pod with this namespace and these labels."""
         is_inside = namespace in self.namespaces or compile_selector(
             self.namespace_selector
         ).matches(namespace_labels)
@@ -36,9 +35,9 @@ class ResolvedAffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash
 
 
 class WeightedAffinityTerm(ResolvedAffinityTerm, frozen=True, kw_only=True, cache_hash=True):
-    """Whom a pod likes in its domain of a node label, or does not where the weight is negative.
+    """A term used for scoring; a negative weight means anti-affinity.
 
-    Without a weight it is whom the pod insists on: what that is worth, a profile says.
+    `weight` is None for a required term, whose weight comes from the scheduler profile.
     """
 
     weight: int | None
@@ -55,7 +54,6 @@ class _TermFields(TypedDict):
 def resolve_anti_affinity(
     terms: tuple[AffinityTerm, ...], namespace: str
 ) -> tuple[ResolvedAffinityTerm, ...]:
-    """Return whom the terms of a pod of this namespace keep away."""
     if not _are_valid(terms):
         return ()
     return tuple(ResolvedAffinityTerm(**_resolve_fields(term, namespace)) for term in terms)
@@ -65,7 +63,7 @@ def resolve_anti_affinity(
 def resolve_weighted_terms(
     asked: InterPodConstraints, preferences: Preferences, namespace: str
 ) -> tuple[WeightedAffinityTerm, ...]:
-    """Return whom a pod of this namespace likes and dislikes to have around."""
+    """Return the required affinity terms and all preferred terms of a pod."""
     required = _are_valid(asked.affinity)
     return (
         *(

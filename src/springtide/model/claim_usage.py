@@ -1,6 +1,6 @@
-"""What is taken of the devices: those in use, and how much of each that serves several claims.
+"""Usage of DRA devices: exclusive allocations and consumed capacity.
 
-A device that was given with admin access is not in use: others can have it all the same.
+An allocation with admin access does not count as usage.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,18 +16,18 @@ Consumed = tuple[tuple[str, int], ...]
 
 
 class DevicePoolUsage(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """What is taken of one pool: devices by name, and nano units by device and capacity."""
+    """Exclusively `taken` devices, and `consumed` nano units by device and capacity."""
 
     taken: frozenset[str] = frozenset()
     consumed: tuple[tuple[str, Consumed], ...] = ()
 
     def consumed_of(self, device: str) -> Mapping[str, int]:
-        """Return what claims consume of a device together."""
+        """Return the capacity of a device consumed by all claims."""
         return dict(next((amounts for name, amounts in self.consumed if name == device), ()))
 
     @property
     def in_use(self) -> frozenset[str]:
-        """Return the devices that anybody uses, alone or with others."""
+        """Return the devices in exclusive or shared use."""
         return self.taken | {name for name, _ in self.consumed}
 
 
@@ -35,7 +35,7 @@ UNUSED = DevicePoolUsage()
 
 
 class ClaimUsage:
-    """What allocations take, by pool. Allocations can be taken back."""
+    """Device usage by pool, updated as allocations are added and released."""
 
     def __init__(self, allocations: Iterable[ClaimAllocation] = ()) -> None:
         self._users: dict[DeviceId, int] = {}
@@ -47,13 +47,12 @@ class ClaimUsage:
             self.take(each)
 
     def take(self, allocation: ClaimAllocation, *, sign: int = 1) -> None:
-        """Count what an allocation takes (sign 1), or take it off (sign -1)."""
+        """Add an allocation (sign 1) or release it (sign -1)."""
         for use in allocation.devices:
             if not use.admin_access:
                 self._take(use, sign)
 
     def of(self, pool: PoolName) -> DevicePoolUsage:
-        """Return what is taken of a pool."""
         if pool not in self._by_pool:
             return UNUSED
         known = self._known.get(pool)
@@ -62,7 +61,7 @@ class ClaimUsage:
         return known
 
     def counts(self) -> object:
-        """Return what is taken, to be compared: devices without users are left out."""
+        """Return the non-zero usage, for consistency checks."""
         shared = {key: count for key, count in self._sharers.items() if count}
         alone = {key: count for key, count in self._users.items() if count}
         return alone, shared, {key: self._amounts(key) for key in shared}
@@ -92,7 +91,7 @@ class ClaimUsage:
 
 
 class HeldClaims:
-    """The claims of pods that were placed. A claim that several pods use takes its devices once."""
+    """Reference-counted claims of placed pods; a shared claim uses its devices once."""
 
     def __init__(self) -> None:
         self.usage = ClaimUsage()
@@ -100,11 +99,11 @@ class HeldClaims:
         self._users: dict[str, int] = {}
 
     def given(self, key: str) -> ClaimAllocation | None:
-        """Return what a claim was given, None if no placed pod has it."""
+        """Return a claim's allocation, or None if no placed pod uses it."""
         return self._given.get(key)
 
     def count(self, claim: HeldClaim, *, sign: int = 1) -> None:
-        """Count one more user of a claim (sign 1), or one less (sign -1)."""
+        """Add a consumer of a claim (sign 1) or remove one (sign -1)."""
         if not claim.key:
             self.usage.take(claim.allocation, sign=sign)
             return
@@ -119,12 +118,11 @@ class HeldClaims:
                 self._given[claim.key] = claim.allocation
 
     def counts(self) -> object:
-        """Return all that is held, to be compared."""
+        """Return the full state, for consistency checks."""
         return dict(self._given), dict(self._users), self.usage.counts()
 
 
 def merge_pool_usage(one: DevicePoolUsage, other: DevicePoolUsage) -> DevicePoolUsage:
-    """Return what is taken of a pool on two accounts."""
     if other is UNUSED:
         return one
     if one is UNUSED:

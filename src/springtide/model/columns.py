@@ -1,7 +1,7 @@
-"""Columns: the state of all nodes and devices as arrays, one row a node, one cell a device.
+"""Columnar node state: one row per node, one cell per device.
 
-Arrays are allocated with spare rows and doubled; only the first `count` rows of a ledger mean
-anything. They are owned by one ledger and are read, never written, by everyone else.
+Arrays grow by doubling, so only the first `count` rows of a ledger are valid. Only the owning
+ledger may write to them.
 """
 
 from collections.abc import Hashable, Sequence
@@ -25,7 +25,7 @@ AMOUNT_LISTS_MAX = 65_536
 
 
 class Interner(Generic[KeyT]):
-    """Distinct values as small integers, in order of first sight."""
+    """Maps distinct values to consecutive integers in insertion order."""
 
     __slots__ = ("_codes", "values")
 
@@ -36,11 +36,10 @@ class Interner(Generic[KeyT]):
             self.code(value)
 
     def __len__(self) -> int:
-        """Return how many distinct values were seen."""
         return len(self.values)
 
     def code(self, value: KeyT) -> int:
-        """Return the value's code, giving it one at first sight."""
+        """Return the value's code, assigning one if it is new."""
         code = self._codes.get(value)
         if code is None:
             code = self._codes[value] = len(self.values)
@@ -65,7 +64,7 @@ class ResourceColumns:
         self._lists: dict[AmountList, _IndexedAmounts] = {}
 
     def index(self, name: str) -> int:
-        """Return the resource's row in the matrices, adding one at first sight."""
+        """Return the resource's index in the matrices, adding it if it is new."""
         index = self.names.code(name)
         if index == len(self.allocatable):
             self.allocatable = np.concatenate([self.allocatable, np.zeros_like(self.allocatable)])
@@ -73,43 +72,42 @@ class ResourceColumns:
         return index
 
     def known(self, name: str) -> int | None:
-        """Return the resource's row in the matrices, or None if no node or pod has named it."""
+        """Return the resource's index in the matrices, or None if it is unknown."""
         return self.names.known(name)
 
     def grow(self, rows: int) -> None:
-        """Make room for this many rows."""
         self.allocatable = grow_array(self.allocatable, rows, axis=1)
         self.used = grow_array(self.used, rows, axis=1)
 
     def set_row(self, row: int, allocatable: AmountList) -> None:
-        """Give a row to a node: its allocatable amounts, nothing used."""
-        # The indices first: naming a new resource replaces the matrices.
+        """Set a row's allocatable amounts and reset its usage."""
+        # Resolve the indices first: adding a resource may reallocate the matrices.
         indices, quantities, _ = self._lists.get(allocatable) or self._listed(allocatable)
         self.allocatable[:, row] = 0
         self.used[:, row] = 0
         self.allocatable[indices, row] = quantities
 
     def take(self, row: int, amounts: AmountList, *, sign: int = 1) -> None:
-        """Count the amounts as used (sign 1) or free them again (sign -1)."""
-        # Of so few cells each by itself takes less time than an array of them.
+        """Add the amounts to a row's usage (sign 1) or subtract them (sign -1)."""
+        # For so few cells, scalar updates are faster than fancy indexing.
         pairs = (self._lists.get(amounts) or self._listed(amounts))[2]
         used = self.used
         for index, quantity in pairs:
             used[index, row] += sign * quantity
 
     def free(self, row: int) -> dict[str, int]:
-        """Return what is allocatable and not in use on a row; negative where it is overcommitted."""
+        """Return allocatable minus used; negative where the row is overcommitted."""
         left = self.allocatable[:, row] - self.used[:, row]
         return dict(zip(self.names.values, left.tolist(), strict=False))
 
     def take_all(self, rows: Sequence[int], amounts: AmountList) -> None:
-        """Count the amounts as used on each of the rows, as often as it is given."""
+        """Add the amounts to the usage of each row, once per occurrence."""
         indices, quantities, _ = self._lists.get(amounts) or self._listed(amounts)
         counts = np.bincount(rows, minlength=self.used.shape[1])
         self.used[indices] += quantities[:, None] * counts
 
     def _listed(self, amounts: AmountList) -> "_IndexedAmounts":
-        """Return a list of amounts by index, as arrays and as pairs, remembered: pods repeat them."""
+        """Resolve and cache the resource indices of a list that many pods share."""
         if len(self._lists) >= AMOUNT_LISTS_MAX:
             self._lists.clear()
         pairs = tuple([(self.index(name), quantity) for name, quantity in amounts])
@@ -127,7 +125,7 @@ ArrayT = TypeVar("ArrayT", bound=npt.NDArray[np.generic])
 
 
 def grow_array(array: ArrayT, size: int, *, axis: int = 0) -> ArrayT:
-    """Return the array with this length along an axis, new cells zero; never shorter."""
+    """Return the array zero-padded to at least `size` along an axis."""
     if array.shape[axis] >= size:
         return array
     shape = list(array.shape)
@@ -138,7 +136,7 @@ def grow_array(array: ArrayT, size: int, *, axis: int = 0) -> ArrayT:
 
 
 def sorted_unique(values: npt.NDArray[IntegerT]) -> npt.NDArray[IntegerT]:
-    """Return the distinct values, ascending (`np.unique` would load masked arrays: 0.15 s)."""
+    """Like `np.unique`, but without the 0.15 s import of masked arrays."""
     if len(values) < 2:  # noqa: PLR2004 - nothing to sort
         return values.copy()
     ordered = np.sort(values)

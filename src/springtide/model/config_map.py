@@ -1,10 +1,10 @@
-"""Texts by name that somebody keeps in a cluster."""
+"""The ConfigMap record."""
 
 import msgspec
 
 
 class ConfigMap(msgspec.Struct, frozen=True, kw_only=True):
-    """What a ConfigMap object says; `version` is what the server calls this state of it, empty for one not yet there."""
+    """A ConfigMap; `version` is its resourceVersion, empty before it is created."""
 
     namespace: str
     name: str

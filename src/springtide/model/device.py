@@ -1,11 +1,11 @@
-"""Devices: what a node registers, what a pod was given, and what is in use.
+"""Device inventories, allocations and usage.
 
-Units: memory in MiB, cores in the family's unit (per cent of one card for NVIDIA), slots count the
-containers that may share one device. A *position* is a device's index in its node's inventory, in
-registration order; it is how the ledger, a share and an allocation name a device.
+Memory is in MiB and cores are in the family's unit (percent of one card for NVIDIA). Slots count
+the containers that may share a device. A *position* is a device's index in its node's inventory, in
+registration order.
 
-As all records that are kept in hundreds of thousands, they cannot form cycles, so that the collector
-need not look at them (`gc=False`): a quarter of a decision's time would go there.
+These records cannot form cycles and exist in the hundreds of thousands, so they use `gc=False`.
+Otherwise garbage collection would take a quarter of the decision time.
 """
 
 import msgspec
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 
 class MigPlacement(msgspec.Struct, frozen=True, order=True, omit_defaults=True, gc=False):
-    """Where a MIG instance sits on its card: first slice and number of slices.
+    """The first slice and the slice count of a MIG instance.
 
     With HAMi's `knownMigGeometries`, `start` is the instance's index in the given `geometry`.
     """
@@ -35,7 +35,7 @@ class MigPlacement(msgspec.Struct, frozen=True, order=True, omit_defaults=True, 
 
 
 class MigProfile(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One instance shape that a card can be cut into, with its legal placements."""
+    """A MIG instance profile with its valid placements."""
 
     name: str
     memory_mib: int
@@ -45,9 +45,10 @@ class MigProfile(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Device(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One accelerator as registered. Hashable; `links` are pair scores to other devices' ids.
+    """A registered accelerator.
 
-    `network` numbers the fast network that the device is part of, None where none is registered.
+    `links` holds topology scores by peer device ID. `network` is the ID of its high-speed
+    interconnect, if one is registered.
     """
 
     id: str
@@ -73,7 +74,7 @@ class Inventory(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
 
 
 def without_device_ids(inventory: Inventory) -> Inventory:
-    """Return the inventory with positions for device ids, so that equal devices are equal."""
+    """Replace device IDs with positions, so that identical hardware compares equal."""
     ids = {device.id: str(position) for position, device in enumerate(inventory.devices)}
     devices = tuple(_with_new_id(device, ids) for device in inventory.devices)
     return Inventory(inventory.family, devices)
@@ -85,10 +86,10 @@ def _with_new_id(device: Device, ids: dict[str, str]) -> Device:
 
 
 class DeviceShare(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What one pod holds of one device, as the ledger counts it.
+    """The part of one device that one pod holds.
 
-    `is_opaque` marks a share whose geometry is unknown (a MIG instance without a readable
-    reservation): as long as it is held the device counts as unhealthy.
+    `is_opaque` marks a MIG instance without a readable reservation. Its geometry is unknown, so the
+    device is treated as unhealthy while the share is held.
     """
 
     position: int
@@ -100,7 +101,7 @@ class DeviceShare(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What is in use of one device; `occupied` is sorted, `opaque` counts opaque shares."""
+    """The usage of one device; `occupied` is sorted, `opaque` counts opaque shares."""
 
     slots: int = 0
     memory_mib: int = 0
@@ -109,7 +110,6 @@ class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     opaque: int = 0
 
     def plus(self, share: DeviceShare) -> "DeviceUsage":
-        """Return the use after this share was taken."""
         return DeviceUsage(
             slots=self.slots + share.slots,
             memory_mib=self.memory_mib + share.memory_mib,
@@ -120,10 +120,10 @@ class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """One node's devices of one family and their use: the input of an exact placement. Hashable.
+    """One node's devices of one family with their usage: the input of exact placement.
 
-    `kind` is an inventory whose devices differ from these by their ids at most, the same one for many
-    nodes, so that what does not depend on ids is worked out once; None where nobody knows one.
+    `kind`, if known, is an inventory that differs only in device IDs. Many nodes share it, so
+    results that do not depend on IDs are computed once.
     """
 
     inventory: Inventory
@@ -132,11 +132,10 @@ class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
 
     @property
     def but_for_ids(self) -> Inventory:
-        """Return the inventory to ask about what does not depend on ids."""
+        """Return the inventory to use as a cache key where device IDs do not matter."""
         return self.inventory if self.kind is None else self.kind
 
     def plus(self, shares: tuple[DeviceShare, ...]) -> "DeviceView":
-        """Return the view after these shares were taken."""
         uses = list(self.uses)
         for share in shares:
             uses[share.position] = uses[share.position].plus(share)
@@ -144,14 +143,14 @@ class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
 
 
 def empty_view(inventory: Inventory) -> DeviceView:
-    """Return the view of a node that nobody uses yet."""
+    """Return the view of an idle node."""
     return DeviceView(inventory=inventory, uses=(DeviceUsage(),) * len(inventory.devices))
 
 
 class DeviceGrant(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One device given to one container, in the words of the pod's annotation.
+    """One device allocated to one container, as recorded in the pod's annotation.
 
-    `profile` names the shape that is cut out of the device: a MIG profile, an NPU's template.
+    `profile` is the MIG profile or NPU template, if any.
     """
 
     device_id: str
@@ -163,10 +162,10 @@ class DeviceGrant(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Allocation(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What one pod got of one family: per container (init containers first) its grants.
+    """A pod's grants of one family per container, init containers first.
 
-    `unclaimed` are MIG reservations (device id, placement) that no grant accounts for; they occupy
-    their card all the same. `sidecars` are the positions of the native sidecars that have grants.
+    `unclaimed` lists MIG reservations (device ID, placement) that have no grant but still occupy
+    their card. `sidecars` lists the positions of native sidecars that have grants.
     """
 
     family: str

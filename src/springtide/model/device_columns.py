@@ -1,7 +1,6 @@
-"""Device columns: the devices of one family on all nodes as arrays, and what is used of them.
+"""Columnar inventory and usage of one device family across all nodes.
 
-As with all columns, spare rows lie behind those that mean anything, one ledger owns the arrays, and
-everyone else only reads them.
+The arrays have spare rows at the end. Only the owning ledger may write to them.
 """
 
 from collections.abc import Sequence
@@ -21,18 +20,18 @@ from springtide.model.device_load import node_load_score, node_load_scores, roun
 
 
 class DeviceColumns:
-    """Devices of one family: static cells, int32 [rows, widest node], and what is used of them.
+    """Device attributes as [rows, width] arrays, and their usage.
 
-    `used` [4, rows, widest node] stacks memory, cores, slots and opaque shares, so that one look
-    reads them together; `memory_used` and the like are its planes, `used_sums` [3, rows] adds up the
-    memory, cores and slots of each row, and `load` [rows] is what they amount to. `count[row]` devices are present
-    in a row; cells beyond are zero. `inventory[row]` codes the row's inventory in `inventories`
-    (-1: none), `model` codes device types and `mode` modes; `repeats[row]` says that the inventory
-    names an id twice. `kind[row]` codes what the devices are but for their ids: `kinds` holds one
-    inventory of each kind, and `kind_totals` [3, kinds] its memory, cores and slots in all, infinite
-    where it has none of one of them, so that no part of anything is in use.
-    `occupied` holds the MIG placements in use, by (row, position), only where there are any.
-    `closed[row]` holds, by pod uid, why a row takes no further pod of this family.
+    - `count[row]`: the number of devices; later cells are zero.
+    - `used` [4, rows, width]: memory, cores, slots and opaque shares, stacked for one read.
+    - `used_sums` [3, rows]: memory, cores and slots per row; `load` is the resulting score.
+    - `inventory[row]`: an index into `inventories`, or -1.
+    - `model`, `mode`: indices into `types` and `modes`.
+    - `repeats[row]`: whether the inventory has duplicate IDs.
+    - `kind[row]`: an index into `kinds`, the distinct inventories ignoring device IDs.
+    - `kind_totals` [3, kinds]: capacities; infinite if any is zero, so that the load is 0.
+    - `occupied`: the MIG placements in use, by (row, position).
+    - `closed[row]`: by pod UID, why the row accepts no more pods of this family.
     """
 
     def __init__(self, family: str, rows: int) -> None:
@@ -67,36 +66,34 @@ class DeviceColumns:
 
     @property
     def memory_used(self) -> Int32:
-        """Return the MiB in use of every cell; writing to them changes the columns."""
+        """Return a writable view of the memory in use, in MiB."""
         plane: Int32 = self.used[0]
         return plane
 
     @property
     def cores_used(self) -> Int32:
-        """Return the cores in use of every cell."""
         plane: Int32 = self.used[1]
         return plane
 
     @property
     def slots_used(self) -> Int32:
-        """Return the slots in use of every cell."""
         plane: Int32 = self.used[2]
         return plane
 
     @property
     def opaque(self) -> Int32:
-        """Return how many opaque shares every cell has."""
+        """Return the number of opaque shares per device."""
         plane: Int32 = self.used[3]
         return plane
 
     @property
     def width(self) -> int:
-        """Return the number of device cells a row has."""
+        """Return the number of device cells per row."""
         return int(self.memory_total.shape[1])
 
     @property
     def largest_mib(self) -> int:
-        """Return the most memory that any device has had so far, whole or as an instance."""
+        """Return the largest memory of any device or MIG profile seen so far."""
         fresh = self.inventories.values[self._measured :]
         self._measured += len(fresh)
         for device in (device for inventory in fresh for device in inventory.devices):
@@ -105,7 +102,6 @@ class DeviceColumns:
         return self._largest_mib
 
     def grow(self, rows: int) -> None:
-        """Make room for this many rows."""
         old = len(self.inventory)
         self.inventory = grow_array(self.inventory, rows, axis=0)
         self.inventory[old:] = -1
@@ -120,13 +116,13 @@ class DeviceColumns:
             setattr(self, name, grow_array(getattr(self, name), rows, axis=0))
 
     def widen(self, width: int) -> None:
-        """Make room for nodes with this many devices."""
+        """Grow the arrays to hold this many devices per node."""
         self.used = grow_array(self.used, width, axis=2)
         for name in self._CELLS:
             setattr(self, name, grow_array(getattr(self, name), width, axis=1))
 
     def set_row(self, row: int, inventory: Inventory | None) -> None:
-        """Give a row to a node's inventory: nothing used, nothing closed."""
+        """Set a row's inventory, reset its usage and reopen it."""
         # The cells of a row without devices are zero already.
         for name in self._CELLS if self.inventory[row] >= 0 else ():
             getattr(self, name)[row] = 0
@@ -146,7 +142,7 @@ class DeviceColumns:
             self._set_cells(row, devices)
 
     def copy_row(self, source: int, target: int) -> None:
-        """Let one row be as another is: the same inventory in the same use."""
+        """Copy the inventory and usage of one row to another."""
         for name in self._CELLS:
             cells = getattr(self, name)
             cells[target] = cells[source]
@@ -174,7 +170,7 @@ class DeviceColumns:
         self.cordoned[cells] = [each.is_cordoned for each in devices]
 
     def _kind_of(self, inventory: Inventory) -> int:
-        """Return the code of the inventory's kind, giving it one at first sight."""
+        """Return the inventory's index in `kinds`, adding it if it is new."""
         key = tuple([_key_without_id(device) for device in inventory.devices])
         code = self._kind_codes.get(key)
         if code is None:
@@ -186,7 +182,7 @@ class DeviceColumns:
         return code
 
     def take(self, row: int, shares: Sequence[DeviceShare], *, sign: int = 1) -> None:
-        """Count the shares as used (sign 1) or free them again (sign -1)."""
+        """Add the shares to a row's usage (sign 1) or subtract them (sign -1)."""
         used, sums = self.used, self.used_sums
         for share in shares:
             position = share.position
@@ -204,12 +200,12 @@ class DeviceColumns:
         self.load[row] = node_load_score(sums[:, row].tolist(), self._totals[self.kind[row]])
 
     def weigh(self, rows: Int64) -> None:
-        """Work out anew how loaded these rows are, all of which have devices."""
+        """Recompute the load of these rows, which must all have devices."""
         totals = self.kind_totals.take(self.kind.take(rows), axis=1)
         self.load[rows] = node_load_scores(self.used_sums.take(rows, axis=1), totals)
 
     def take_all(self, taken: Sequence[tuple[int, DeviceShare]]) -> None:
-        """Count many shares, each with its row, as used."""
+        """Add (row, share) pairs to the usage in bulk."""
         rows = np.array([row for row, _ in taken], np.intp)
         positions = np.array([share.position for _, share in taken], np.intp)
         amounts = np.array(
@@ -243,7 +239,7 @@ class DeviceColumns:
         return None if code < 0 else self.inventories.values[code]
 
     def view(self, row: int) -> DeviceView | None:
-        """Return the row's devices and their use as records, for an exact placement."""
+        """Return the row's devices and usage as records, for exact placement."""
         inventory = self.inventory_at(row)
         if inventory is None:
             return None
@@ -262,7 +258,7 @@ class DeviceColumns:
 
 
 def _key_without_id(device: Device) -> tuple[object, ...]:
-    """Return what a device is to an ask that does not name devices; links are read by id only."""
+    """Return the fields that do not depend on device IDs, which excludes links."""
     return (
         device.index, device.slots, device.memory_mib, device.cores, device.type, device.numa,
         device.mode, device.is_healthy, device.is_cordoned, device.mig_profiles, device.network,

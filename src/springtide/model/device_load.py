@@ -1,8 +1,7 @@
-"""How loaded a node's devices are: ten times the sum of the parts of slots, cores and memory in use.
+"""HAMi's node load score: ten times the summed utilization of slots, cores and memory.
 
-HAMi computes in IEEE single precision and the last digit decides between nodes. Every operation here
-is done in double precision and rounded to single, which for sums, products and quotients of two
-single values gives exactly the single result.
+HAMi computes in float32, and the last digit can decide between nodes. Each operation here runs in
+float64 and is rounded to float32, which is exact for sums, products and quotients.
 """
 
 from struct import Struct
@@ -20,19 +19,18 @@ _THREE: Final = Struct("3f")
 
 
 def round_float32(value: float) -> float:
-    """Return the value rounded to single precision."""
     rounded: float = _SINGLE.unpack(_SINGLE.pack(value))[0]
     return rounded
 
 
 def round_float32_triple(first: float, second: float, third: float) -> Triple:
-    """Return three values rounded to single precision, in a third of the time of one by one."""
+    """Round three values at once, which is three times faster than separately."""
     rounded: Triple = _THREE.unpack(_THREE.pack(first, second, third))
     return rounded
 
 
 def node_load_score(used: Triple, total: Triple) -> float:
-    """Return the load of one node from memory, cores and slots; infinite totals make it 0."""
+    """Score one node from memory, cores and slots; infinite totals give 0."""
     memory, cores, slots = round_float32_triple(*used)
     memory, cores, slots = round_float32_triple(
         memory / total[0], cores / total[1], slots / total[2]
@@ -41,7 +39,7 @@ def node_load_score(used: Triple, total: Triple) -> float:
 
 
 def node_load_scores(used: Int64, total: Float32) -> Float32:
-    """Return the loads of n nodes from memory, cores and slots [3, n] as `load_of` does."""
+    """Vectorized `node_load_score` over [3, nodes] arrays."""
     memory, cores, slots = used.astype(np.float32) / total
     loads: Float32 = slots + cores
     loads += memory

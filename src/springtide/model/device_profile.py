@@ -1,7 +1,7 @@
-"""Device profiles: what the nodes of a group carry before any of them exists.
+"""Device profiles: the expected devices of nodes that may not exist yet.
 
-A profile states the stable fields of a registration, position by position. The node that it
-describes is expected whole: every device healthy, nothing in use.
+A profile lists the stable registration fields of each device. All devices of a new node are assumed
+to be healthy and idle.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,14 +15,14 @@ from springtide.base.selectors import Selector
 from springtide.model.device import Device
 
 MISMATCH_TAINT: Final = "springtide.io/device-mismatch"
-"""On a node that is kept from pods, because it is not what its profile promised."""
+"""Quarantines a node whose devices do not match its profile."""
 
 FamilyDevices = tuple[tuple[str, tuple[Device, ...]], ...]
-"""Family name to its devices by position, in the order of the document."""
+"""Devices by family, in document order."""
 
 
 class Homogeneity(StrEnum):
-    """What the sampled nodes of a group must agree on before one stands for all."""
+    """How sampled nodes must agree before one can represent its group."""
 
     STRICT = "Strict"
     MINIMUM = "Minimum"
@@ -30,7 +30,7 @@ class Homogeneity(StrEnum):
 
 
 class OnMismatch(StrEnum):
-    """What becomes of a node that registers other devices than its profile promised."""
+    """The action for a node whose registered devices do not match its profile."""
 
     QUARANTINE = "Quarantine"
     REPORT = "Report"
@@ -40,9 +40,9 @@ class OnMismatch(StrEnum):
 class DeviceProfile(msgspec.Struct, frozen=True, kw_only=True):
     """The devices of the nodes that `selector` matches.
 
-    `last_verified` is what real nodes last registered, empty if none did; a group that later drops
-    to zero is simulated with it. `degraded` says what is wrong with real nodes, empty if nothing is: no node
-    is expected of such a profile.
+    `last_verified` holds the devices that real nodes last registered, if any; it is used once the
+    group has scaled to zero. `degraded` describes a problem with real nodes. A degraded profile is
+    not used for new nodes.
     """
 
     name: str
@@ -55,22 +55,17 @@ class DeviceProfile(msgspec.Struct, frozen=True, kw_only=True):
     degraded: str = ""
 
     def describes(self, labels: Mapping[str, str]) -> bool:
-        """Return whether a node with these labels is one of those described."""
         return self.selector.matches(labels)
 
 
 def matching_profiles(
     profiles: Sequence[DeviceProfile], labels: Mapping[str, str]
 ) -> tuple[DeviceProfile, ...]:
-    """Return the profiles that describe a node with these labels."""
     return tuple(each for each in profiles if each.describes(labels))
 
 
 def conflicting_profiles(profiles: Sequence[DeviceProfile]) -> tuple[tuple[str, str], ...]:
-    """Return each profile that promises other devices than another one of these, with that one's name.
-
-    All of them describe one node: what contradicts itself is of no use to anybody.
-    """
+    """Return the name pairs of profiles that select one node but differ in devices."""
     others = [each.name for each in profiles if each.devices != profiles[0].devices]
     if not others:
         return ()
@@ -79,7 +74,7 @@ def conflicting_profiles(profiles: Sequence[DeviceProfile]) -> tuple[tuple[str, 
 
 
 def unknown_vendor_error(profile: DeviceProfile, known: Iterable[str]) -> str:
-    """Return why a profile is of no use where only these families are known, empty if it is."""
+    """Return an error if the profile uses an unknown family, else an empty string."""
     families = tuple(known)
     unknown = next((name for name, _ in profile.devices if name not in families), None)
     if unknown is None:
@@ -88,25 +83,24 @@ def unknown_vendor_error(profile: DeviceProfile, known: Iterable[str]) -> str:
 
 
 UNKNOWN_NUMA: Final = -2
-"""Devices of unknown NUMA nodes stand on nodes of their own, which are numbered down from here."""
+"""Devices with unknown NUMA placement get unique NUMA IDs, counting down from here."""
 
 
 def with_unknown_numa(device: Device, position: int) -> Device:
-    """Return the device on a NUMA node that is nobody else's, because its own is not known."""
+    """Assign a NUMA ID that no other device shares."""
     return replace(device, numa=UNKNOWN_NUMA - position)
 
 
 def has_known_numa(device: Device) -> bool:
-    """Return whether something is promised about the device's NUMA node."""
     return device.numa > UNKNOWN_NUMA
 
 
 MODES: Final = ("hami-core", "mig", "mps")
-"""How a profile can say that devices are shared."""
+"""The sharing modes that a profile supports."""
 
 
 def unrepresentable_reason(devices: FamilyDevices) -> str:
-    """Return what of these devices no profile can promise, as a part of a sentence; empty if it can all."""
+    """Return why a profile cannot describe these devices, or an empty string."""
     for family, own in devices:
         for position, device in enumerate(own):
             sizes = (device.slots, device.memory_mib, device.cores)
@@ -118,15 +112,13 @@ def unrepresentable_reason(devices: FamilyDevices) -> str:
 
 
 class ConditionType(StrEnum):
-    """What is said of a profile."""
-
     VALID = "Valid"
     VERIFIED = "Verified"
     DEGRADED = "Degraded"
 
 
 class ProfileCondition(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that is said of a profile; `status` is True, False or Unknown, `changed` when it became so."""
+    """A status condition; `changed` is its lastTransitionTime."""
 
     type: str
     status: str
@@ -137,7 +129,7 @@ class ProfileCondition(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProfileMismatch(msgspec.Struct, frozen=True, kw_only=True):
-    """One node that is not as its profile promised, and why."""
+    """A node that does not match its profile."""
 
     node: str
     reason: str
@@ -145,10 +137,11 @@ class ProfileMismatch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProfileStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """What has been found out about a profile.
+    """The observed state of a profile.
 
-    `observed_nodes` counts the nodes that it describes; of those, so many register what it promised, or more,
-    and so many do not, the first of which are `mismatches`. `last_verified` was so for this generation.
+    Of the `observed_nodes` that it selects, `verified_nodes` register at least the expected
+    devices. `mismatches` lists the first of the `mismatched_nodes`. `last_verified` applies to
+    `verified_generation`.
     """
 
     conditions: tuple[ProfileCondition, ...] = ()
@@ -162,7 +155,7 @@ class ProfileStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StoredProfile(msgspec.Struct, frozen=True, kw_only=True):
-    """A profile as it stands in a cluster; without `profile` it cannot be read, and `fault` says why."""
+    """A DeviceProfile object. If it is invalid, `profile` is None and `fault` is set."""
 
     name: str
     uid: str

@@ -1,4 +1,4 @@
-"""PodDisruptionBudgets: how many of some pods may be evicted now."""
+"""The PodDisruptionBudget record."""
 
 import msgspec
 
@@ -6,7 +6,7 @@ from springtide.base.selectors import LabelSelector
 
 
 class DisruptionBudget(msgspec.Struct, frozen=True, kw_only=True):
-    """A budget of one namespace: `allowed` further pods may go, beside those named in `going`."""
+    """A budget: `allowed` is its disruptionsAllowed, `going` its disruptedPods."""
 
     namespace: str
     name: str

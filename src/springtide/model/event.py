@@ -1,10 +1,10 @@
-"""Something that happened to an object, for people to read among the object's events."""
+"""Kubernetes Event records."""
 
 import msgspec
 
 
 class ObjectReference(msgspec.Struct, frozen=True, kw_only=True):
-    """The object that it happened to."""
+    """The object that an event is about."""
 
     kind: str
     name: str
@@ -14,7 +14,7 @@ class ObjectReference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KubeEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """One event; `first` and `last` are times as RFC 3339 has them, `count` how often until then."""
+    """An event that occurred `count` times between `first` and `last` (RFC 3339)."""
 
     name: str
     namespace: str
@@ -29,7 +29,7 @@ class KubeEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Record an event on a pod. There is no outcome."""
+    """Record an event on a pod. Has no result."""
 
     uid: str
     namespace: str

@@ -1,8 +1,7 @@
 """Gangs: pods that start together or not at all.
 
-A pod names its gang by a link; a pod group, an object of one of three APIs, says how many of its
-pods must run at least. `Gang` is what comes of both for one plan: the pods that wait, and how many
-others have their places already.
+A pod refers to its gang by a `GangLink`, and a `PodGroup` sets the minimum size. `Gang` combines
+both for one plan.
 """
 
 from enum import StrEnum
@@ -13,7 +12,7 @@ from springtide.model.pod import Pod
 
 
 class GangApi(StrEnum):
-    """Where a gang is declared: the group of the API, and ours for annotations."""
+    """The API group that declares a gang; `ANNOTATION` is Springtide's own."""
 
     WORKLOAD = "scheduling.k8s.io"
     COSCHEDULING = "scheduling.x-k8s.io"
@@ -22,10 +21,10 @@ class GangApi(StrEnum):
 
 
 class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """What an object says of the pods that name it.
+    """The gang requirements of a group of pods.
 
-    Without `minimum` they need not start together. `task_minimums` hold inside the gang, for each
-    of its tasks by name. `unread` are fields in use that a plan does not look at.
+    Without `minimum` the pods are scheduled independently. `task_minimums` are additional minimums
+    by task name. `unread` lists fields that are set but not evaluated.
     """
 
     api: str
@@ -38,7 +37,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GangTask(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One task of a gang: how many of its pods must run, and how many have their places already."""
+    """A task of a gang; `standing` counts its pods that are already scheduled."""
 
     name: str
     minimum: int
@@ -46,17 +45,17 @@ class GangTask(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class GangMember(msgspec.Struct, frozen=True):
-    """A pod of a gang that waits for a node, with the name of its task, empty if it has none."""
+    """A pending pod of a gang, with its task name if it has one."""
 
     pod: Pod
     task: str = ""
 
 
 class Gang(msgspec.Struct, frozen=True, kw_only=True):
-    """Pods of which at least `minimum` must run, those of every task among them.
+    """Pods of which at least `minimum` must run, including the minimum of every task.
 
-    `standing` counts the pods that have their places or have done their work; `waiting` are those
-    that a plan is made for, in queue order; `apart` counts those that wait for something else.
+    `standing` counts scheduled and completed pods. `waiting` holds the pending pods to plan, in
+    queue order. `apart` counts pods that are blocked by something other than capacity.
     """
 
     api: str
@@ -70,7 +69,7 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def identity(self) -> tuple[str, str, str]:
-        """Return what no other gang has: API, namespace and name."""
+        """Return the unique key: API, namespace and name."""
         return self.api, self.namespace, self.name
 
     @property
@@ -80,5 +79,5 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def pods(self) -> tuple[Pod, ...]:
-        """Return the pods that wait for a node."""
+        """Return the pending pods."""
         return tuple(member.pod for member in self.waiting)

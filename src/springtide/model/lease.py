@@ -1,13 +1,13 @@
-"""A lease: who holds an office, and how long without a sign before others may take it."""
+"""The Lease record used for leader election."""
 
 import msgspec
 
 
 class Lease(msgspec.Struct, frozen=True, kw_only=True):
-    """What a Lease object says.
+    """A Lease; `version` is its resourceVersion, empty before it is created.
 
-    Times are as their writer's clock had them and are never compared with ours: only whether they change
-    counts. `version` is what the server calls this state of the object, empty for one not yet there.
+    Timestamps come from the writer's clock. They are checked only for changes, never compared with
+    local time.
     """
 
     namespace: str

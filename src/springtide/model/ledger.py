@@ -1,11 +1,10 @@
-"""Who holds what: node resources, host ports and device shares, as columns with an identity.
+"""The ledger: usage of node resources, host ports and devices, by pod and by node.
 
-The ledger keeps two views of one truth. `holdings` says who holds what (pod uid to `Holding`); the
-columns say how much of every node and device is in use. Every mutation updates both and logs its
-row. `check` recomputes the columns from the holdings and compares.
+`holdings` maps each pod UID to its `Holding`, and the columns hold the totals per node and device.
+Every mutation updates both and appends the row to the change log. `check` verifies that they agree.
 
-The ledger records facts, so it takes what it is told: a real cluster may be overcommitted.
-Whoever places decides first whether something fits.
+The ledger does not enforce capacity, because a real cluster may be overcommitted. Callers check
+that a pod fits before placing it.
 """
 
 from collections import Counter
@@ -33,20 +32,20 @@ from springtide.model.volumes import DiskVolume
 INITIAL_ROWS = 64
 
 VACANT_NODE: Final = Node(name="")
-"""The node of a vacant row: it has room for nothing."""
+"""The placeholder in a vacant row; it has no capacity."""
 
 ScoringDefaults = tuple[int, int]
-"""Thousandths of a core, and bytes."""
+"""Default requests used in scoring: millicores and bytes."""
 
 
 class Holding(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What one pod holds on one row: resource amounts (with its `pods: 1`), ports and shares.
+    """The resources (including `pods: 1`), ports and device shares of one pod on one row.
 
-    `claims` are those that it uses, as `namespace/name`, and `disks` those that it names itself.
-    `presence` is what it shows to rules between pods; without one, it is not seen by them.
-    `device_claims` are those whose devices are given with this placement.
-    `unstated` is the cpu and memory that scores add where its containers state none.
-    `charges` is what it counts for against the quota of its `namespace`, which has one then.
+    - `claims`: its PersistentVolumeClaims, as `namespace/name`; `disks`: its inline disks.
+    - `presence`: its index entry; without one, inter-pod constraints ignore the pod.
+    - `device_claims`: the DRA claims allocated by this placement.
+    - `unstated`: the cpu and memory that scoring assumes for containers without requests.
+    - `charges`: its usage of the quota of `namespace`, if there is one.
     """
 
     uid: str
@@ -64,20 +63,20 @@ class Holding(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Ledger:
-    """The state of a cluster's nodes and devices. Rows are never moved; the last one may go.
+    """The state of a cluster's nodes and devices, one row per node.
 
-    `count` rows are in use; `born` is the change log's position at which a row got its node as it is,
-    and `last_born` that of the last one. `vacant` rows have lost their node: nothing is there until
-    they get another one. `named` counts the changes of who has which name.
-    `names`, `nodes` and `hostnames` are by row, `ports`, `claims` and `disks` count what the pods
-    on a row use, `claimed` counts the users of each claim on all rows; `labelset` codes a row's
-    labels without its hostname, `taintset` its taints, `imageset` its images, so that rules judge
-    each distinct set once. `unstated` sums up what scores add of cpu and memory.
-    `hostname` codes its hostname, 0 where there is none. `namespaces` holds the labels of the
-    cluster's namespaces; whoever makes the ledger sets it before anything is asked. `held_claims` are
-    the claims of devices that came with holdings. `quotas` are those of the namespaces; whoever makes the
-    ledger gives their limits before anything is held. `hami_nodes` names, by family, the nodes and
-    templates that HAMi manages even if they have no usable registration.
+    Rows never move, and only the last of the `count` rows can be dropped. The creator sets
+    `namespaces` (labels by namespace) and `quotas` before any query or holding.
+
+    - `born`: the change log position at which each row's node was set; `last_born`: the latest.
+    - `vacant`: rows whose node was removed and that can be reused.
+    - `named`: a counter of changes to the mapping of names to rows.
+    - `ports`, `claims`, `disks`: usage counts per row; `claimed`: users per claim on all rows.
+    - `labelset` (without the hostname), `taintset`, `imageset`: interned codes, so that plugins
+      evaluate each distinct set once. `hostname` is interned too; 0 means none.
+    - `unstated`: the summed default cpu and memory requests used in scoring.
+    - `held_claims`: the DRA claims of the holdings.
+    - `hami_nodes`: by family, the nodes and templates that HAMi manages, registered or not.
     """
 
     def __init__(self) -> None:
@@ -120,10 +119,7 @@ class Ledger:
     def add_node(
         self, node: Node, inventories: Mapping[str, Inventory] | None = None, *, name: str = ""
     ) -> int:
-        """Add a node (under another name, if one is given) and return its row.
-
-        A row added under another name gets that name as its hostname too, as a new node would.
-        """
+        """Add a node and return its row. `name` overrides both its name and hostname."""
         row = self._new_row()
         self.names.append("")
         self.nodes.append(VACANT_NODE)
@@ -139,16 +135,16 @@ class Ledger:
         *,
         name: str = "",
     ) -> None:
-        """Let a row be this node from now on, a vacant one too; nothing may be held on it.
+        """Replace the node of an idle or vacant row.
 
-        No other row may have had its name or have the new one.
+        Neither the old nor the new name may be in use by another row.
         """
         self._unseat(row)
         assert (name or node.name) not in self.rows, name or node.name
         self._seat(row, node, inventories or {}, name=name)
 
     def vacate(self, row: int) -> None:
-        """Take a row's node away, and leave the row for another one; nothing may be held on it."""
+        """Remove the node of an idle row, leaving the row for reuse."""
         assert row not in self.vacant, "the row has no node"
         self._unseat(row)
         self._seat(row, VACANT_NODE, {})
@@ -156,13 +152,12 @@ class Ledger:
         self.vacant.add(row)
 
     def given_name(self, row: int) -> str:
-        """Return the name under which a row was added, empty if it is its node's own."""
+        """Return the row's name override, or an empty string if it has none."""
         node, name = self.nodes[row], self.names[row]
         is_own = name == node.name and self.hostnames[row] == node.labels.get(HOSTNAME_LABEL)
         return "" if is_own else name
 
     def inventories_at(self, row: int) -> dict[str, Inventory]:
-        """Return what devices a row has, by family."""
         found = ((name, columns.inventory_at(row)) for name, columns in self.devices.items())
         return {name: inventory for name, inventory in found if inventory is not None}
 
@@ -191,7 +186,7 @@ class Ledger:
         self.changes.append(row)
 
     def _unseat(self, row: int) -> None:
-        """Take a row's node from its name, and its devices from the row."""
+        """Remove a row's name mapping and devices."""
         self._assert_idle(row)
         if row in self.vacant:
             self.vacant.discard(row)
@@ -208,7 +203,7 @@ class Ledger:
             assert not columns.used[:, row].any(), "devices are held on the row"
 
     def drop_last_node(self) -> None:
-        """Take back the row that was added last; nothing may be held on it."""
+        """Remove the most recently added row, which must be idle."""
         row = self.count - 1
         assert row not in self.vacant, "the row has no node"
         earlier = self._namesakes.pop(row, None)
@@ -225,7 +220,7 @@ class Ledger:
         self.changes.append(row)
 
     def device_columns(self, family: str) -> DeviceColumns:
-        """Return the family's columns, created at first use."""
+        """Return the family's columns, creating them on first use."""
         columns = self.devices.get(family)
         if columns is None:
             columns = self.devices[family] = DeviceColumns(family, len(self.born))
@@ -237,20 +232,20 @@ class Ledger:
         return np.zeros(len(rows), np.bool_) if columns is None else columns.kind.take(rows) >= 0
 
     def view(self, row: int, family: str) -> DeviceView | None:
-        """Return one node's devices of a family and their use, or None if it has none."""
+        """Return a node's devices of a family with their usage, or None if it has none."""
         columns = self.devices.get(family)
         return None if columns is None else columns.view(row)
 
     # Holdings
 
     def hold(self, holding: Holding) -> None:
-        """Record what a pod holds; its uid must hold nothing yet."""
+        """Record a pod's holding; its UID must not have one yet."""
         assert holding.uid not in self.holdings, holding.uid
         self.holdings[holding.uid] = holding
         self._count(holding, sign=1)
 
     def hold_all(self, holdings: Sequence[Holding]) -> None:
-        """Record many holdings at once, as `hold` does one by one."""
+        """Like `hold`, but in bulk."""
         by_amounts: dict[AmountList, list[int]] = {}
         shares: dict[str, list[tuple[int, DeviceShare]]] = {}
         unstated: dict[ScoringDefaults, list[int]] = {}
@@ -273,18 +268,18 @@ class Ledger:
         self.changes.extend(np.array([holding.row for holding in holdings], np.int32))
 
     def release(self, uid: str) -> Holding:
-        """Free what a pod holds and return it."""
+        """Remove and return a pod's holding."""
         holding = self.holdings.pop(uid)
         self._count(holding, sign=-1)
         return holding
 
     def close(self, row: int, family: str, uid: str, why: str) -> None:
-        """Let no pod of this family onto the row as long as this pod's share is unknown."""
+        """Block a row for this family while the allocation of pod `uid` is unknown."""
         self.device_columns(family).closed.setdefault(row, {})[uid] = why
         self.changes.append(row)
 
     def reopen(self, row: int, family: str, uid: str) -> None:
-        """Let pods onto the row again, as far as it was closed for this pod."""
+        """Undo `close` for this pod."""
         closed = self.device_columns(family).closed
         closed[row].pop(uid)
         if not closed[row]:
@@ -292,7 +287,7 @@ class Ledger:
         self.changes.append(row)
 
     def log_quotas(self) -> None:
-        """Log that quotas have changed for pods that hold nothing of any row, so that they are looked at."""
+        """Invalidate caches after a quota change that is not tied to any row."""
         if self.count:
             self.changes.append(0)
 
@@ -307,7 +302,7 @@ class Ledger:
         self.changes.append(row)
 
     def _count_names(self, holding: Holding, sign: int) -> None:
-        """Count what is kept by names instead of in columns."""
+        """Update the usage that is stored in dictionaries rather than columns."""
         if holding.ports:
             _tally(self.ports, holding.row, holding.ports, sign)
         if holding.claims or holding.disks or holding.device_claims:
@@ -348,7 +343,7 @@ class Ledger:
     # Invariants
 
     def check(self) -> None:
-        """Assert that the columns are exactly what the holdings add up to."""
+        """Assert that the columns equal the sum of the holdings."""
         fresh = self._recounted()
         assert (self.resources.used >= 0).all(), "a resource is released twice"
         width = len(fresh.resources.used)
@@ -380,7 +375,7 @@ class Ledger:
         return fresh
 
     def overcommitted(self) -> list[str]:
-        """Return what is in use beyond its total, as `node/resource` and `node/family/position`."""
+        """List overcommitted items as `node/resource` or `node/family/position`."""
         found = []
         resources = self.resources
         over = resources.used[:, : self.count] > resources.allocatable[:, : self.count]
@@ -396,7 +391,7 @@ class Ledger:
 
 
 def labels_without_hostname(node: Node) -> tuple[tuple[str, str], ...]:
-    """Return the node's labels, sorted, but for its hostname, which would spoil sharing."""
+    """Return sorted labels without the hostname, so that nodes can share them."""
     return tuple(sorted(item for item in node.labels.items() if item[0] != HOSTNAME_LABEL))
 
 
@@ -406,7 +401,7 @@ ItemT = TypeVar("ItemT", bound=Hashable)
 def _tally(
     tallies: dict[int, dict[ItemT, int]], row: int, items: Sequence[ItemT], sign: int
 ) -> None:
-    """Count the items on a row (sign 1) or take them off (sign -1); rows without any are absent."""
+    """Add `sign` to each item's count on a row, deleting empty entries."""
     used = Counter(tallies.pop(row, {}))
     for item in items:
         used[item] += sign

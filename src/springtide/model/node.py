@@ -1,4 +1,4 @@
-"""Nodes, as the API server shows them."""
+"""The Node record."""
 
 from collections.abc import Mapping
 
@@ -12,19 +12,18 @@ HOSTNAME_LABEL = "kubernetes.io/hostname"
 
 
 class NodeImage(msgspec.Struct, frozen=True, gc=False):
-    """A container image that a node has, under all of its names."""
+    """A container image present on a node, with all of its names."""
 
     names: tuple[str, ...]
     size_bytes: int
 
 
 class Node(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One node; `conditions` maps a condition's type to its status.
+    """A node; `conditions` maps each condition type to its status.
 
-    `ready_since` is since when its kubelet reports Ready, if it does and says so. `declared_features` are what
-    it says it can do. `images` count if they were read.
-    `device_slices` are the devices of a node that does not exist yet; those of one that does are in the
-    slices of its cluster.
+    `ready_since` is the transition time of a true Ready condition. `images` is populated only when
+    decoding for scoring. `device_slices` is used for template nodes; the DRA devices of real nodes
+    are in the cluster's ResourceSlices.
     """
 
     name: str
@@ -45,5 +44,5 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def is_ready(self) -> bool:
-        """Return whether the kubelet reports Ready; a node without conditions counts as ready."""
+        """Return whether the node is Ready; one without conditions counts as ready."""
         return self.conditions.get("Ready", "True") == "True"

@@ -1,4 +1,4 @@
-"""Node groups: sets of equal nodes whose size an autoscaler or a person may change."""
+"""Node groups: scalable sets of identical nodes."""
 
 import re
 from typing import Final
@@ -10,11 +10,11 @@ from springtide.model.node import Node
 from springtide.model.resources import Resources
 
 UNRANKED: Final = -(2**31)
-"""The priority of a group that no rule gives one."""
+"""The priority of a group that matches no priority rule."""
 
 
 class SharedLimit(msgspec.Struct, frozen=True, kw_only=True):
-    """A limit on the total capacity, or the number of `nodes`, of the selected nodes in any group."""
+    """A limit on the total capacity or number of selected `nodes`, across groups."""
 
     name: str
     selector: Selector
@@ -22,15 +22,15 @@ class SharedLimit(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """One group. `size` is None when the number of its nodes in the input is its size.
+    """A node group. If `size` is None, the size is its node count in the input.
 
-    A node belongs to the group if its provider id matches `provider_id_pattern` (a regular
-    expression, whole string) or its labels match `selector`. `template` is the node that the input
-    describes for a group without nodes; `profile` names a device profile; `price` is per node and
-    hour, `priority` the larger the better. A group that `is_zero_or_max` has no node or all of them.
+    A node belongs to the group if its provider ID fully matches the regular expression
+    `provider_id_pattern`, its labels match `selector`, or it is in `node_names`.
 
-    Nodes in `node_names` belong to the group too. `instance_type` names the catalog entry that the
-    template was built from. `limits` are those of the group's document.
+    `template` describes a new node for scaling from zero, and `instance_type` names its catalog
+    entry. `profile` names a device profile. `price` is per node-hour, and a higher `priority` is
+    preferred. A group that `is_zero_or_max` scales only to 0 or `max_size`. `limits` come from the
+    group's document.
     """
 
     name: str
@@ -52,12 +52,12 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PriorityRules(msgspec.Struct, frozen=True):
-    """Priorities by patterns of group names, regular expressions that match anywhere in the name."""
+    """Priorities with unanchored regular expressions on group names."""
 
     rules: tuple[tuple[int, tuple[str, ...]], ...]
 
     def of(self, name: str) -> int:
-        """Return the highest priority that has a pattern for the group, or UNRANKED."""
+        """Return the highest priority whose patterns match the name, or UNRANKED."""
         return max(
             (
                 priority

@@ -1,9 +1,8 @@
-"""Hypothetical changes to a ledger: nested `fork`, `revert` and `commit` in O(changes).
+"""Speculative changes to a ledger: nested `fork`, `revert` and `commit` in O(changes).
 
-The overlay keeps a journal of what it did. `fork` pushes a mark, `revert` undoes back to the last
-mark and drops it, `commit` drops the mark and keeps the changes for the mark below. Undoing writes
-the same change log as doing, so caches follow. While an overlay is in use, all changes to its
-ledger go through it.
+The overlay keeps an undo journal. `fork` pushes a mark, `revert` undoes to the last mark, and
+`commit` merges into the enclosing fork. Undoing also writes the change log, so caches stay valid.
+While an overlay is in use, all changes to its ledger must go through it.
 """
 
 from collections.abc import Iterator, Mapping
@@ -22,19 +21,19 @@ class _Added(msgspec.Struct, frozen=True):
 
 
 class _Held(msgspec.Struct, frozen=True):
-    """This uid was given a holding."""
+    """A holding was added."""
 
     uid: str
 
 
 class _Released(msgspec.Struct, frozen=True):
-    """This holding was taken away."""
+    """A holding was released."""
 
     holding: Holding
 
 
 class _Replaced(msgspec.Struct, frozen=True, kw_only=True):
-    """A row got another node, or lost it; this is what it had, no node where it was vacant."""
+    """The previous state of a replaced or vacated row; `node` is None if it was vacant."""
 
     row: int
     node: Node | None
@@ -47,7 +46,7 @@ _JournalEntry = _Added | _Held | _Released | _Replaced
 
 
 class Overlay:
-    """One stack of hypothetical changes on one ledger."""
+    """A stack of speculative changes to one ledger."""
 
     def __init__(self, ledger: Ledger) -> None:
         self.ledger = ledger
@@ -70,14 +69,14 @@ class Overlay:
             self._undo(self._journal.pop())
 
     def commit(self) -> None:
-        """Keep everything since the last fork; it now belongs to the fork below, if any."""
+        """Merge the changes since the last fork into the enclosing fork, if any."""
         self._marks.pop()
         if not self._marks:
             self._journal.clear()
 
     @contextmanager
     def trial(self) -> Iterator[None]:
-        """Open a level that is reverted at the end, whatever happens inside."""
+        """Fork, and always revert on exit."""
         self.fork()
         depth = self.depth
         try:
@@ -89,7 +88,6 @@ class Overlay:
     def add_node(
         self, node: Node, inventories: Mapping[str, Inventory] | None = None, *, name: str = ""
     ) -> int:
-        """Add a node, as `Ledger.add_node`."""
         row = self.ledger.add_node(node, inventories, name=name)
         self._record(_Added())
         return row
@@ -102,24 +100,20 @@ class Overlay:
         *,
         name: str = "",
     ) -> None:
-        """Let a row be this node, as `Ledger.renew_node`."""
         before = self._seated(row)
         self.ledger.renew_node(row, node, inventories, name=name)
         self._record(before)
 
     def vacate(self, row: int) -> None:
-        """Take a row's node away, as `Ledger.vacate`."""
         before = self._seated(row)
         self.ledger.vacate(row)
         self._record(before)
 
     def hold(self, holding: Holding) -> None:
-        """Give a pod a holding, as `Ledger.hold`."""
         self.ledger.hold(holding)
         self._record(_Held(holding.uid))
 
     def release(self, uid: str) -> Holding:
-        """Take a pod's holding away, as `Ledger.release`."""
         holding = self.ledger.release(uid)
         self._record(_Released(holding))
         return holding
@@ -144,9 +138,9 @@ class Overlay:
             ledger.vacate(row)
             return
         ledger.renew_node(row, before.node, before.inventories, name=before.name)
-        for family, whys in before.closed:
-            for uid, why in whys.items():
-                ledger.close(row, family, uid, why)
+        for family, reasons in before.closed:
+            for uid, reason in reasons.items():
+                ledger.close(row, family, uid, reason)
 
     def _record(self, entry: _JournalEntry) -> None:
         if self._marks:

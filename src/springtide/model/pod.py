@@ -1,8 +1,7 @@
-"""Pods: what they ask for, where they are, and what a device family wrote on them.
+"""The Pod record and its parts.
 
-`PodSpec` holds everything that a scheduling rule reads and nothing that differs between the
-replicas of one workload; it is hashable, and decoders hand out one object for equal specs, so that
-equal pods are found by identity. `Pod` adds what is the pod's own.
+`PodSpec` holds the scheduling fields that the replicas of a workload share. Decoders intern it, so
+equal specs can be compared by identity. `Pod` adds the per-pod fields.
 """
 
 from collections.abc import Mapping
@@ -20,7 +19,7 @@ MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 class HostPort(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A port claimed on the node itself; an empty address means every address (`0.0.0.0`)."""
+    """A host port; an empty address is normalized to `0.0.0.0`."""
 
     host_ip: str = "0.0.0.0"  # noqa: S104 - the wildcard of the API, nothing is bound here
     protocol: str = "TCP"
@@ -28,7 +27,7 @@ class HostPort(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Container(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What one container asks for; a sidecar is an init container that keeps running."""
+    """A container's resources; a sidecar is an init container that keeps running."""
 
     name: str
     requests: Resources = ()
@@ -38,7 +37,7 @@ class Container(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class PodClaim(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Devices that a pod claims, under a name of its own: by a claim, or one made by a template."""
+    """An entry of `spec.resourceClaims`, which refers to a claim or a template."""
 
     name: str
     claim: str = ""
@@ -46,14 +45,12 @@ class PodClaim(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class PodSpec(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """The part of a pod that scheduling rules read. Hashable; equal replicas share one object.
+    """The scheduling fields of a pod. Hashable; equal replicas share one object.
 
-    `required_node_terms` is None when there is no required node affinity (everything matches) and
-    an empty tuple when there is one without terms (nothing matches). `neighbours` is what the pod
-    asks about other pods, `required_features` are those that the node's kubelet must declare, and
-    `device_claims` what it claims of devices. `may_preempt` says whether others may have to go for it.
-    `fields` names the API fields in use that no rule here reads, such as `volumes.disk`, so that a
-    reader can say what was not looked at.
+    `required_node_terms` is None without required node affinity (all nodes match), and empty if the
+    affinity has no terms (no node matches). `neighbours` holds the inter-pod constraints. The
+    kubelet must declare all `required_features`. `fields` lists API fields that are set but not
+    evaluated, such as `volumes.disk`, so that reports can mention them.
     """
 
     containers: tuple[Container, ...] = ()
@@ -84,7 +81,7 @@ class Owner(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ContainerResize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What the kubelet reports of one container's resources; None where it reports nothing."""
+    """A container's resources as reported by the kubelet; None if not reported."""
 
     name: str
     allocated: Resources | None = None
@@ -92,7 +89,7 @@ class ContainerResize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class PodResize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """In-place resize as far as the pod's status tells (KEP-1287, pod level: KEP-5419)."""
+    """The in-place resize status of a pod (KEP-1287; pod level: KEP-5419)."""
 
     containers: tuple[ContainerResize, ...] = ()
     allocated: Resources | None = None
@@ -101,10 +98,10 @@ class PodResize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class GangLink(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How a pod names a gang: the group of the API, the name there, and its task in it, if any.
+    """A pod's reference to a gang: API group, name and optional task.
 
-    Pods with another `replica` are another gang of the same name. `minimum` is how many pods the pod
-    itself says must start together, as it is written; empty if it does not say.
+    Each `replica` is a separate gang of the same name. `minimum` is the unparsed gang size from the
+    pod's annotation, if any.
     """
 
     api: str
@@ -115,13 +112,14 @@ class GangLink(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One pod. `node_name` is empty while it waits for a node; `preferences` count if they were read.
+    """A pod; `node_name` is empty until it is bound.
 
-    `started` is a time in UTC to the second, as the API server writes it, so that texts compare as
-    times; empty while no kubelet has the pod. `is_preempted` says that it is being deleted to make
-    room for another. `made_claims` are the claims of devices that were made for it, by its own names
-    for them; an empty one was found not to be needed. `gang_links` name the
-    gang that it belongs to; the first that is known counts.
+    - `started`: the start time in UTC with second precision, so it sorts as a string; empty until a
+      kubelet accepts the pod.
+    - `is_preempted`: the pod is terminating because of preemption.
+    - `made_claims`: generated ResourceClaims by pod claim name; an empty one was not needed.
+    - `gang_links`: gang references; the first that resolves is used.
+    - `preferences`: populated only when decoding for scoring.
     """
 
     namespace: str
@@ -156,7 +154,7 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def is_finished(self) -> bool:
-        """Return whether the pod has ended and holds nothing any more."""
+        """Return whether the pod is in a terminal phase and holds no resources."""
         return self.phase in {"Succeeded", "Failed"}
 
     @property

@@ -1,7 +1,7 @@
-"""What a pod asks about other pods: to be spread among them, near some, away from others.
+"""Inter-pod constraints: topology spread, affinity and anti-affinity.
 
-The records keep a pod's words. A term without namespaces and without a namespace selector is about
-the pod's own namespace, which is the pod's to know, so equal replicas share equal records.
+Terms are stored as written. One without namespaces or a namespace selector applies to the pod's own
+namespace, which is not stored here, so that replicas can share records.
 """
 
 from collections.abc import Iterator
@@ -12,10 +12,9 @@ from springtide.base.selectors import LabelSelector
 
 
 class SpreadConstraint(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """How unevenly equal pods may lie over the domains of one node label.
+    """A topology spread constraint; only one that `is_hard` filters nodes.
 
-    A soft constraint (`is_hard` is False) never excludes a node. `match_label_keys` are labels that
-    counted pods must have in common with the pod, as far as it has them.
+    Counted pods must share the pod's values for those `match_label_keys` that it has.
     """
 
     max_skew: int
@@ -29,10 +28,10 @@ class SpreadConstraint(msgspec.Struct, frozen=True, kw_only=True, cache_hash=Tru
 
 
 class AffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """Which pods a pod wants to have, or not to have, in its domain of a node label.
+    """A pod affinity or anti-affinity term.
 
-    An API server has merged `match_label_keys` and `mismatch_label_keys` into the selector, so they
-    count only for pods that no server has seen.
+    The API server merges `match_label_keys` and `mismatch_label_keys` into the selector, so they
+    matter only for manifests.
     """
 
     topology_key: str
@@ -44,7 +43,7 @@ class AffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, g
 
 
 class InterPodConstraints(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """All that a pod asks about others; preferred terms exclude no node, but may be malformed."""
+    """A pod's constraints. Preferred terms filter no nodes, but may be malformed."""
 
     spread: tuple[SpreadConstraint, ...] = ()
     affinity: tuple[AffinityTerm, ...] = ()
@@ -54,16 +53,15 @@ class InterPodConstraints(msgspec.Struct, frozen=True, kw_only=True, cache_hash=
 
     @property
     def hard_spread(self) -> tuple[SpreadConstraint, ...]:
-        """Return the constraints that may exclude a node."""
         return tuple(each for each in self.spread if each.is_hard)
 
     @property
     def may_exclude(self) -> bool:
-        """Return whether any of it may exclude a node."""
+        """Return whether any constraint can filter out a node."""
         return bool(self.affinity or self.anti_affinity or self.hard_spread)
 
     def label_keys(self) -> Iterator[str]:
-        """Yield the labels of pods that anything here reads."""
+        """Yield the pod label keys that spread constraints and required terms use."""
         for constraint in self.spread:
             yield from constraint.match_label_keys
             yield from _keys(constraint.selector)
@@ -72,7 +70,6 @@ class InterPodConstraints(msgspec.Struct, frozen=True, kw_only=True, cache_hash=
 
 
 NO_INTER_POD_CONSTRAINTS = InterPodConstraints()
-"""What most pods ask: nothing."""
 
 
 def _keys(selector: LabelSelector | None) -> Iterator[str]:

@@ -1,9 +1,8 @@
-"""Who stands where, as rules between pods see it: namespaces, labels, and what they think of others.
+"""Index of scheduled pods by namespace and labels, for inter-pod constraints.
 
-A `Presence` is all that another pod's rules read of a pod; replicas share one. `Presences` counts
-them by row, and keeps for every question that was asked (`PodQuery`) how many pods of each row
-answer it. Holding and releasing a pod changes one cell of each answer, so that a question is worked
-out from all pods only once. A domain's number is the sum over its rows, whoever asks for it.
+The index caches the number of matching pods per row for each `PodQuery`. A query scans all pods
+once; adding or removing a pod then updates one cell of each affected result. Callers sum the rows
+of a topology domain.
 """
 
 from collections.abc import Mapping
@@ -28,7 +27,10 @@ QUERIES_MAX: Final = 1024
 
 
 class IndexedPod(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """What rules between pods read of a pod that is there."""
+    """The attributes of a scheduled pod that inter-pod constraints use.
+
+    `repulsions` are its required anti-affinity terms, `leanings` its terms used for scoring.
+    """
 
     namespace: str
     labels: Labels = ()
@@ -38,25 +40,24 @@ class IndexedPod(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
 
 
 class PodScope(msgspec.Struct, frozen=True):
-    """Pods with these labels, of these namespaces or, if None, of all."""
+    """Pods that match a selector in these namespaces, or in any if None."""
 
     selector: Selector
     namespaces: frozenset[str] | None
 
     def contains(self, namespace: str, labels: Mapping[str, str]) -> bool:
-        """Return whether a pod of this namespace with these labels is one of them."""
         is_inside = self.namespaces is None or namespace in self.namespaces
         return is_inside and self.selector.matches(labels)
 
 
 class PodQuery(msgspec.Struct, frozen=True, cache_hash=True):
-    """The pods that are in all scopes, with those that are being deleted or without."""
+    """The pods that match all scopes, optionally including terminating ones."""
 
     scopes: tuple[PodScope, ...]
     with_terminating: bool = True
 
     def contains(self, presence: IndexedPod, labels: Mapping[str, str]) -> bool:
-        """Return whether the pod counts; `labels` are the presence's as a map."""
+        """Return whether the pod matches; `labels` are its labels as a mapping."""
         if presence.is_terminating and not self.with_terminating:
             return False
         return all(each.contains(presence.namespace, labels) for each in self.scopes)
@@ -70,7 +71,7 @@ def make_indexed_pod(
     is_terminating: bool = False,
     preferences: Preferences | None = None,
 ) -> IndexedPod:
-    """Return what a pod shows to others, whom it leans to only with its preferences."""
+    """Build an index entry; scoring terms are included only with `preferences`."""
     return IndexedPod(
         namespace=namespace,
         labels=labels,
@@ -85,10 +86,10 @@ def make_indexed_pod(
 def to_indexed_pod(
     pod: Pod, keys: frozenset[str] | None = None, *, with_leanings: bool = False
 ) -> IndexedPod:
-    """Return what a pod shows that is there, of its labels only those of these keys, if given.
+    """Build the index entry of a pod, restricting its labels to `keys` if given.
 
-    Whom it leans to is of use to scores alone, and parts pods that are alike otherwise. Scores read
-    all labels.
+    `with_leanings` adds the scoring terms, which reduces sharing between pods. Scoring needs all
+    labels.
     """
     return make_indexed_pod(
         pod.namespace,
@@ -100,13 +101,13 @@ def to_indexed_pod(
 
 
 def select_labels(pod: Pod, keys: frozenset[str] | None) -> Labels:
-    """Return the pod's labels in order, only those of these keys, if given."""
+    """Return the pod's sorted labels, restricted to `keys` if given."""
     labels = pod.labels.items()
     return tuple(sorted(each for each in labels if keys is None or each[0] in keys))
 
 
 class PodLabelIndex:
-    """All presences of one ledger by row, and the answers to what was asked about them."""
+    """The pods of one ledger by row, with cached query results."""
 
     def __init__(self, rows: int) -> None:
         self._kinds: Interner[IndexedPod] = Interner()
@@ -116,30 +117,29 @@ class PodLabelIndex:
         self._answering: list[list[Int64] | None] = []
         self._rows = rows
         self.version = 0
-        """Another number whenever an answer has changed, or whom pods repel."""
+        """Incremented whenever a cached result or an anti-affinity term changes."""
         self.repulsions: Interner[ResolvedAffinityTerm] = Interner()
         self.repelling: dict[int, dict[int, int]] = {}
-        """Code of a repulsion to how many pods on which rows have it; none without pods."""
+        """Pod counts per row for each anti-affinity term in use, by term code."""
         self.leanings = AffinityScoreIndex(rows)
 
     def grow(self, rows: int) -> None:
-        """Make room for this many rows."""
         self._rows = rows
         self._answers = {query: grow_array(each, rows) for query, each in self._answers.items()}
         self._answering = [None] * len(self._kinds)
         self.leanings.grow(rows)
 
     def count(self, row: int, presence: IndexedPod, *, sign: int = 1) -> None:
-        """Let one pod more (sign 1) or less (sign -1) be on the row."""
+        """Add a pod to a row (sign 1) or remove it (sign -1)."""
         kind = self._kind(presence)
         adjust_count(self._counts[kind], row, sign)
-        answers = self._answers_about(kind)
-        for answer in answers:
-            answer[row] += sign
-        if answers or presence.repulsions:
+        results = self._answers_about(kind)
+        for result in results:
+            result[row] += sign
+        if results or presence.repulsions:
             self.version += 1
-        for repulsion in presence.repulsions:
-            code = self.repulsions.code(repulsion)
+        for term in presence.repulsions:
+            code = self.repulsions.code(term)
             rows = self.repelling.setdefault(code, {})
             adjust_count(rows, row, sign)
             if not rows:
@@ -148,35 +148,35 @@ class PodLabelIndex:
             self.leanings.count(row, presence.leanings, sign)
 
     def answer(self, query: PodQuery) -> Int64:
-        """Return how many pods of each row the query is about. Shared: do not change it."""
+        """Return the number of matching pods per row. Shared: do not modify."""
         found = self._answers.get(query)
         if found is None:
             if len(self._answers) >= QUERIES_MAX:
                 self._answers.clear()
-                # What changes from now on is not followed in what was forgotten.
+                # Evicted results are no longer updated, so invalidate their users.
                 self.version += 1
             found = self._answers[query] = self._counted(query)
             self._answering = [None] * len(self._kinds)
         return found
 
     def content(self) -> dict[IndexedPod, dict[int, int]]:
-        """Return how many pods of each kind are on which rows."""
+        """Return the pod count per row of each distinct entry."""
         pairs = zip(self._kinds.values, self._counts, strict=True)
         return {presence: dict(rows) for presence, rows in pairs if rows}
 
     def repelling_content(self) -> dict[ResolvedAffinityTerm, dict[int, int]]:
-        """Return how many pods on which rows have each repulsion."""
+        """Return the pod count per row of each anti-affinity term."""
         return {self.repulsions.values[code]: rows for code, rows in self.repelling.items()}
 
     def check(self, fresh: "PodLabelIndex") -> None:
-        """Assert that this counts exactly what was counted anew."""
+        """Assert that the index equals one rebuilt from scratch."""
         assert self.content() == fresh.content(), "presences have drifted"
         assert self.repelling_content() == fresh.repelling_content(), "repulsions have drifted"
-        for query, answer in self._answers.items():
+        for query, result in self._answers.items():
             expected = fresh.answer(query)
-            shared = min(len(answer), len(expected))
-            assert (answer[:shared] == expected[:shared]).all(), "an answer has drifted"
-            assert not answer[shared:].any(), "an answer has drifted"
+            shared = min(len(result), len(expected))
+            assert (result[:shared] == expected[:shared]).all(), "an answer has drifted"
+            assert not result[shared:].any(), "an answer has drifted"
         self.leanings.check(fresh.leanings)
 
     def _kind(self, presence: IndexedPod) -> int:
@@ -192,17 +192,17 @@ class PodLabelIndex:
         if found is None:
             presence, labels = self._kinds.values[kind], self._labels[kind]
             found = self._answering[kind] = [
-                answer
-                for query, answer in self._answers.items()
+                result
+                for query, result in self._answers.items()
                 if query.contains(presence, labels)
             ]
         return found
 
     def _counted(self, query: PodQuery) -> Int64:
-        answer: Int64 = np.zeros(self._rows, np.int64)
+        result: Int64 = np.zeros(self._rows, np.int64)
         for presence, labels, rows in zip(
             self._kinds.values, self._labels, self._counts, strict=True
         ):
             if rows and query.contains(presence, labels):
-                answer[list(rows)] += list(rows.values())
-        return answer
+                result[list(rows)] += list(rows.values())
+        return result

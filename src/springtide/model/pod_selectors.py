@@ -1,4 +1,4 @@
-"""By what pods are selected: by services, and by the controllers that made them."""
+"""The pod selectors of Services and workload controllers."""
 
 from collections.abc import Mapping
 
@@ -11,10 +11,9 @@ ControllerKey = tuple[str, str, str]
 
 
 class PodSelectors(msgspec.Struct, frozen=True, kw_only=True):
-    """All selectors of a cluster's pods.
+    """Service selectors by namespace, and controller selectors by controller.
 
-    `services` has those of the services of each namespace, `controllers` what each controller selects
-    by: a selector, or plain labels if it is a replication controller.
+    Services and ReplicationControllers select by plain label maps.
     """
 
     services: Mapping[str, tuple[Mapping[str, str], ...]] = {}

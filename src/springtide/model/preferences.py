@@ -1,7 +1,7 @@
-"""What a pod would like: nodes, neighbours and images, which speak for a node and exclude none.
+"""The pod fields that affect only scoring: preferred affinity and images.
 
-The records keep a pod's words, apart from its `PodSpec`: pods that differ here only are alike to
-every rule that excludes. Only scores read them, so a reader of objects may leave them out.
+They are separate from `PodSpec`, so pods that differ only here share filter results, and decoders
+can skip them.
 """
 
 import msgspec
@@ -11,21 +11,21 @@ from springtide.model.pod_affinity import AffinityTerm
 
 
 class PreferredNodes(msgspec.Struct, frozen=True):
-    """Nodes that a pod likes, and how much."""
+    """A weighted preferred node affinity term."""
 
     weight: int
     term: NodeSelectorTerm
 
 
 class PreferredPods(msgspec.Struct, frozen=True):
-    """Pods that a pod likes to be near, or away from, and how much."""
+    """A weighted preferred pod affinity or anti-affinity term."""
 
     weight: int
     term: AffinityTerm
 
 
 class Preferences(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """All that a pod would like; `images` are those of its containers and volumes, as written."""
+    """Preferred affinity (`near`), anti-affinity (`away`), nodes and the pod's images."""
 
     nodes: tuple[PreferredNodes, ...] = ()
     near: tuple[PreferredPods, ...] = ()
@@ -34,4 +34,4 @@ class Preferences(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
 
 
 NO_PREFERENCES = Preferences()
-"""What is known of a pod whose preferences were not read."""
+"""Also used when preferences were not decoded."""

@@ -1,13 +1,13 @@
-"""Problems: input that was left out, and why. A value, because the rest of the input still counts."""
+"""Non-fatal input errors, returned as values so that the rest of the input is used."""
 
 import msgspec
 
 
 class InputProblem(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One thing in the input that could not be used.
+    """A part of the input that could not be used.
 
-    `object` is `Kind/namespace/name` as far as they are known, or `items[3]`; `field` is the path
-    inside it, empty when the whole object is meant; `message` is a sentence with the remedy.
+    `object` is `Kind/namespace/name` if known, or a position such as `items[3]`. `field` is the
+    path within it, empty for the whole object. `message` includes the remedy.
 
     `is_blocking` marks a problem that makes the result incomplete, such as a dropped workload or a
     vendor that is not modelled. Commands print these first and do not exit with 0.

@@ -1,8 +1,7 @@
-"""Quotas of namespaces for devices: how much the pods of a namespace may hold, and how much they do.
+"""Per-namespace device quotas and their usage.
 
-Kubernetes stores limits like `limits.nvidia.com/gpumem` and leaves it to the scheduler of the devices
-to keep to them. Amounts are in the unit in which devices are counted: a limit in the user's unit is
-multiplied before it gets here.
+Kubernetes stores limits such as `limits.nvidia.com/gpumem` but leaves enforcement to the device
+scheduler. Amounts are in the family's internal unit; callers convert limits first.
 """
 
 from collections import Counter
@@ -15,7 +14,6 @@ import msgspec
 from springtide.model.resources import AmountList, Resources
 
 LIMITS_PREFIX: Final = "limits."
-"""What a quota puts before the name of a resource."""
 
 NamespaceLimits = Mapping[str, Mapping[str, int]]
 """Limits by namespace and resource."""
@@ -52,10 +50,10 @@ class NamespaceQuota(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuotaTracker:
-    """The limits of every namespace that has any, and what its pods hold.
+    """Device limits and usage by namespace.
 
-    Pods on nodes that are not known count too (`stand`); as no row holds them, whoever counts them
-    takes them off again, if anybody does.
+    Pods on unknown nodes have no ledger row, so callers account for them with `stand` and
+    `unstand`.
     """
 
     __slots__ = ("_standing", "_used", "limits")
@@ -66,32 +64,31 @@ class QuotaTracker:
         self._standing: Counter[tuple[str, AmountList]] = Counter()
 
     def limited(self, namespace: str) -> Mapping[str, int]:
-        """Return the limits of a namespace by resource, empty where it has none."""
+        """Return the limits of a namespace by resource."""
         return self.limits.get(namespace, {})
 
     def used(self, namespace: str, resource: str) -> int:
-        """Return how much the pods of a namespace hold of a resource."""
         return self._used.get(namespace, {}).get(resource, 0)
 
     def left(self, namespace: str) -> dict[str, int]:
-        """Return what a namespace may still take, by resource; negative where it has too much."""
+        """Return the remaining quota by resource; negative where it is exceeded."""
         used = self._used.get(namespace, {})
         limits = self.limited(namespace).items()
         return {resource: limit - used.get(resource, 0) for resource, limit in limits}
 
     def count(self, namespace: str, charges: AmountList, *, sign: int = 1) -> None:
-        """Count what a pod of a namespace holds (sign 1), or take it off (sign -1)."""
+        """Add a pod's usage (sign 1) or subtract it (sign -1)."""
         used = self._used.setdefault(namespace, {})
         for resource, amount in charges:
             used[resource] = used.get(resource, 0) + sign * amount
 
     def stand(self, namespace: str, charges: AmountList) -> None:
-        """Count what a pod holds on a node that is not known."""
+        """Add the usage of a pod on an unknown node."""
         self._standing[namespace, charges] += 1
         self.count(namespace, charges)
 
     def unstand(self, namespace: str, charges: AmountList) -> None:
-        """Take off what a pod held on a node that was not known."""
+        """Subtract the usage of a pod on an unknown node."""
         left = self._standing.pop((namespace, charges), 0) - 1
         assert left >= 0, "nobody stands for this"
         if left:
@@ -99,14 +96,14 @@ class QuotaTracker:
         self.count(namespace, charges, sign=-1)
 
     def unheld(self) -> "QuotaTracker":
-        """Return the quotas as they are without any pod on a known node."""
+        """Return a copy with only the usage of pods on unknown nodes."""
         fresh = QuotaTracker(self.limits)
         for namespace, charges in self._standing.elements():
             fresh.stand(namespace, charges)
         return fresh
 
     def counts(self) -> Mapping[str, Mapping[str, int]]:
-        """Return all that is used, to be compared: what is zero is left out."""
+        """Return the non-zero usage, for consistency checks."""
         found = {
             namespace: {resource: amount for resource, amount in used.items() if amount}
             for namespace, used in self._used.items()

@@ -1,15 +1,14 @@
-"""Refusals: the answer "does not fit", with its reasons. A value, never an exception."""
+"""The result of a failed filter. Rejections are values, not exceptions."""
 
 import msgspec
 
 
 class Rejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Why one rule refuses.
+    """The reasons why a filter plugin or device family (`rule`) rejects a node.
 
-    `rule` is the filter plugin's or device family's name, `reasons` are its texts as others match
-    them (`2/2 CardInsufficientMemory`, `Insufficient cpu`). `detail` is a sentence part for people
-    with the numbers behind it. `is_unresolvable` says that evicting pods could not help, `is_fault`
-    that the rule could not judge, which makes kube-scheduler give up the whole attempt.
+    `reasons` are the strings that other programs match, such as `2/2 CardInsufficientMemory`.
+    `detail` adds the figures for users. `is_unresolvable` means that preemption cannot help.
+    `is_fault` marks a plugin error, on which kube-scheduler aborts the scheduling attempt.
     """
 
     rule: str

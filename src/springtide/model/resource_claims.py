@@ -1,8 +1,7 @@
-"""What pods claim of devices, what they were given, and all device objects of a cluster.
+"""DRA ResourceClaims, their templates and their allocations.
 
-A claim has requests, in order. A request is met `exactly`, or by the first of several alternatives
-that can be. `DeviceObjects` holds what the API says at one moment; what pods that are placed since
-then take is in the ledger.
+`DraObjects` is a snapshot of the API objects. Allocations of pods placed afterwards are in the
+ledger.
 """
 
 from collections.abc import Mapping
@@ -20,9 +19,9 @@ ALL: Final = "All"
 
 
 class ClaimDeviceRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """Devices of one class: `count` of them, or with the mode `All` every one.
+    """A request for `count` devices of one class, or all of them in mode `All`.
 
-    With `admin_access` devices count as free that others use. `capacity` is what is asked of each.
+    `admin_access` allows devices that are in use. `capacity` is requested per device.
     """
 
     name: str
@@ -36,13 +35,13 @@ class ClaimDeviceRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExactRequest(msgspec.Struct, frozen=True):
-    """A request that has one form."""
+    """A request without alternatives."""
 
     request: ClaimDeviceRequest
 
 
 class FirstAvailableRequest(msgspec.Struct, frozen=True):
-    """A request that is met by the first of its alternatives that can be met."""
+    """A request satisfied by the first alternative that can be allocated."""
 
     name: str
     alternatives: tuple[ClaimDeviceRequest, ...]
@@ -52,10 +51,10 @@ ClaimRequest: TypeAlias = ExactRequest | FirstAvailableRequest
 
 
 class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True):
-    """Devices must agree on an attribute, or differ in it if `is_distinct`.
+    """Devices must have the same attribute value, or different ones if `is_distinct`.
 
-    It concerns the devices of the named requests (`request` or `request/alternative`), of all
-    requests if none is named.
+    It applies to the listed `requests` (`request` or `request/alternative`), or to all if none are
+    listed.
     """
 
     attribute: str
@@ -64,10 +63,7 @@ class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClaimedDevice(msgspec.Struct, frozen=True, kw_only=True):
-    """One device that a claim was given, for a request.
-
-    A device that allows it is used several times, each time up to `consumed` (None: all of it).
-    """
+    """A device allocated for a request; `consumed` is None for exclusive use."""
 
     request: str
     driver: str
@@ -78,14 +74,14 @@ class ClaimedDevice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClaimAllocation(msgspec.Struct, frozen=True):
-    """What a claim was given; `terms` select the nodes that can use it, None is any node."""
+    """A claim's devices; `terms` select the nodes that can use them, None means all."""
 
     devices: tuple[ClaimedDevice, ...] = ()
     terms: tuple[NodeSelectorTerm, ...] | None = None
 
 
 class ClaimContent(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """What a claim or a template asks for. Hashable."""
+    """The hashable spec of a claim or template."""
 
     requests: tuple[ClaimRequest, ...] = ()
     constraints: tuple[DeviceConstraint, ...] = ()
@@ -95,7 +91,7 @@ NO_CONTENT: Final = ClaimContent()
 
 
 class ResourceClaim(msgspec.Struct, frozen=True, kw_only=True):
-    """A ResourceClaim; `reserved_for` are the uids of its users."""
+    """A ResourceClaim; `reserved_for` holds the UIDs of its consumers."""
 
     namespace: str
     name: str
@@ -113,14 +109,14 @@ class ResourceClaim(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HeldClaim(msgspec.Struct, frozen=True):
-    """What a claim of a placed pod was given; `key` is empty where no other pod can use the claim."""
+    """The allocated claim of a placed pod; `key` is empty if it cannot be shared."""
 
     key: str
     allocation: ClaimAllocation
 
 
 class ClaimTemplate(msgspec.Struct, frozen=True, kw_only=True):
-    """A ResourceClaimTemplate: every pod that names it gets a claim of its own."""
+    """A ResourceClaimTemplate, from which each pod gets its own claim."""
 
     namespace: str
     name: str
@@ -133,10 +129,7 @@ class ClaimTemplate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DraObjects(msgspec.Struct, frozen=True, kw_only=True):
-    """All device objects, in the order of the input.
-
-    Claims and templates are by `namespace/name`, classes, slices and taint rules by name.
-    """
+    """All DRA objects in input order; claims and templates are keyed `namespace/name`."""
 
     claims: Mapping[str, ResourceClaim] = {}
     templates: Mapping[str, ClaimTemplate] = {}
@@ -146,5 +139,4 @@ class DraObjects(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_empty(self) -> bool:
-        """Return whether nothing at all was said about devices."""
         return not (self.claims or self.templates or self.classes or self.slices)

@@ -1,8 +1,8 @@
-"""What drivers offer: devices in slices of pools, classes of devices, and taints put on them.
+"""DRA ResourceSlices, DeviceClasses and DeviceTaintRules (`resource.k8s.io`).
 
-The records keep what the API says (`resource.k8s.io`), as far as allocation reads it. Names of
-attributes are full, `domain/name`, those of capacities as written. A slice offers its devices to the nodes in its
-scope; where `is_per_device`, each device has a scope of its own.
+Only the fields used for allocation are kept; list attributes are not. Attribute names are qualified
+as `domain/name`, and capacity names are as written. A slice's devices are available to the nodes in
+its scope, or in each device's own scope if `is_per_device`.
 """
 
 from collections.abc import Mapping
@@ -17,13 +17,13 @@ from springtide.base.taints import Taint
 
 
 class VersionAttribute(msgspec.Struct, frozen=True, gc=False):
-    """The value of a version attribute: a semantic version, in the words of the driver."""
+    """A semantic version attribute, as published by the driver."""
 
     text: str
 
 
 class DeviceProperties(msgspec.Struct, frozen=True, kw_only=True):
-    """One device as its driver describes it."""
+    """The `device` variable of a CEL selector; names are qualified as `domain/name`."""
 
     driver: str
     attributes: Mapping[str, bool | int | str | VersionAttribute] = {}
@@ -41,7 +41,7 @@ Quantities: TypeAlias = tuple[tuple[str, Quantity], ...]
 
 
 class NodeScope(msgspec.Struct, frozen=True, kw_only=True):
-    """Which nodes can reach devices: one by name, all of them, or those that terms select."""
+    """The nodes that can access a device: one by name, all, or those matching `terms`."""
 
     node_name: str = ""
     is_everywhere: bool = False
@@ -49,7 +49,7 @@ class NodeScope(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RequestRange(msgspec.Struct, frozen=True, kw_only=True):
-    """Amounts that may be consumed: `low` and whole steps above it, up to `high`."""
+    """Valid amounts: `low` plus multiples of `step`, up to `high`."""
 
     low: Quantity | None = None
     high: Quantity | None = None
@@ -57,7 +57,7 @@ class RequestRange(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CapacityRequestPolicy(msgspec.Struct, frozen=True, kw_only=True):
-    """How much of a capacity a request consumes; `values` is None where any amount goes."""
+    """Constraints on consuming a capacity; `values` is None if they are not enumerated."""
 
     default: Quantity | None = None
     values: tuple[Quantity, ...] | None = None
@@ -65,15 +65,13 @@ class CapacityRequestPolicy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeviceCapacity(msgspec.Struct, frozen=True, kw_only=True):
-    """How much a device has of something."""
-
     name: str
     value: Quantity
     policy: CapacityRequestPolicy | None = None
 
 
 class CounterSet(msgspec.Struct, frozen=True):
-    """Counters by name: what devices of a pool share, or what one device takes of that."""
+    """Named counters that a pool's devices share, or that one device consumes."""
 
     name: str
     counters: Quantities = ()
@@ -82,8 +80,8 @@ class CounterSet(msgspec.Struct, frozen=True):
 class SliceDevice(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     """One device of a slice; `attributes` and `capacity` are sorted by name.
 
-    `binds_to_node` ties whoever uses it to the node it is chosen for. A device with
-    `binding_conditions` is ready for use only after these are met.
+    `binds_to_node` restricts an allocation to the selected node. The device is usable only once its
+    `binding_conditions` are met.
     """
 
     name: str
@@ -98,8 +96,6 @@ class SliceDevice(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
 
 
 class PoolName(msgspec.Struct, frozen=True, gc=False):
-    """A pool of one driver."""
-
     driver: str
     pool: str
 
@@ -110,7 +106,7 @@ class PoolName(msgspec.Struct, frozen=True, gc=False):
 
 
 class ResourceSlice(msgspec.Struct, frozen=True, kw_only=True):
-    """A ResourceSlice: part of a pool, which has `slice_count` of them in this generation."""
+    """Part of a pool, which has `slice_count` slices in this generation."""
 
     name: str
     driver: str
@@ -124,14 +120,13 @@ class ResourceSlice(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def pool_name(self) -> PoolName:
-        """Return which pool the slice is a part of."""
         return PoolName(self.driver, self.pool)
 
 
 class DeviceClass(msgspec.Struct, frozen=True, kw_only=True):
-    """A DeviceClass. `selectors` are expressions that a device must all meet.
+    """A DeviceClass; a device must match all CEL `selectors`.
 
-    `extended_resource` is the resource name under which pods may ask for its devices, empty if none.
+    `extended_resource`, if set, is a resource name under which pods can request its devices.
     """
 
     name: str
@@ -141,7 +136,7 @@ class DeviceClass(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TaintRule(msgspec.Struct, frozen=True, kw_only=True):
-    """A DeviceTaintRule: one taint for the devices it selects; None selects any."""
+    """A DeviceTaintRule; a selector field of None matches any value."""
 
     name: str
     taint: Taint

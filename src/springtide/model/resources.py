@@ -1,8 +1,7 @@
-"""Named resource quantities, as the API writes them and as the scheduler counts them.
+"""Resource lists as API quantities and as scheduler amounts.
 
-`Resources` keeps every quantity as written, because device families read spellings. `Amounts` is
-what the scheduler compares: cpu in thousandths of a core, everything else in base units, both
-rounded away from zero (kube-scheduler's `Resource`).
+`Resources` preserves the notation, which some device families depend on. `Amounts` matches
+kube-scheduler's `Resource`: cpu in millicores and all else in base units, rounded away from zero.
 """
 
 from collections.abc import Mapping
@@ -36,7 +35,7 @@ def amounts(resources: Resources) -> dict[str, int]:
 
 @lru_cache(maxsize=LISTS_CACHE_ENTRIES)
 def amount_list(resources: Resources) -> AmountList:
-    """Return every quantity in the scheduler's unit, as pairs; nodes repeat their resources."""
+    """Like `amounts`, but as cached pairs, because nodes share resource lists."""
     return tuple((name, amount(name, quantity)) for name, quantity in resources)
 
 

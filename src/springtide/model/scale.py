@@ -1,10 +1,10 @@
-"""How many pods a workload wants and has, by its own account."""
+"""The scale subresource of a workload."""
 
 import msgspec
 
 
 class WorkloadScale(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What the scale of a workload says; pods that are about to end are still counted in `current`."""
+    """Desired (`wanted`) and `current` replicas; `current` includes pods about to stop."""
 
     wanted: int
     current: int

@@ -1,7 +1,6 @@
-"""The configuration of a scheduler: its profiles with their plugins, and its extenders.
+"""Records that mirror `kubescheduler.config.k8s.io/v1`.
 
-The records mirror `kubescheduler.config.k8s.io/v1`, field by field; a configuration that was read
-has every default filled in. What its plugin lists amount to is decided in `engine.framework`.
+A loaded configuration has all defaults applied. `engine.scheduler` resolves its plugin lists.
 """
 
 from collections.abc import Iterator
@@ -15,26 +14,26 @@ ALL_PLUGINS: Final = "*"
 
 
 class Plugin(msgspec.Struct, frozen=True, rename="camel"):
-    """A plugin by name; a weight of 0 is none given."""
+    """A plugin reference; a weight of 0 means unset."""
 
     name: str = ""
     weight: Int32 = 0
 
 
 class PluginSet(msgspec.Struct, frozen=True, rename="camel"):
-    """What a profile says about one extension point."""
+    """The plugins of one extension point."""
 
     enabled: tuple[Plugin, ...] = ()
     disabled: tuple[Plugin, ...] = ()
 
     @property
     def disabled_names(self) -> frozenset[str]:
-        """Return the names that are disabled; `*` stands for all."""
+        """Return the names of disabled plugins; `*` means all."""
         return frozenset(each.name for each in self.disabled)
 
 
 class Plugins(msgspec.Struct, frozen=True, rename="camel"):
-    """The plugins of a profile by extension point; `multi_point` counts for all of them."""
+    """The plugins of a profile by extension point; `multi_point` applies to all."""
 
     pre_enqueue: PluginSet = PluginSet()
     queue_sort: PluginSet = PluginSet()
@@ -54,7 +53,7 @@ class Plugins(msgspec.Struct, frozen=True, rename="camel"):
     pod_group_post_filter: PluginSet = PluginSet()
 
     def points(self) -> Iterator[tuple[str, PluginSet]]:
-        """Yield (name in the configuration, set) of every extension point."""
+        """Yield the JSON name and plugin set of every extension point."""
         for name, encoded in zip(
             self.__struct_fields__, self.__struct_encode_fields__, strict=True
         ):
@@ -62,28 +61,23 @@ class Plugins(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class PluginConfig(msgspec.Struct, frozen=True, rename="camel"):
-    """Arguments for a plugin; those of a plugin that is not known stay plain data."""
+    """Plugin arguments; those of an unknown plugin remain untyped."""
 
     name: str = ""
     args: Any = None
 
 
 class SchedulerProfile(msgspec.Struct, frozen=True, rename="camel"):
-    """How pods are judged that name this scheduler; None is a name that was not given."""
-
     scheduler_name: str | None = None
     percentage_of_nodes_to_score: Int32 | None = None
     plugins: Plugins | None = None
     plugin_config: tuple[PluginConfig, ...] = ()
 
     def arguments(self, name: str) -> PluginArguments | None:
-        """Return the arguments that are given to a known plugin."""
         return next((each.args for each in self.plugin_config if each.name == name), None)
 
 
 class ManagedResource(msgspec.Struct, frozen=True, rename="camel"):
-    """A resource that an extender manages."""
-
     name: str = ""
     ignored_by_scheduler: bool = False
 
@@ -92,8 +86,6 @@ EXTENDER_TIMEOUT: Final = Duration(5_000_000_000)
 
 
 class ExtenderTLSConfig(msgspec.Struct, frozen=True, rename="camel"):
-    """How an extender is reached with TLS."""
-
     insecure: bool = False
     server_name: str = ""
     cert_file: str = ""
@@ -112,7 +104,7 @@ class Extender(
         "node_cache_capable": "nodeCacheCapable", "managed_resources": "managedResources",
     }
 ):  # fmt: skip
-    """A scheduler extender; it is asked about pods that name one of its resources, if it has any."""
+    """A scheduler extender. With `managed_resources`, it sees only pods that use one."""
 
     url_prefix: str = ""
     filter_verb: str = ""
@@ -129,13 +121,11 @@ class Extender(
 
     @property
     def call_timeout(self) -> Duration:
-        """Return how long a call may take; no time stands for the default."""
+        """Return the HTTP timeout, or the default if it is unset."""
         return self.http_timeout if self.http_timeout.nanoseconds > 0 else EXTENDER_TIMEOUT
 
 
 class LeaderElection(msgspec.Struct, frozen=True, rename="camel"):
-    """How several schedulers agree which of them works."""
-
     leader_elect: bool | None = None
     lease_duration: Duration = Duration()
     renew_deadline: Duration = Duration()
@@ -146,8 +136,6 @@ class LeaderElection(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class ClientConnection(msgspec.Struct, frozen=True, rename="camel"):
-    """How the scheduler talks to the API server."""
-
     kubeconfig: str = ""
     accept_content_types: str = ""
     content_type: str = ""
@@ -172,12 +160,12 @@ class SchedulerConfiguration(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def extenders_in_order(self) -> tuple[Extender, ...]:
-        """Return the extenders as they are called: those that may fail come last."""
+        """Return the extenders in call order, with ignorable ones last."""
         return tuple(sorted(self.extenders, key=lambda each: each.ignorable))
 
     @property
     def ignored_by_scheduler(self) -> tuple[str, ...]:
-        """Return the resources that extenders manage in the scheduler's place."""
+        """Return the resources that kube-scheduler leaves to extenders."""
         return tuple(
             each.name
             for extender in self.extenders

@@ -1,6 +1,6 @@
-"""Claims, volumes, classes and drivers, as far as the scheduler's volume rules read them.
+"""The storage objects that kube-scheduler's volume plugins use.
 
-`Storage` holds what the API says of them at one moment. What pods use of it is in the ledger.
+`StorageObjects` is a snapshot of the API objects. Usage by pods is in the ledger.
 """
 
 from collections.abc import Mapping
@@ -16,10 +16,9 @@ WAIT_FOR_FIRST_CONSUMER = "WaitForFirstConsumer"
 
 
 class VolumeClaim(msgspec.Struct, frozen=True, kw_only=True):
-    """A PersistentVolumeClaim. `is_bound` says that binding is complete.
+    """A PersistentVolumeClaim; `is_bound` means that binding is complete.
 
-    `volume` is the volume's name, empty while there is none; `selected_node` is None unless a
-    scheduler has chosen a node for the volume to be made on.
+    `volume` is its volumeName, if any. `selected_node` is the node chosen for provisioning, if any.
     """
 
     namespace: str
@@ -45,7 +44,7 @@ class VolumeClaim(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClaimReference(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The claim that a volume is reserved for; without a uid, any of that name."""
+    """A volume's claimRef; without a UID it matches any claim of that name."""
 
     namespace: str
     name: str
@@ -53,9 +52,9 @@ class ClaimReference(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class PersistentVolume(msgspec.Struct, frozen=True, kw_only=True):
-    """A PersistentVolume. `node_terms` is None where it can be reached from everywhere.
+    """A PersistentVolume; `node_terms` is None if all nodes can access it.
 
-    `driver` and `handle` are those of a CSI volume, else empty.
+    `driver` and `handle` are set only for CSI volumes.
     """
 
     name: str
@@ -74,7 +73,7 @@ class PersistentVolume(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StorageClass(msgspec.Struct, frozen=True, kw_only=True):
-    """A StorageClass. `topologies` are alternatives: for each key, the values that are allowed."""
+    """A StorageClass; `topologies` are ORed terms of allowed values by label key."""
 
     name: str
     provisioner: str = ""
@@ -83,14 +82,14 @@ class StorageClass(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CsiNode(msgspec.Struct, frozen=True):
-    """The drivers of one node, each with how many volumes it can attach (None: any number)."""
+    """A node's CSI drivers with their attach limits; None means unlimited."""
 
     name: str
     drivers: tuple[tuple[str, int | None], ...] = ()
 
 
 class CsiDriver(msgspec.Struct, frozen=True, kw_only=True):
-    """A CSIDriver: whether it reports capacities, and is missed where it is not installed."""
+    """A CSIDriver; `must_be_installed` is its preventPodSchedulingIfMissing."""
 
     name: str
     reports_capacity: bool = False
@@ -98,7 +97,7 @@ class CsiDriver(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StorageCapacity(msgspec.Struct, frozen=True, kw_only=True):
-    """A CSIStorageCapacity: what a class can provide to the nodes that `nodes` selects."""
+    """A CSIStorageCapacity: the capacity of a class on the selected `nodes`."""
 
     namespace: str = ""
     name: str

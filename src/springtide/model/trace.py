@@ -1,7 +1,7 @@
-"""Nodes and pods of a recorded cluster, as public traces list them.
+"""Nodes and pods of public cluster traces.
 
-They know no labels, no containers and no devices by name: a node has so many GPUs of one model, a pod
-asks for so many with so many thousandths of each. `wire.trace` reads them, `engine.trace` replays them.
+A node has GPUs of one model, and a pod requests a GPU count and thousandths of each. There are no
+labels, containers or device IDs. `wire.trace` reads them and `engine.trace` replays them.
 """
 
 from typing import Final
@@ -13,7 +13,7 @@ GPU_MILLI: Final = 1000
 
 
 class TraceNode(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One machine; `model` is empty where it has no GPU."""
+    """A node; `model` is empty if it has no GPU."""
 
     name: str
     cpu_milli: int
@@ -23,9 +23,9 @@ class TraceNode(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class TracePod(msgspec.Struct, frozen=True, kw_only=True):
-    """One pod; `gpu_milli` is of each GPU, and `models` are those it takes, all if there are none.
+    """A pod; `gpu_milli` is per GPU, and times are seconds from the start of the trace.
 
-    Models stand as in the list, which names some twice. Times are seconds from the trace's start.
+    `models` lists the acceptable GPU models and may contain duplicates; empty means any.
     """
 
     name: str

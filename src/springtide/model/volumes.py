@@ -1,8 +1,4 @@
-"""The volumes of a pod that can decide about nodes; all others are of no account to a scheduler.
-
-A claim is named by the pod or made for it (a generic ephemeral volume). The disks are those that
-only one pod may write to at a time.
-"""
+"""The pod volumes that affect scheduling: claims and single-writer inline disks."""
 
 from enum import StrEnum
 from typing import TypeAlias
@@ -11,19 +7,19 @@ import msgspec
 
 
 class ClaimVolume(msgspec.Struct, frozen=True):
-    """A volume that is a claim, by the name of the claim in the pod's namespace."""
+    """A reference to a PersistentVolumeClaim in the pod's namespace."""
 
     claim: str
 
 
 class EphemeralVolume(msgspec.Struct, frozen=True):
-    """A volume whose claim is made for the pod and carries its name: `<pod>-<volume>`."""
+    """A generic ephemeral volume, whose claim is named `<pod>-<volume>`."""
 
     volume: str
 
 
 class DiskKind(StrEnum):
-    """The kinds of disks that kube-scheduler watches over."""
+    """The in-tree disk types that kube-scheduler checks."""
 
     GCE = "gcePersistentDisk"
     AWS = "awsElasticBlockStore"
@@ -33,7 +29,7 @@ class DiskKind(StrEnum):
 
 
 class DiskVolume(msgspec.Struct, frozen=True, kw_only=True):
-    """A disk that the pod names itself: `name` is a disk's name, volume id, IQN or image."""
+    """An inline disk; `name` is its disk name, volume ID, IQN or image."""
 
     kind: DiskKind
     name: str

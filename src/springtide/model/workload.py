@@ -1,4 +1,4 @@
-"""Workloads whose pods do not exist as objects: what a DaemonSet puts on every node."""
+"""The DaemonSet record, used to predict the pods of new nodes."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -8,14 +8,14 @@ import msgspec
 from springtide.model.pod import PodSpec
 
 HASH_LABEL: Final = "pod-template-hash"
-"""What tells the replica sets of one deployment apart, and their pods."""
+"""Distinguishes the ReplicaSets of a Deployment, and their pods."""
 
 
 class DaemonSet(msgspec.Struct, frozen=True, kw_only=True):
-    """One daemon set and the pod that it starts on each node that the pod fits.
+    """A DaemonSet and its pod template.
 
-    `spec` is as admission would leave it, with the tolerations that the DaemonSet controller adds.
-    One that `is_critical` may push other pods off a node in order to run there.
+    `spec` includes admission defaults and the tolerations that the controller adds. Its pods may
+    preempt others if it `is_critical`.
     """
 
     namespace: str

@@ -1,5 +1,5 @@
-"""Preferences: one module a policy. They order what the engine found possible, and say why.
+"""Policies that rank the feasible options found by the engine.
 
-`expanders` chooses among node groups; `fragmentation` keeps nodes and devices useful; `published` places pods as papers and schedulers do that results
-are compared with.
+`expanders` chooses among node groups, `fragmentation` minimizes device fragmentation, and
+`published` holds the baselines used in benchmarks.
 """

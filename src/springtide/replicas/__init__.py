@@ -1,8 +1,8 @@
-"""What a stateful service embeds to know how many replicas are wanted, and which of them serve.
+"""Library for scaling stateful services without losing state.
 
-`ReplicaController` runs inside the service's event loop, `ThreadedController` beside a program that has none.
-Members meet in a store of `springtide.replicas.store`; one of them decides, and all follow. Labels move nothing:
-the application is told and moves its state, with what `ownership` and `migration` give it.
+`ReplicaController` runs in the service's event loop; `ThreadedController` is for programs without
+one. Members coordinate through a store, where an elected leader decides the replica count. The
+application is notified of label changes and migrates its own state.
 
     async with start_member("replicas.yaml", stateful=rooms.any_left) as member:
         await member.run_until_stopped()

@@ -1,7 +1,8 @@
-"""Writes events for people, after everything else.
+"""Records Kubernetes events with low priority, so that they never delay a pod.
 
-They wait a little while changes of the cluster are to be made, a few are written at once, and of very many
-some are not told: an event must never hold up a pod.
+Events wait briefly for other API writes, have limited concurrency and are dropped when the backlog
+is full. Repeats within a minute only increase the count. Eviction from the bounded cache merely
+causes a new event.
 """
 
 import asyncio
@@ -18,23 +19,23 @@ from springtide.edge.cluster import AlreadyExistsError, Cluster
 from springtide.model.event import KubeEvent, ObjectReference, RecordEvent
 
 QUIET_S: Final = 60.0
-"""So long nothing is said again about a pod for the same reason."""
+"""Minimum interval between writes of the same event."""
 CACHE_SIZE: Final = 4096
 """The size of client-go's event cache."""
 
 WAIT_S: Final = 5.0
-"""So long an event waits at the most for a moment in which nothing else is to be done."""
+"""The longest that an event waits for other writes to finish."""
 CONCURRENCY_MAX: Final = 16
 """Enough to keep up with sustained binds; with fewer, the backlog grows until events are dropped."""
 WAITING_MAX: Final = 4096
-"""Events that wait; what comes beyond is not told."""
+"""Backlog size; further events are dropped."""
 
 WithTimeout = Callable[[Coroutine[object, object, None]], Coroutine[object, object, None]]
-"""Does one request within its deadline."""
+"""Runs one request with a timeout."""
 
 
 class EventWrite(msgspec.Struct, frozen=True):
-    """An event to be written; `is_new` says that it has to be created."""
+    """An event to create (`is_new`) or update."""
 
     occurrence: KubeEvent
     is_new: bool
@@ -46,14 +47,14 @@ class _CachedEvent(msgspec.Struct):
 
 
 class EventAggregator:
-    """What was said, and what is to be said next."""
+    """Deduplicates events by pod, reason and message."""
 
     def __init__(self, component: str) -> None:
         self._component = component
         self._said: OrderedDict[tuple[str, str, str], _CachedEvent] = OrderedDict()
 
     def note(self, event: RecordEvent, *, now_s: float) -> EventWrite | None:
-        """Return what to write about this, None if it was said just now."""
+        """Count the event and return the write to make, or None for a recent repeat."""
         key = (event.uid, event.reason, event.message)
         known = self._said.get(key)
         if known is None:
@@ -70,7 +71,7 @@ class EventAggregator:
 
     def _begin(self, key: tuple[str, str, str], event: RecordEvent, *, now_s: float) -> EventWrite:
         occurrence = KubeEvent(
-            # As client-go names them: unique, because no two are of the same nanosecond.
+            # Like client-go, make the name unique with a nanosecond timestamp.
             name=f"{event.name}.{int(now_s * 1e9):x}{len(self._said) & 0xFF:02x}",
             namespace=event.namespace,
             regarding=ObjectReference(
@@ -94,7 +95,7 @@ def _timestamp(now_s: float) -> str:
 
 
 class EventRecorder:
-    """Writes events; `quiet` is set while nothing else is to be done."""
+    """Writes events. `quiet` is set while no other write is pending."""
 
     def __init__(self, cluster: Cluster, calendar: WallClock, *, component: str) -> None:
         self._cluster = cluster
@@ -105,15 +106,15 @@ class EventRecorder:
         self.quiet.set()
 
     async def announce(self, event: RecordEvent, in_time: WithTimeout) -> None:
-        """Write an event, or raise ClusterFault; what was said just now is only counted."""
-        say = self._occurrences.note(event, now_s=self._calendar.unix_s())
-        if say is None:
+        """Write an event, or only count it if it is a recent repeat. Raises `ClusterError`."""
+        pending = self._occurrences.note(event, now_s=self._calendar.unix_s())
+        if pending is None:
             return
         with suppress(TimeoutError):
             async with asyncio.timeout(WAIT_S):
                 await self.quiet.wait()
-        write = self._cluster.record if say.is_new else self._cluster.recount
-        # One of that name is there where the answer to an earlier try was lost.
+        write = self._cluster.record if pending.is_new else self._cluster.recount
+        # The event already exists if the response to an earlier attempt was lost.
         async with self._turns:
             with suppress(AlreadyExistsError):
-                await in_time(write(say.occurrence))
+                await in_time(write(pending.occurrence))

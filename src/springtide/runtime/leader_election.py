@@ -1,6 +1,6 @@
-"""Who leads: this process alone, the one beside the kube-scheduler that does, or whoever holds a lease.
+"""Leader election: a single replica, following a colocated kube-scheduler, or a lease.
 
-The rules are `engine.election`'s. Here the lease is watched, read and written, and the time is told.
+The state machines are in `engine.election`. This module supplies their I/O and timers.
 """
 
 import asyncio
@@ -49,7 +49,7 @@ from springtide.engine.election import (
 from springtide.model.lease import Lease
 
 RELEASE_S_MAX: Final = 5.0
-"""So long the end waits for a lease to be given back; after that it runs out by itself."""
+"""How long shutdown waits to release the lease; otherwise it expires."""
 
 
 class LeaderElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,16 +81,16 @@ class LeaderElector(Protocol):
         ...
 
     async def run(self) -> Never:
-        """Go on until cancelled."""
+        """Run until cancelled."""
         ...
 
     async def release(self) -> None:
-        """Let others lead, at the end."""
+        """Give up leadership at shutdown."""
         ...
 
 
 class SoleLeader:
-    """There is only one process, and it leads."""
+    """The elector of a single replica, which is always the leader."""
 
     def __init__(self, on_change: LeadershipCallback) -> None:
         self._on_change = on_change
@@ -100,13 +100,11 @@ class SoleLeader:
         return True
 
     async def run(self) -> Never:
-        """Lead."""
         self._on_change(is_leading=True)
         await asyncio.Event().wait()
         raise AssertionError("nobody sets this event")
 
     async def release(self) -> None:
-        """Stop to lead."""
         self._on_change(is_leading=False)
 
 
@@ -123,7 +121,7 @@ class Watchdog(Protocol):
 
 
 class LeaseContext(msgspec.Struct, frozen=True, kw_only=True):
-    """The lease in question, and what tells the time."""
+    """The name of a lease, with the clocks and watchdog to use for it."""
 
     namespace: str
     name: str
@@ -158,7 +156,7 @@ def create_elector(
 
 
 class _Candidate:
-    """What both kinds of candidates share: events come one after the other, and time is one of them."""
+    """Base class that feeds lease and timer events to a state machine, one at a time."""
 
     def __init__(
         self, cluster: Cluster, on_change: LeadershipCallback, *, office: LeaseContext, log: Log
@@ -171,7 +169,7 @@ class _Candidate:
         self._wake_s: float | None = None
 
     async def run(self) -> Never:
-        """Watch the lease, and the time."""
+        """Process events until cancelled."""
         scope = WatchScope(
             namespace=self.office.namespace, fields=f"metadata.name={self.office.name}"
         )
@@ -183,22 +181,22 @@ class _Candidate:
         raise AssertionError("what is followed never ends")
 
     def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
-        """Take an event, and return what is to be done."""
+        """Advance the state machine and return its commands."""
         raise NotImplementedError
 
     async def perform(self, command: ReadLease | WriteLease) -> ElectionEvent:
-        """Do what was asked for, and return what came of it."""
+        """Execute a command and return the resulting event."""
         raise NotImplementedError
 
     def finish(self) -> None:
-        """Know that nothing is left to do."""
+        """Handle the end of the state machine."""
 
     def tell(self, event: ElectionEvent) -> None:
-        """Put an event behind those that wait."""
+        """Queue an event."""
         self._inbox.put_nowait(event)
 
     def now_s(self) -> float:
-        """Return the time by which leases are judged."""
+        """Return the monotonic time used for lease expiry."""
         return self.office.clock.monotonic_s()
 
     async def _hear(self, change: InformerEvent[Lease]) -> None:
@@ -253,13 +251,13 @@ class _Candidate:
         try:
             async with asyncio.timeout(command.within_s):
                 self.tell(await self.perform(command))
-        except (ClusterError, TimeoutError) as fault:
-            self._log("lease_unknown", is_fault=True, message=str(fault) or "no answer in time")
+        except (ClusterError, TimeoutError) as error:
+            self._log("lease_unknown", is_fault=True, message=str(error) or "no answer in time")
             self.tell(LeaseRequestFailed(self.now_s()))
 
 
 class ColocatedElector(_Candidate):
-    """The process leads while the kube-scheduler of its host does, whose lease is only read."""
+    """Leads while the kube-scheduler on the same host does. Never writes the lease."""
 
     def __init__(
         self,
@@ -278,18 +276,17 @@ class ColocatedElector(_Candidate):
         return self._state.is_leading(self.now_s())
 
     def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
-        """Take an event, and return what is to be done."""
         assert isinstance(event, LeaseSeen | ElectionTick), event
         self._state, commands = colocated.step(self._state, event)
         return commands
 
     async def release(self) -> None:
-        """Stop to lead; the lease is the other program's."""
+        """Stop leading. The lease belongs to kube-scheduler and is left unchanged."""
         self._state = ColocatedState(host=self._state.host)
 
 
 class LeaseElector(_Candidate):
-    """The process stands for a lease of its own, with its replicas."""
+    """Competes with the other replicas for a dedicated lease."""
 
     def __init__(
         self,
@@ -312,12 +309,10 @@ class LeaseElector(_Candidate):
         return self._state.is_leading(self._election, self.now_s())
 
     def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
-        """Take an event, and return what is to be done."""
         self._state, commands = candidate.step(self._election, self._state, event)
         return commands
 
     def finish(self) -> None:
-        """Know that the lease is given back."""
         self._finished.set()
 
     async def perform(self, command: ReadLease | WriteLease) -> ElectionEvent:
@@ -327,7 +322,7 @@ class LeaseElector(_Candidate):
         return LeaseWritten(await self._write(command), self.now_s())
 
     async def release(self) -> None:
-        """Give the lease back, so that another one need not wait until it runs out."""
+        """Release the lease, so that a successor need not wait for it to expire."""
         self.tell(ElectionStopped(self.now_s()))
         with suppress(TimeoutError):
             async with asyncio.timeout(RELEASE_S_MAX):

@@ -1,6 +1,6 @@
-"""From decoded objects to what the engine works on: a ledger, templates, pending pods.
+"""Builds a `ClusterSnapshot` from decoded objects.
 
-One broken node or pod is left out or closed, and reported; it never takes the others down.
+An invalid node or pod is skipped or marked unusable, and reported; it does not affect the others.
 """
 
 from collections import Counter, defaultdict
@@ -40,10 +40,10 @@ def assemble(
     selector: DeviceModelSelector | None = None,
     with_preferences: bool = False,
 ) -> ClusterSnapshot:
-    """Return the picture of everything that was read.
+    """Build the snapshot.
 
-    `spreading` are the schedulers that spread pods hard which state no constraint. `probes` are the
-    uids of hypothetical pods, which use no quota.
+    `spreading` names the schedulers with hard default topology spread constraints. `probes` are the
+    UIDs of hypothetical pods, which use no quota.
     """
     selector = selector or DeviceModelSelector(found, families)
     families = selector.nodes.families
@@ -61,7 +61,7 @@ def assemble(
     new = queue_order(new, new)
     unbound = queue_order((pod for pod in pods if not pod.node_name), new)
     pods = [*unbound, *(pod for pod in pods if pod.node_name)]
-    placed, waiting, apart = partition_pods(pods, ledger.rows, found.device_objects)
+    placed, waiting, deferred = partition_pods(pods, ledger.rows, found.device_objects)
     defaults = DefaultSelectors(found.selecting, spreading) if spreading else None
     read_keys = _read_keys(found, pods, waiting, defaults)
     ledger.hold_all(
@@ -82,14 +82,14 @@ def assemble(
     for pod, place in placed:
         if place not in ledger.rows:
             ledger.quotas.stand(pod.namespace, charges_of(pod, families, quotas=ledger.quotas))
-    beyond = denied_by_device_quota(new, families, quotas=ledger.quotas)
-    new = [pod for pod in new if pod.uid not in beyond]
-    beyond |= denied_by_quota(found.quotas, found.pods, new, problems, probes=probes)
-    denied.extend(beyond.values())
-    waiting = [pod for pod in waiting if pod.uid not in beyond]
-    apart = [each for each in apart if each[0].uid not in beyond]
-    together = collect_gangs(pods, found.pod_groups, placed=placed, waiting=waiting)
-    problems.extend(together.problems)
+    over_quota = denied_by_device_quota(new, families, quotas=ledger.quotas)
+    new = [pod for pod in new if pod.uid not in over_quota]
+    over_quota |= denied_by_quota(found.quotas, found.pods, new, problems, probes=probes)
+    denied.extend(over_quota.values())
+    waiting = [pod for pod in waiting if pod.uid not in over_quota]
+    deferred = [each for each in deferred if each[0].uid not in over_quota]
+    collected = collect_gangs(pods, found.pod_groups, placed=placed, waiting=waiting)
+    problems.extend(collected.problems)
     pods_on: dict[str, list[Pod]] = defaultdict(list)
     for pod, place in placed:
         pods_on[place].append(pod)
@@ -109,8 +109,8 @@ def assemble(
         ledger=ledger,
         groups=groups,
         waiting=tuple(waiting),
-        gangs=together.gangs,
-        apart=tuple(apart),
+        gangs=collected.gangs,
+        apart=tuple(deferred),
         denied=tuple(denied),
         problems=tuple(_with_source(problem, found.sources) for problem in problems),
         device_notes=unbooked_note(unbooked),
@@ -129,7 +129,7 @@ def _presence(
 
 
 def _residents(placed: Iterable[tuple[Pod, str]], rows: Mapping[str, int]) -> PodsByNode:
-    """Return the pods that are on their nodes; those that are only nominated are not."""
+    """Return the pods assigned to nodes, excluding those that are only nominated."""
     return PodsByNode(
         (rows[place], pod)
         for pod, place in placed
@@ -143,22 +143,23 @@ def _read_keys(
     waiting: Sequence[Pod],
     defaults: DefaultSelectors | None,
 ) -> frozenset[str] | None:
-    """Return which labels rules between pods read, None if there are no such rules."""
+    """Return the label keys that inter-pod constraints read, or None if there are none."""
     selectors = () if defaults is None else filter(None, map(defaults.of, waiting))
     specs = [*(pod.spec for pod in pods), *(each.spec for each in found.daemon_sets)]
     return referenced_label_keys(specs, selectors)
 
 
 def _with_source(problem: InputProblem, sources: Mapping[str, str]) -> InputProblem:
-    """Return the problem with the file that its object stands in."""
+    """Add the source file of the problem's object."""
     return replace(problem, source=sources.get(problem.object, problem.source))
 
 
 def queue_order(pods: Iterable[Pod], new: Sequence[Pod]) -> list[Pod]:
-    """Sort by priority, then age, then name.
+    """Sort by priority, then age, then name; never by position in the input.
 
-    The `new` pods do not exist yet, so they are the youngest. Of their workloads of equal age, the
-    one with fewer new pods goes first, so that one large job does not displace several small ones.
+    The `new` pods do not exist yet, so they are the youngest. Among their workloads of equal age,
+    the one with fewer new pods goes first, so that one large job does not displace several small
+    ones.
     """
     counts = Counter(pod.owner or pod.uid for pod in new)
     sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new}

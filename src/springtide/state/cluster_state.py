@@ -1,4 +1,4 @@
-"""What every question about a cluster is asked on: the picture, whose rules judge, and the tables."""
+"""`ClusterState`: everything needed to evaluate pods against one cluster."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -43,9 +43,10 @@ _DEFAULT_POLICIES: Final = PlacementPolicies()
 
 
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
-    """One input, set up to be asked about.
+    """A cluster, prepared for evaluation.
 
-    `problems` is all that is wrong with it, `notes` say which of its pods are not asked about.
+    `picture` is the snapshot, `judges` the scheduler frameworks and `heard` the extender clients.
+    `problems` are those of the input; `notes` describe excluded pods.
     """
 
     families: Mapping[str, DeviceFamily]
@@ -82,54 +83,54 @@ def build_cluster_state(
     claimable = ClaimObjects(
         storage=found.storage, devices=found.device_objects, selectors=selectors
     )
-    judges = build_schedulers(found.scheduler, kinds, claimable)
+    frameworks = build_schedulers(found.scheduler, kinds, claimable)
     device_models = DeviceModelSelector(found, kinds, policies.device_model)
-    picture = assemble(
+    snapshot = assemble(
         found,
         kinds,
-        spreading=judges.spreading,
+        spreading=frameworks.spreading,
         selector=device_models,
         probes=probes,
         with_preferences=with_preferences,
     )
     notes: tuple[str, ...] = ()
     if namespace:
-        picture, notes = restrict_to_namespace(picture, namespace)
-    heard = connect(found, picture, kinds)
+        snapshot, notes = restrict_to_namespace(snapshot, namespace)
+    clients = connect(found, snapshot, kinds)
     table = policy_table(kinds, policies)
-    seed_policies(table, picture, kinds, policies)
+    seed_policies(table, snapshot, kinds, policies)
     return ClusterState(
         families=kinds,
         device_models=device_models,
-        picture=picture,
-        judges=judges,
-        heard=heard,
+        picture=snapshot,
+        judges=frameworks,
+        heard=clients,
         tables=ClassTables(
-            picture.ledger,
-            judges.framework,
+            snapshot.ledger,
+            frameworks.framework,
             kinds,
-            by_scheduler=judges.by_name,
-            extenders=heard.extenders,
+            by_scheduler=frameworks.by_name,
+            extenders=clients.extenders,
             policies=table,
             is_strict=policies.is_strict,
         ),
         classifier=PodClassifier(
             kinds,
-            keys=picture.read_keys,
-            appearance=heard.appearance,
+            keys=snapshot.read_keys,
+            appearance=clients.appearance,
             devices=found.device_objects,
-            defaults=picture.defaults,
-            quotas=picture.ledger.quotas,
+            defaults=snapshot.defaults,
+            quotas=snapshot.ledger.quotas,
             device_model=device_models.select,
         ),
         problems=(
             *downgrade_other_namespaces(found.problems, namespace),
             *validation.validate_input(found),
             *validate_device_selectors(found, selectors),
-            *missing_geometries(found, picture.ledger),
-            *picture.problems,
-            *judges.problems,
-            *heard.problems,
+            *missing_geometries(found, snapshot.ledger),
+            *snapshot.problems,
+            *frameworks.problems,
+            *clients.problems,
         ),
         notes=notes,
         policies=table,
@@ -147,12 +148,10 @@ def open_cluster_state(
     onlooker: Reporter = NULL_REPORTER,
     probes: frozenset[str] = frozenset(),
 ) -> Iterator[ClusterState]:
-    """Give the stage; extenders, if there are calls for them, are there as long as it is used.
+    """Yield the cluster state, keeping extender clients open if `calls` is set.
 
-    Only pods of the namespace wait there, of all namespaces if none is named.
-
-    Raises `InvalidInput` for a device configuration and `InvalidDocument` for a scheduler
-    configuration with which nothing starts, or with an extender that cannot be called as it says.
+    `namespace` restricts the pending pods. Raises `InvalidInputError` for an invalid device
+    configuration, and a document error for an invalid scheduler configuration.
     """
     onlooker.progress.begin(describe_input(found))
     with ExitStack() as stack:
@@ -175,7 +174,10 @@ def seed_policies(
     families: Mapping[str, DeviceFamily],
     policies: PlacementPolicies,
 ) -> None:
-    """Let the policies count the pods of a picture, if they are asked for."""
+    """Feed running and pending pods to the workload-aware policies.
+
+    This takes time, so it is skipped unless such a policy is in use.
+    """
     if not any(_is_workload_aware(word) for word in _policy_names(picture, policies)):
         return
     classify = PodClassifier(families).classify
@@ -188,7 +190,7 @@ def _is_workload_aware(word: str) -> bool:
 
 
 def _policy_names(picture: ClusterSnapshot, policies: PlacementPolicies) -> Iterator[str]:
-    """Yield what is said about policies, once or more."""
+    """Yield the default and per-pod policy names, with repeats."""
     yield from (policies.node, policies.device)
     for pod in picture.waiting:
         yield pod.annotations.get(keys.NODE_POLICY, "")

@@ -1,4 +1,4 @@
-"""Selects the device model of each pod from the evidence in the input (docs/device-model.md)."""
+"""Selects the device model of each pod from the evidence in the input."""
 
 from collections.abc import Mapping
 from functools import lru_cache

@@ -52,8 +52,8 @@ class DeviceNodes:
             (family, group.template.node.name)
             for group in groups
             if isinstance(group.template, NodeTemplate)
-            for family, refusal in group.template.refusals
-            if refusal.reasons != (NODE_UNREGISTERED,)
+            for family, rejection in group.template.refusals
+            if rejection.reasons != (NODE_UNREGISTERED,)
         ]
         return {
             family: frozenset(names).union(name for each, name in unusable if each == family)

@@ -1,6 +1,6 @@
-"""How far gangs get on the nodes that are there, each placed alone.
+"""Evaluates each gang in isolation on the existing nodes.
 
-A pod that fits is not started while its gang is short.
+A pod that fits does not start while its gang is below its minimum.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,7 +13,7 @@ from springtide.state.report import GangPlaces
 
 
 class GangFitCache:
-    """The gangs by their waiting pods; each is placed once, alone, on the nodes that are there."""
+    """Places each gang at most once and caches the result."""
 
     def __init__(self, gangs: Iterable[Gang], ground: ExistingNodes) -> None:
         self._gangs = tuple(gangs)
@@ -22,12 +22,12 @@ class GangFitCache:
         self._known: dict[tuple[str, str, str], GangPlaces] = {}
 
     def of(self, pod: Pod) -> GangPlaces | None:
-        """Return how far the pod's gang gets, None if it belongs to none."""
+        """Return the result for the pod's gang, or None if it has no gang."""
         gang = self._by_uid.get(pod.uid)
         return None if gang is None else self._placed(gang)
 
     def all(self) -> Iterator[GangPlaces]:
-        """Yield how far every gang gets that has pods waiting, in the order of the input."""
+        """Yield the result for every gang with pending pods, in input order."""
         return map(self._placed, self._gangs)
 
     def _placed(self, gang: Gang) -> GangPlaces:
@@ -38,7 +38,6 @@ class GangFitCache:
 
 
 def describe_gang(gang: GangPlaces) -> str:
-    """Return what is said of a pod's gang."""
     places = f"{gang.running} of at least {gang.minimum} pods have places on these nodes"
     if not gang.short_by:
         return f"Of its gang {gang.name}, {places}."

@@ -1,7 +1,7 @@
-"""Which pods form a gang: what pods name, matched with the groups that the input has.
+"""Groups pods into gangs by matching their references with the input's pod groups.
 
-A pod that names a group which is not there is judged as its annotations say, or alone, and that is
-told. So is what a group says and a plan does not look at.
+A pod whose group is missing falls back to its annotations, or is planned alone. Missing groups and
+unsupported group fields are reported.
 """
 
 from collections import defaultdict
@@ -23,7 +23,7 @@ SIZE_DIGITS_MAX: Final = 9
 FAILED: Final = "Failed"
 SUCCEEDED: Final = "Succeeded"
 ANNOTATION_API: Final = GangApi.ANNOTATION
-# What Volcano calls the groups that it makes for pods that name none.
+# Prefix of the groups that Volcano generates for pods without one.
 VOLCANO_GENERATED_PREFIX: Final = "podgroup-"
 
 Key = tuple[str, str, str]
@@ -31,7 +31,7 @@ Key = tuple[str, str, str]
 
 
 class CollectedGangs(msgspec.Struct, frozen=True):
-    """The gangs that have pods to plan for, and what is wrong with what was said of gangs."""
+    """The gangs with pending pods, and the problems in their definitions."""
 
     gangs: tuple[Gang, ...] = ()
     problems: tuple[InputProblem, ...] = ()
@@ -48,20 +48,20 @@ def collect_gangs(
     linked = [pod for pod in pods if pod.gang_links]
     if not linked:
         return CollectedGangs()
-    gathering = _GangCollector(
+    collector = _GangCollector(
         {(each.api, each.namespace, each.name): each for each in groups},
         placed={pod.uid for pod, _ in placed},
         waiting={pod.uid for pod in waiting},
     )
     for pod in linked:
-        # One that has failed or goes away is of no use to its gang.
+        # Failed and terminating pods do not count towards the minimum.
         if pod.phase != FAILED and not pod.is_terminating:
-            gathering.take(pod)
-    return CollectedGangs(tuple(gathering.gangs()), tuple(gathering.problems))
+            collector.take(pod)
+    return CollectedGangs(tuple(collector.gangs()), tuple(collector.problems))
 
 
 class _GangCollector:
-    """Pods by the gang that they belong to, while they are sorted."""
+    """Accumulates pods by gang."""
 
     def __init__(
         self,
@@ -81,7 +81,7 @@ class _GangCollector:
         self.problems: list[InputProblem] = []
 
     def take(self, pod: Pod) -> None:
-        """Put the pod to its gang, if the first of its links that is known leads to one."""
+        """Add the pod to the gang of its first resolvable reference, if any."""
         for link in pod.gang_links:
             group = self._groups.get((link.api, pod.namespace, link.name))
             if group is not None:
@@ -102,7 +102,7 @@ class _GangCollector:
             self._absent[key, bool(annotated)].append(pod)
 
     def gangs(self) -> Iterator[Gang]:
-        """Yield the gangs with pods that wait for a node."""
+        """Yield the gangs that have pending pods."""
         for key, members in self._members.items():
             group = self._groups.get((key[0], key[1], self._links[key].name))
             gang = self._gang(key, members, group)
@@ -122,7 +122,7 @@ class _GangCollector:
         self._members[key].append(GangMember(pod, link.task))
 
     def _take_minimum(self, pod: Pod, link: GangLink) -> None:
-        """Take in what a pod itself says of its gang's size; the largest number counts."""
+        """Record the gang size from a pod's annotation; the largest value wins."""
         key, size = _key(pod, link), _size(link.minimum)
         if size is not None:
             self._minimums[key] = max(size, self._minimums.get(key, 0))
@@ -132,7 +132,7 @@ class _GangCollector:
 
     def _gang(self, key: Key, members: Sequence[GangMember], group: PodGroup | None) -> Gang:
         api, namespace, name = key
-        there = [each for each in members if self._is_there(each.pod)]
+        running = [each for each in members if self._is_there(each.pod)]
         if group is not None:
             minimum = group.minimum or sum(count for _, count in group.task_minimums)
         else:
@@ -143,14 +143,14 @@ class _GangCollector:
             namespace=namespace,
             name=name,
             minimum=minimum,
-            tasks=() if group is None else tuple(_tasks(group, there)),
-            standing=len(there),
+            tasks=() if group is None else tuple(_tasks(group, running)),
+            standing=len(running),
             waiting=waiting,
-            apart=len(members) - len(there) - len(waiting),
+            apart=len(members) - len(running) - len(waiting),
         )
 
     def _is_there(self, pod: Pod) -> bool:
-        """Return whether the pod has its place, or has done its work."""
+        """Return whether the pod is placed or has succeeded."""
         return pod.phase == SUCCEEDED or pod.uid in self._placed
 
 
@@ -159,18 +159,15 @@ def _key(pod: Pod, link: GangLink) -> Key:
     return link.api, pod.namespace, name
 
 
-def _tasks(group: PodGroup, there: Sequence[GangMember]) -> Iterator[GangTask]:
+def _tasks(group: PodGroup, running: Sequence[GangMember]) -> Iterator[GangTask]:
     for name, minimum in group.task_minimums:
-        count = sum(each.task == name for each in there)
+        count = sum(each.task == name for each in running)
         yield GangTask(name=name, minimum=minimum, standing=count)
 
 
 def _size(text: str) -> int | None:
     is_number = text.isascii() and text.isdigit() and len(text) <= SIZE_DIGITS_MAX
     return int(text) if is_number and int(text) > 0 else None
-
-
-# What is wrong
 
 
 def _malformed_size(pod: Pod, link: GangLink) -> InputProblem:

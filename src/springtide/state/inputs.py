@@ -1,4 +1,4 @@
-"""What every question about an input needs first, and what its answer says of the input."""
+"""The device families and the report section that are derived from an input."""
 
 from springtide.base.errors import SpringtideError
 from springtide.engine.devices.config import DeviceConfigError
@@ -10,21 +10,21 @@ from springtide.wire.documents import DEVICE_CONFIG, DecodedInput
 
 
 class InvalidInputError(SpringtideError):
-    """Input that decodes but cannot be: it names the file, the field and the remedy."""
+    """The input decodes but is invalid; the message names file, field and remedy."""
 
 
 def families_of(found: DecodedInput, policies: PlacementPolicies) -> dict[str, DeviceFamily]:
-    """Return the device families as the input configures them, or raise `InvalidInput`."""
+    """Build the device families from the input's configuration, or raise `InvalidInputError`."""
     try:
         return build_families(found.device_config, policies)
-    except DeviceConfigError as fault:
+    except DeviceConfigError as error:
         raise InvalidInputError(
-            f"{found.sources.get(DEVICE_CONFIG, DEVICE_CONFIG)}: {fault}"
-        ) from fault
+            f"{found.sources.get(DEVICE_CONFIG, DEVICE_CONFIG)}: {error}"
+        ) from error
 
 
 def input_report(found: DecodedInput, notes: tuple[str, ...]) -> InputReport:
-    """Return what was read, with notes of the caller's."""
+    """Summarize the input, appending the caller's notes."""
     return InputReport(
         objects=sum(found.counts.values()),
         kinds=dict(sorted(found.counts.items())),

@@ -1,4 +1,4 @@
-"""Whom a plan is for: all pods that wait, or those of one namespace."""
+"""Restricts planning to the pending pods of one namespace."""
 
 from collections.abc import Iterable
 
@@ -17,9 +17,9 @@ _SHARED = frozenset(
 def restrict_to_namespace(
     picture: ClusterSnapshot, namespace: str
 ) -> tuple[ClusterSnapshot, tuple[str, ...]]:
-    """Return the picture with only this namespace's pods to plan for, and what to say about it.
+    """Drop the pending pods of other namespaces; return the snapshot and notes.
 
-    Everything else stays: pods that run keep what they hold, whoever they belong to.
+    Running pods of all namespaces keep their resources.
     """
     chosen = replace(
         picture,
@@ -28,8 +28,8 @@ def restrict_to_namespace(
         apart=_in_namespace(picture.apart, namespace),
         denied=_in_namespace(picture.denied, namespace),
     )
-    left_out = len(picture.waiting) - len(chosen.waiting)
-    return chosen, (_note(left_out, namespace),) if left_out else ()
+    omitted = len(picture.waiting) - len(chosen.waiting)
+    return chosen, (_note(omitted, namespace),) if omitted else ()
 
 
 def downgrade_other_namespaces(

@@ -1,7 +1,7 @@
-"""Quotas of the input as limits on devices: which names count, what their amounts mean, what is wrong.
+"""Derives device limits from ResourceQuotas.
 
-Where several objects limit the same resource of a namespace the last one by name counts, as it does
-for HAMi after it has listed them.
+If several quotas of a namespace limit one resource, the last by name wins, as in HAMi after its
+initial list.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -27,22 +27,22 @@ def quotas_of(
     *,
     problems: list[InputProblem],
 ) -> QuotaTracker:
-    """Return the limits in force, nothing used yet; problems are added to the list."""
+    """Return the effective limits with zero usage, appending to `problems`."""
     factors = {
         name: factor
         for family in families.values()
         for name, factor in family.quota_factors().items()
     }
-    reading = _LimitCollector(factors, problems)
+    collector = _LimitCollector(factors, problems)
     for quota in sorted(found, key=lambda each: each.key):
         for resource, quantity in quota.limits:
             if resource in factors:
-                reading.take(quota, resource, quantity=quantity)
-    return QuotaTracker(reading.limits)
+                collector.take(quota, resource, quantity=quantity)
+    return QuotaTracker(collector.limits)
 
 
 class _LimitCollector:
-    """Limits of devices one after the other, and who has set them."""
+    """Accumulates device limits and the quota that set each."""
 
     def __init__(self, factors: Mapping[str, int], problems: list[InputProblem]) -> None:
         self._factors = factors
@@ -51,7 +51,7 @@ class _LimitCollector:
         self.limits: dict[str, dict[str, int]] = {}
 
     def take(self, quota: NamespaceQuota, resource: str, *, quantity: Quantity) -> None:
-        """Let a limit stand in place of earlier ones."""
+        """Set a limit, overriding any earlier one."""
         amount = _as_integer(quantity)
         if amount is None:
             self._problems.append(_not_integer(quota, resource, quantity))
@@ -69,30 +69,31 @@ class _LimitCollector:
 def charges_of(
     pod: Pod, families: Mapping[str, DeviceFamily], *, quotas: QuotaTracker
 ) -> AmountList:
-    """Return what a pod that runs counts for; nobody asks where its namespace has no quota."""
+    """Return a running pod's quota usage; empty if its namespace has no quota."""
     if not quotas.limited(pod.namespace):
         return ()
-    answers = ((family, family.decode(pod)) for family in families.values())
+    results = ((family, family.decode(pod)) for family in families.values())
     return tuple(
         pair
-        for family, answer in answers
-        if isinstance(answer, Allocation)
-        for pair in family.charges(answer)
+        for family, result in results
+        if isinstance(result, Allocation)
+        for pair in family.charges(result)
     )
 
 
 def denied_by_device_quota(
     manifests: Iterable[Pod], families: Mapping[str, DeviceFamily], *, quotas: QuotaTracker
 ) -> dict[str, tuple[Pod, str]]:
-    """Return by uid the pods that admission would deny for what their namespaces hold already."""
+    """Return, by UID, the pods that HAMi's webhook would deny at the current usage."""
     refused = (
-        (pod, refusal)
+        (pod, rejection)
         for pod in manifests
-        if not pod.node_name and (refusal := quota_denial(pod, families, quotas=quotas)) is not None
+        if not pod.node_name
+        and (rejection := quota_denial(pod, families, quotas=quotas)) is not None
     )
     return {
-        pod.uid: (pod, f"would be denied at admission: {with_detail(refusal)}")
-        for pod, refusal in refused
+        pod.uid: (pod, f"would be denied at admission: {with_detail(rejection)}")
+        for pod, rejection in refused
     }
 
 
@@ -133,7 +134,7 @@ def _conflicting(quota: NamespaceQuota, resource: str, other: str) -> InputProbl
 
 
 def exceeded_quota_notes(quotas: QuotaTracker) -> Iterator[str]:
-    """Yield a sentence for every limit that is exceeded already."""
+    """Yield a note for each limit that is already exceeded."""
     for namespace, limits in quotas.limits.items():
         for resource, limit in limits.items():
             used = quotas.used(namespace, resource)

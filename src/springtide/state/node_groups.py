@@ -1,6 +1,6 @@
-"""Nodes as rows of a ledger, and groups with their sizes and templates.
+"""Adds nodes to the ledger, and resolves the sizes and templates of node groups.
 
-A node whose registration cannot be read is closed for that vendor, and reported.
+A node with a malformed registration is reported and accepts no pods of that family.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,39 +26,39 @@ FORCED_NODES_MAX: Final = 15_000
 """The most nodes that `minSize` and `zeroOrMax` may add to a plan; each one is simulated."""
 
 Registered = dict[str, Inventory | Rejection]
-"""What is registered on a node, by vendor, or why that cannot be read."""
+"""A node's inventory by family, or the reason that it is malformed."""
 
 
 def add_node(
     ledger: Ledger, node: Node, families: Mapping[str, DeviceFamily], problems: list[InputProblem]
 ) -> Registered:
-    """Add a node with its devices to the ledger, and return what is registered on it."""
+    """Add a node and its devices to the ledger, and return its registrations."""
     registered = registered_on(node, families)
     row = ledger.add_node(
         node, {name: found for name, found in registered.items() if isinstance(found, Inventory)}
     )
-    for name, answer in registered.items():
-        if isinstance(answer, Rejection):
-            ledger.close(row, name, "", answer.text)
-            problems.append(_malformed(node, name, answer))
+    for name, result in registered.items():
+        if isinstance(result, Rejection):
+            ledger.close(row, name, "", result.text)
+            problems.append(_malformed(node, name, result))
     return registered
 
 
 def registered_on(node: Node, families: Mapping[str, DeviceFamily]) -> Registered:
-    """Return what is registered on a node."""
+    """Decode a node's device registrations."""
     return {
-        name: answer
+        name: result
         for name, family in families.items()
-        if (answer := family.inventory(node)) is not None
+        if (result := family.inventory(node)) is not None
     }
 
 
-def _malformed(node: Node, family: str, refusal: Rejection) -> InputProblem:
+def _malformed(node: Node, family: str, rejection: Rejection) -> InputProblem:
     return InputProblem(
         source="",
         object=f"Node/{node.name}",
         field="metadata.annotations",
-        message=f"{refusal.text}. The node takes no {family} pods until its registration is valid.",
+        message=f"{rejection.text}. The node takes no {family} pods until its registration is valid.",
     )
 
 
@@ -67,11 +67,11 @@ def usable_profiles(
     families: Mapping[str, DeviceFamily],
     problems: list[InputProblem],
 ) -> tuple[DeviceProfile, ...]:
-    """Return the profiles whose vendors are known; one that is not must not be used in part."""
+    """Drop and report profiles with an unknown vendor, so that none is used in part."""
     found = []
     for profile in profiles:
-        fault = unknown_vendor_error(profile, families)
-        if not fault:
+        error = unknown_vendor_error(profile, families)
+        if not error:
             found.append(profile)
             continue
         problems.append(
@@ -79,7 +79,7 @@ def usable_profiles(
                 source="",
                 object=f"DeviceProfile/{profile.name}",
                 field="spec.devices[].vendor",
-                message=f"{fault} The profile is left out.",
+                message=f"{error} The profile is left out.",
             )
         )
     return tuple(found)
@@ -88,7 +88,7 @@ def usable_profiles(
 def sized_groups(
     found: DecodedInput, fleet: TemplateInputs, problems: list[InputProblem]
 ) -> tuple[SizedGroup, ...]:
-    """Return the groups with their sizes and templates; a node belongs to the first that claims it."""
+    """Resolve sizes and templates. A node belongs to the first group that selects it."""
     owners: dict[str, str] = {}
     sized = []
     for group in found.groups:
@@ -151,7 +151,7 @@ def _check_forced_nodes(groups: Sequence[SizedGroup], sources: Mapping[str, str]
 
 
 def _with_priority(group: NodeGroup, rules: PriorityRules | None) -> NodeGroup:
-    """Return the group with the priority that the rules give it, where there are rules."""
+    """Apply the priority expander's rules, if any."""
     return group if rules is None else replace(group, priority=rules.of(group.name))
 
 

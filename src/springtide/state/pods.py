@@ -1,4 +1,8 @@
-"""Pods as they were read: told apart, as far as they can be judged, and sorted by what they wait for."""
+"""Admits and normalizes the input's pods, and partitions them by scheduling state.
+
+Dumps often lack the objects that volume and device claims refer to. Such claims are removed and
+reported as not evaluated.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
@@ -30,16 +34,16 @@ def collect_pods(
     problems: list[InputProblem],
     selector: DeviceModelSelector | None = None,
 ) -> tuple[list[Pod], list[tuple[Pod, str]]]:
-    """Return all pods, those of manifests as admission would store them, and whom it would deny."""
+    """Return the existing and admitted pods, and the manifests that admission denies."""
     selector = selector or DeviceModelSelector(found, families)
     pods = [*found.pods]
     denied: list[tuple[Pod, str]] = []
     for manifest in found.manifests:
-        answer = selector.admit(manifest)
-        if isinstance(answer, Rejection):
-            denied.append((manifest, f"would be denied at admission: {answer.text}"))
+        result = selector.admit(manifest)
+        if isinstance(result, Rejection):
+            denied.append((manifest, f"would be denied at admission: {result.text}"))
         else:
-            pods.append(answer)
+            pods.append(result)
     pods = _with_unique_uids(pods, problems)
     if found.has_all_kinds:
         return pods, denied
@@ -51,7 +55,7 @@ def collect_pods(
 
 
 def _with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod]:
-    """Return the pods with a uid of its own for each: copied manifests carry the same one."""
+    """Make UIDs unique; copied manifests often share one."""
     seen: set[str] = set()
     apart = []
     for pod in pods:
@@ -71,7 +75,7 @@ def _with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod
 
 
 def _lacks_storage_objects(storage: StorageObjects, problems: list[InputProblem]) -> bool:
-    """Return whether claims cannot be judged, because the input does not have what they refer to."""
+    """Return whether the input lacks objects needed to evaluate volume claims."""
     if not storage.claims:
         return True
     claims = storage.claims.values()
@@ -93,7 +97,7 @@ def _lacks_storage_objects(storage: StorageObjects, problems: list[InputProblem]
 
 
 def _without_volume_claims(pods: Iterable[Pod]) -> list[Pod]:
-    """Return the pods without their claims, which are named among what was not looked at."""
+    """Remove the pods' device claims and mark the field as not evaluated."""
     unclaimed: dict[PodSpec, PodSpec] = {}
     shared: dict[PodSpec, PodSpec] = {}
     found = []
@@ -120,11 +124,10 @@ def _strip_volume_claims(spec: PodSpec) -> PodSpec:
 def partition_pods(
     pods: Iterable[Pod], rows: Mapping[str, int], devices: DraObjects
 ) -> tuple[list[tuple[Pod, str]], list[Pod], list[tuple[Pod, str]]]:
-    """Return the pods that occupy a node, with its name, those that wait for one, and the others.
+    """Return the placed pods with their nodes, the pending pods, and the deferred ones.
 
-    The others come with what they wait for; pods that are finished are in none of the lists. A pod
-    that is nominated to a node is among the first and the last: its place is kept for it, as Cluster
-    Autoscaler does, though it has still to wait.
+    Deferred pods come with a reason. Finished pods are dropped. A nominated pod is both placed and
+    deferred: as in Cluster Autoscaler, its capacity stays reserved.
     """
     placed: list[tuple[Pod, str]] = []
     waiting: list[Pod] = []
@@ -160,13 +163,13 @@ def _assigned_node(pod: Pod) -> str:
 
 
 def _nomination(pod: Pod, rows: Mapping[str, int]) -> str:
-    """Return the node that a waiting pod is nominated to, empty if it is none that is there."""
-    is_there = not _assigned_node(pod) and pod.nominated_node in rows
-    return pod.nominated_node if is_there else ""
+    """Return the pod's nominated node if that exists, or an empty string."""
+    exists = not _assigned_node(pod) and pod.nominated_node in rows
+    return pod.nominated_node if exists else ""
 
 
 def _waits_for(pod: Pod) -> str:
-    """Return what an unbound pod waits for other than a node, or an empty text."""
+    """Return what blocks an unbound pod other than capacity, or an empty string."""
     if pod.is_terminating:
         return "is being deleted"
     if pre_enqueue(pod.spec) is not None:
@@ -183,33 +186,36 @@ def shares_of(
     families: Mapping[str, DeviceFamily],
     problems: list[InputProblem],
 ) -> tuple[tuple[str, tuple[DeviceShare, ...]], ...]:
-    """Return what the pod uses of its node's devices; a family that cannot tell closes the node."""
+    """Return the pod's device usage. A malformed allocation closes the node for its family."""
     shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
     for name, family in families.items():
-        answer = family.decode(pod)
-        if isinstance(answer, Rejection):
-            ledger.close(row, name, pod.uid, answer.text)
-            problems.append(_unreadable(pod, name, ledger.names[row], answer))
-        elif answer is not None and name in ledger.devices:
+        result = family.decode(pod)
+        if isinstance(result, Rejection):
+            ledger.close(row, name, pod.uid, result.text)
+            problems.append(_unreadable(pod, name, ledger.names[row], result))
+        elif result is not None and name in ledger.devices:
             inventory = ledger.devices[name].inventory_at(row)
             if inventory is not None:
-                shares.append((name, family.shares(answer, inventory)))
+                shares.append((name, family.shares(result, inventory)))
     return tuple(shares)
 
 
-def _unreadable(pod: Pod, family: str, place: str, refusal: Rejection) -> InputProblem:
+def _unreadable(pod: Pod, family: str, place: str, rejection: Rejection) -> InputProblem:
     return InputProblem(
         source="",
         object=f"Pod/{pod.key}",
         field="metadata.annotations",
-        message=f"{refusal.text}. Node {place} takes no {family} pods while this pod runs.",
+        message=f"{rejection.text}. Node {place} takes no {family} pods while this pod runs.",
     )
 
 
 def can_evaluate_device_claims(
     pods: Sequence[Pod], objects: DraObjects, problems: list[InputProblem]
 ) -> bool:
-    """Return whether the input has what the pods' claims refer to; part of it is a problem."""
+    """Return whether the input has the objects that device claims need.
+
+    A partial set of them is reported as a problem.
+    """
     claiming = [pod for pod in pods if pod.spec.device_claims and not pod.is_finished]
     if not claiming:
         return True
@@ -230,7 +236,7 @@ def can_evaluate_device_claims(
 
 
 def without_device_claims(pods: Iterable[Pod]) -> list[Pod]:
-    """Return the pods without their claims, which are named among what was not looked at."""
+    """Remove the pods' volume claims and mark the field as not evaluated."""
     unclaimed: dict[PodSpec, PodSpec] = {}
     found = []
     for pod in pods:
@@ -246,9 +252,9 @@ def without_device_claims(pods: Iterable[Pod]) -> list[Pod]:
 
 
 def waits_for_claims(pod: Pod, objects: DraObjects) -> str:
-    """Return what a pod waits for because a claim of its is not there, or an empty text."""
-    fault = resolve_claims(pod, objects).fault
-    return f"waits for its claims: {fault}" if fault else ""
+    """Describe the missing claim that blocks the pod, or return an empty string."""
+    error = resolve_claims(pod, objects).fault
+    return f"waits for its claims: {error}" if error else ""
 
 
 def _missing_dra_kinds(pods: Sequence[Pod], objects: DraObjects) -> Iterable[str]:
@@ -264,5 +270,5 @@ def _missing_dra_kinds(pods: Sequence[Pod], objects: DraObjects) -> Iterable[str
 
 
 def _claim_exists(pod: Pod, claim: PodClaim) -> bool:
-    """Return whether the pod names a claim that is there, rather than one to be made."""
+    """Return whether the claim already exists, rather than being generated later."""
     return bool(claim.claim) or any(name == claim.name for name, _ in pod.made_claims)

@@ -1,4 +1,4 @@
-"""The one table of device families: who answers for which accelerator."""
+"""Registry of device families and placement policies."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -15,9 +15,9 @@ from springtide.vendors import ascend, hygon, nvidia
 
 
 class PlacementPolicies(msgspec.Struct, frozen=True, kw_only=True):
-    """The scheduler's own placement policies, for pods that name none (HAMi's flags).
+    """Default policies for pods that specify none, like HAMi's flags.
 
-    Strictly, placements have HAMi's peculiarities too. `device_model` overrides the detection of
+    `is_strict` also reproduces HAMi's placement quirks. `device_model` overrides the detection of
     HAMi in offline commands.
     """
 
@@ -28,12 +28,12 @@ class PlacementPolicies(msgspec.Struct, frozen=True, kw_only=True):
 
 
 RECOMMENDED_POLICIES: Final = PlacementPolicies(node=fragmentation.NAME, device=fragmentation.NAME)
-"""What packs best where pods stay; how it does where they go is in the documentation."""
+"""The best packing for long-running pods; the docs cover workloads with churn."""
 
 POLICIES: Final[Mapping[str, Callable[[Mapping[str, DeviceFamily]], PlacementPolicy]]] = {
     fragmentation.NAME: fragmentation.FragmentationPolicy,
 }
-"""The policies beside those that are the families' own: `binpack`, `spread` and the like."""
+"""Policies in addition to the families' built-in `binpack`, `spread` and so on."""
 
 DeviceConfig = Mapping[str, object]
 """HAMi's device configuration, decoded; empty where there is none."""
@@ -75,7 +75,7 @@ def build_families(
 
 
 def policy_table(kinds: Mapping[str, DeviceFamily], policies: PlacementPolicies) -> PolicyTable:
-    """Return every policy that pods can name, with the scheduler's own for those that name none."""
+    """Return the policies that pods can select, with the scheduler's default."""
     return PolicyTable(
         {name: make(kinds) for name, make in POLICIES.items()}, by_default=policies.node
     )

@@ -1,8 +1,7 @@
-"""What to change for pods that no node can help: the scheduler's configuration or a quota is in the way.
+"""Remedies for pods that are blocked by a quota or by the scheduler configuration.
 
-Resources of devices are names that no node need have: a scheduler extender looks after them, and the
-scheduler is told to leave them alone. A name that is missing there keeps every pod that asks for it
-from every node, old and new.
+Nodes do not advertise every device resource: an extender manages them, and the scheduler must
+ignore them. If the configuration omits one, pods that request it fit no node, existing or new.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -22,7 +21,7 @@ def remedies(
     families: Mapping[str, DeviceFamily],
     picture: ClusterSnapshot,
 ) -> dict[int, str]:
-    """Return for each kind of stuck pods, by its place, what to change; kinds without are absent."""
+    """Return the remedies by index in `stuck`, for the entries that have one."""
     stuck = tuple(stuck)
     quotas = {
         index: quota_remedy(item.shortages) for index, item in enumerate(stuck) if item.shortages
@@ -31,7 +30,6 @@ def remedies(
 
 
 def quota_remedy(short: Sequence[QuotaShortage]) -> str:
-    """Return what to change where a quota lacks so much."""
     lacks = " and ".join(
         f"{each.asked} {each.resource}, and {each.used} of {each.limit} are used" for each in short
     )
@@ -51,8 +49,10 @@ def _config_remedies(
     if judges.managed is None:
         return {}
     devices = frozenset(name for each in families.values() for name in each.resource_names())
-    nobodys = devices.difference(_present(picture))
-    found = ((index, _missing(item.pod_class, judges, nobodys)) for index, item in enumerate(stuck))
+    unadvertised = devices.difference(_present(picture))
+    found = (
+        (index, _missing(item.pod_class, judges, unadvertised)) for index, item in enumerate(stuck)
+    )
     return {index: _remedy(names, judges.managed) for index, names in found if names}
 
 
@@ -62,7 +62,7 @@ def config_remedy(
     families: Mapping[str, DeviceFamily],
     picture: ClusterSnapshot,
 ) -> str:
-    """Return what to change for pods of one class, empty if the configuration is not in the way."""
+    """Return the configuration change that a pod class needs, or an empty string."""
     if judges.managed is None:
         return ""
     devices = frozenset(name for each in families.values() for name in each.resource_names())
@@ -71,7 +71,7 @@ def config_remedy(
 
 
 def _present(picture: ClusterSnapshot) -> Iterator[str]:
-    """Yield the resources that any node has, or would have."""
+    """Yield the resources that any node or template advertises."""
     resources, count = picture.ledger.resources, picture.ledger.count
     for name, amounts in zip(resources.names.values, resources.allocatable, strict=False):
         if amounts[:count].any():
@@ -82,9 +82,9 @@ def _present(picture: ClusterSnapshot) -> Iterator[str]:
 
 
 def _missing(
-    pod_class: PodClass, judges: SchedulerFrameworks, nobodys: frozenset[str]
+    pod_class: PodClass, judges: SchedulerFrameworks, unadvertised: frozenset[str]
 ) -> list[str]:
-    """Return the resources of devices that the pods' scheduler looks for on nodes, in vain."""
+    """Return the requested device resources that the scheduler checks but no node has."""
     if not pod_class.framework.device_model.requires_hami:
         return []
     scheduler = pod_class.framework.spec.scheduler_name
@@ -92,7 +92,7 @@ def _missing(
     return [
         name
         for name, amount in pod_class.amounts
-        if amount and name in nobodys and framework.counts(name)
+        if amount and name in unadvertised and framework.counts(name)
     ]
 
 

@@ -9,7 +9,7 @@ import msgspec
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 
-# Pod fields that no rule here reads yet, to kube-scheduler's plugin that does.
+# Unevaluated pod fields, and the kube-scheduler plugin that reads each.
 _RULES: Final = {
     "topologySpreadConstraints.preferred": "PodTopologySpread",
     "affinity.preferred": "NodeAffinity, InterPodAffinity",
@@ -28,9 +28,9 @@ class GroupVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class GangPlaces(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A gang placed alone on the nodes that are there: how many of its pods would run.
+    """How many pods of a gang fit the existing nodes, ignoring other pending pods.
 
-    If it is `short_by` any, none of its pods is started.
+    If `short_by` is positive, none of them starts.
     """
 
     name: str
@@ -40,17 +40,17 @@ class GangPlaces(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ApartPod(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A pod without a node that no node would help, and what it waits for."""
+    """An unscheduled pod that is blocked by something other than capacity."""
 
     pod: str
     reason: str
 
 
 class NotEvaluated(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A pod field that takes part in scheduling but was not looked at, and how many pods use it.
+    """A scheduling field that was not evaluated, and the number of pods that use it.
 
-    `rule` is the scheduler's plugin that reads the field. If `is_required` the scheduler may refuse
-    a node that the plan counts on; if not, it only orders the nodes that would do.
+    `rule` is the scheduler plugin that reads it. If `is_required`, the scheduler may reject a node
+    that the result relies on; otherwise it only affects scores.
     """
 
     field: str
@@ -60,11 +60,11 @@ class NotEvaluated(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ExtenderReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A scheduler extender that has a say in pods of the plan, and how it was heard.
+    """A scheduler extender that manages pods of the plan, and how it was handled.
 
-    `Called` ones were asked, `calls` times; `failures` counts the questions that went wrong, and
-    `unanswered` those of them to which it gave no usable answer at all; `error` is the first of them.
-    `Assumed` ones are taken to agree, and for `Simulated` ones Springtide's own rules answer.
+    `Called` extenders received `calls` requests. `failures` counts the failed ones, `unanswered`
+    those without a usable response, and `error` is the first error. `Assumed` extenders are assumed
+    to accept every node. Springtide's device rules replace `Simulated` ones.
     """
 
     extender: str
@@ -77,14 +77,14 @@ class ExtenderReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     @property
     def is_missing(self) -> bool:
-        """Return whether it had to agree and gave no usable answer, so that the plan is not whole."""
+        """Return whether a non-ignorable extender failed, making the plan incomplete."""
         return bool(self.unanswered) and not self.is_ignorable
 
 
 class ProblemReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Something in the input that was left out or closed, and what to do about it.
+    """A problem in the input, with its remedy.
 
-    A problem that `is_blocking` makes the result incomplete.
+    If `is_blocking`, the result is incomplete.
     """
 
     source: str
@@ -95,10 +95,7 @@ class ProblemReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class InputReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """What was read: objects by kind, and pods and nodes that took part.
-
-    `notes` are sentences about what was left out on purpose.
-    """
+    """Object counts of the input. `notes` describe assumptions and deliberate omissions."""
 
     objects: int
     kinds: dict[str, int]
@@ -109,7 +106,6 @@ class InputReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def problem_reports(problems: Iterable[InputProblem]) -> tuple[ProblemReport, ...]:
-    """Return the problems of the input as the answer has them."""
     return tuple(
         ProblemReport(
             source=item.source,
@@ -123,7 +119,7 @@ def problem_reports(problems: Iterable[InputProblem]) -> tuple[ProblemReport, ..
 
 
 def not_evaluated(pods: Sequence[Pod]) -> tuple[NotEvaluated, ...]:
-    """Return the fields of these pods that take part in scheduling but were not looked at."""
+    """Return the scheduling fields of these pods that were not evaluated."""
     counts = Counter(field for pod in pods for field in pod.spec.fields)
     return tuple(
         NotEvaluated(

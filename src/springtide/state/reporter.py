@@ -1,4 +1,4 @@
-"""Who looks on while a question is answered: how far the work is, and what is told beside the answer."""
+"""Progress and verbose logging for a running command."""
 
 from typing import Final
 
@@ -10,7 +10,7 @@ from springtide.wire.documents import DecodedInput
 
 
 class Reporter(msgspec.Struct, frozen=True):
-    """Whom to tell; nobody unless given."""
+    """A progress indicator and a verbose logger (`tell`); both default to no-ops."""
 
     progress: ProgressReporter = NullProgress()
     tell: VerboseLogger = NullLogger()
@@ -20,6 +20,6 @@ NULL_REPORTER: Final = Reporter()
 
 
 def describe_input(found: DecodedInput) -> str:
-    """Return how much there is to look at."""
+    """Return the progress message for an input."""
     pods = len(found.pods) + len(found.manifests)
     return f"Looking at {len(found.nodes):,} nodes and {pods:,} pods"

@@ -1,9 +1,8 @@
-"""Whose rules judge a pod: the profile of the scheduler that it names.
+"""Builds the filter framework for each scheduler name.
 
-Without a configuration in the input everybody is judged by the default rules, and the resources of
-all device families are left to their scheduler extender. With one, a pod is judged by the profile of
-its `schedulerName`; pods of a scheduler that has none there are judged by the default rules, and the
-answer says so. A pod's device model may have the device resources counted all the same.
+Without a KubeSchedulerConfiguration, all pods use the default plugins, and device resources are
+left to the extender. With one, a pod uses the profile of its `schedulerName`, or else the default
+plugins, with a note. A pod's device model can still have device resources counted.
 """
 
 from collections import Counter
@@ -29,22 +28,22 @@ UNSELECTED: Final = (
 
 
 class ClaimObjects(msgspec.Struct, frozen=True, kw_only=True):
-    """What pods can claim: volumes and devices, the latter found by their selectors."""
+    """The storage and DRA objects against which claims are evaluated."""
 
     storage: StorageObjects
     devices: DraObjects
     selectors: DeviceSelectors
 
     def framework(self, config: FrameworkConfig) -> Framework:
-        """Return the rules of a profile that judge claims by these objects."""
+        """Build a profile's framework over these objects."""
         return Framework(config, self.storage, self.devices, self.selectors)
 
 
 class SchedulerFrameworks(msgspec.Struct, frozen=True, kw_only=True):
-    """The rules of each scheduler by name, and those of every other one.
+    """The framework of each profile, and the default `framework`.
 
-    `managed` are the resources that extenders manage, None where no configuration was given.
-    `spreading` are those that spread pods hard which state no constraint.
+    `managed` are the extenders' resources, or None without a configuration. `spreading` names the
+    profiles with hard default topology spread constraints.
     """
 
     framework: Framework
@@ -57,10 +56,7 @@ class SchedulerFrameworks(msgspec.Struct, frozen=True, kw_only=True):
 def build_schedulers(
     given: LoadedSchedulerConfig | None, families: Mapping[str, DeviceFamily], objects: ClaimObjects
 ) -> SchedulerFrameworks:
-    """Return whose rules judge, or raise InvalidDocument if the scheduler does not start.
-
-    All of them judge claims by the same objects.
-    """
+    """Build the frameworks; raise a document error if kube-scheduler would not start."""
     managed = [name for family in families.values() for name in family.resource_names()]
     if given is None:
         return SchedulerFrameworks(framework=default_framework(managed, objects))
@@ -70,7 +66,7 @@ def build_schedulers(
 def schedulers_from_config(
     given: LoadedSchedulerConfig, objects: ClaimObjects, device_resources: Iterable[str] = ()
 ) -> SchedulerFrameworks:
-    """Return whose rules judge, or raise InvalidDocument if the scheduler does not start."""
+    """Build the profiles; raise a document error if kube-scheduler would not start."""
     # Imported late to keep start-up fast: few inputs have a scheduler configuration.
     from springtide.engine.scheduler.profiles import (  # noqa: PLC0415
         TOPOLOGY_SPREAD,
@@ -122,20 +118,20 @@ def _overridden_resources(
 
 
 def default_framework(ignored: Iterable[str], objects: ClaimObjects) -> Framework:
-    """Return the default rules, without the resources that are left to extenders."""
+    """Return the default plugins, ignoring the resources that extenders manage."""
     return objects.framework(FrameworkConfig(ignored_resources=frozenset(ignored)))
 
 
 def scheduler_notes(
     judges: SchedulerFrameworks, pods: Sequence[Pod], selecting: PodSelectors
 ) -> tuple[str, ...]:
-    """Return what is worth knowing about whose rules judge these pods."""
-    strangers = Counter(
+    """Return notes on unknown scheduler names and missing objects for default spread."""
+    unknown = Counter(
         pod.spec.scheduler_name
         for pod in pods
         if judges.by_name and pod.spec.scheduler_name not in judges.by_name
     )
-    notes = [_note(name, count) for name, count in sorted(strangers.items())]
+    notes = [_note(name, count) for name, count in sorted(unknown.items())]
     if judges.spreading and not selecting.services and not selecting.controllers:
         notes.append(UNSELECTED)
     return tuple(notes)

@@ -12,12 +12,14 @@ from springtide.model.problem import InputProblem
 
 
 class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
-    """A ledger, groups with templates, and pods, as they were read.
+    """The ledger, node groups and unscheduled pods of a cluster.
 
-    `waiting` are the pods to plan for, among them those of `gangs`, `apart` those that wait for something else, and `denied`
-    manifests that could never become pods, each with the reason. `read_keys` are the labels that
-    rules between pods read, None where there are no such rules. `evictable` are the pods that run.
-    `defaults` knows who is spread by default, None if nobody is.
+    - `waiting`: the pending pods to plan for, including those of `gangs`
+    - `apart`: pods blocked by something other than capacity, with the reason
+    - `denied`: manifests that admission would reject, with the reason
+    - `read_keys`: the labels that inter-pod constraints read, or None without any
+    - `defaults`: the selectors for default topology spread, if it is configured
+    - `evictable`: the running pods
     """
 
     ledger: Ledger

@@ -1,4 +1,4 @@
-"""Parts of sentences about counts and reasons."""
+"""Formatting of counts, lists and rejection reasons in messages."""
 
 from collections.abc import Sequence
 
@@ -6,7 +6,7 @@ from springtide.model.rejection import Rejection
 
 
 def with_detail(refusal: Rejection) -> str:
-    """Return a reason with its numbers."""
+    """Format a rejection with its details."""
     text, detail = refusal.text, refusal.detail
     if not detail:
         return text
@@ -14,20 +14,20 @@ def with_detail(refusal: Rejection) -> str:
 
 
 def pluralize(count: int, noun: str) -> str:
-    """Return so many things: `1 pod`, `2 pods`."""
+    """Return `1 pod` or `2 pods`."""
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def are(count: int, noun: str) -> str:
-    """Return that so many things are: `1 pod is`, `2 pods are`."""
+    """Return `1 pod is` or `2 pods are`."""
     return f"{pluralize(count, noun)} {'is' if count == 1 else 'are'}"
 
 
 def fit(count: int) -> str:
-    """Return the verb for so many things."""
+    """Return `fits` or `fit`."""
     return "fits" if count == 1 else "fit"
 
 
 def join_words(parts: Sequence[str]) -> str:
-    """Return the parts as one: `a`, `a and b`, `a, b and c`."""
+    """Return `a`, `a and b` or `a, b and c`."""
     return parts[0] if len(parts) == 1 else f"{', '.join(parts[:-1])} and {parts[-1]}"

@@ -1,8 +1,8 @@
-"""What the input says that no API server would have taken, and names that lead nowhere.
+"""Finds input that the API server would reject, and dangling references.
 
-Rules judge such input in kube-scheduler's way: a term that does not parse is met by no node, a claim
-that is not there keeps its pod from every node. The plan stands, but whoever wrote the input did not
-mean it; so each finding is told with file, object, field and remedy, once for equal pods.
+Filters treat such input as kube-scheduler does: an invalid term matches no node, and a missing
+claim blocks its pod. That is rarely intended, so each finding is reported with file, object, field
+and remedy, once for identical pods.
 """
 
 from collections import Counter
@@ -31,7 +31,7 @@ from springtide.wire.cel import CelEvaluator
 from springtide.wire.documents import DecodedInput
 
 SelectorField = tuple[str, str, Sequence[str]]
-"""An object, a field of it, and the expressions there."""
+"""An object, a field path and its CEL expressions."""
 
 
 OPERATORS: Final = ("Equal", "Exists", "Lt", "Gt")
@@ -43,19 +43,19 @@ API_REJECTS: Final = "No API server takes this; correct it."
 NO_NODE_MATCHES: Final = "No node meets it; correct it."
 
 FieldProblem = tuple[str, str]
-"""A field, and a sentence about it."""
+"""A field path and a message."""
 
 
 def validate_input(found: DecodedInput) -> Iterator[InputProblem]:
-    """Yield what is odd in the input, each with the file that its object stands in."""
-    for name, faults in _objects(found):
-        for field, message in faults:
+    """Yield the problems of the input, each with its source file."""
+    for name, errors in _objects(found):
+        for field, message in errors:
             source = found.sources.get(name, "")
             yield InputProblem(source=source, object=name, field=field, message=message)
 
 
 def missing_node_notes(found: DecodedInput) -> tuple[str, ...]:
-    """Return what to say of pods that run on nodes which the input does not have."""
+    """Return a note on pods whose nodes are missing from the input."""
     known = {node.name for node in found.nodes}
     count = sum(
         bool(pod.node_name) and pod.node_name not in known and not pod.is_finished
@@ -79,9 +79,6 @@ def _objects(found: DecodedInput) -> Iterator[tuple[str, Iterator[FieldProblem]]
     yield from _check_storage(storage)
 
 
-# Pods
-
-
 def _check_pods(pods: Iterable[Pod]) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
     first: dict[int, Pod] = {}
     counts = Counter(id(pod.spec) for pod in pods)
@@ -92,10 +89,10 @@ def _check_pods(pods: Iterable[Pod]) -> Iterator[tuple[str, Iterator[FieldProble
 
 
 def _with_prefix(
-    path: str, faults: Iterable[FieldProblem], *, others: int = 0
+    path: str, errors: Iterable[FieldProblem], *, others: int = 0
 ) -> Iterator[FieldProblem]:
     also = f" So do {others} other pods." if others > 1 else " So does another pod." * others
-    return ((f"{path}.{field}", f"{message}{also}") for field, message in faults)
+    return ((f"{path}.{field}", f"{message}{also}") for field, message in errors)
 
 
 def _check_spec(spec: PodSpec) -> Iterator[FieldProblem]:
@@ -130,15 +127,15 @@ def _check_tolerations(spec: PodSpec) -> Iterator[FieldProblem]:
 
 
 def _check_pod_affinity(spec: PodSpec) -> Iterator[FieldProblem]:
-    asked = spec.neighbours
-    for index, each in enumerate(asked.spread):
+    entry = spec.neighbours
+    for index, each in enumerate(entry.spread):
         path = f"topologySpreadConstraints[{index}].labelSelector"
         yield from _check_selector(each.selector, path)
     for path, terms in (
-        (f"affinity.podAffinity.{REQUIRED}", asked.affinity),
-        (f"affinity.podAntiAffinity.{REQUIRED}", asked.anti_affinity),
-        (f"affinity.podAffinity.{PREFERRED}", asked.preferred_affinity),
-        (f"affinity.podAntiAffinity.{PREFERRED}", asked.preferred_anti_affinity),
+        (f"affinity.podAffinity.{REQUIRED}", entry.affinity),
+        (f"affinity.podAntiAffinity.{REQUIRED}", entry.anti_affinity),
+        (f"affinity.podAffinity.{PREFERRED}", entry.preferred_affinity),
+        (f"affinity.podAntiAffinity.{PREFERRED}", entry.preferred_anti_affinity),
     ):
         yield from _check_pod_terms(terms, path)
 
@@ -151,13 +148,10 @@ def _check_pod_terms(terms: Iterable[AffinityTerm], path: str) -> Iterator[Field
         yield from _check_selector(each.namespace_selector, f"{term}.namespaceSelector")
 
 
-# Storage
-
-
 def _check_references(
     pods: Iterable[Pod], storage: StorageObjects
 ) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
-    """Yield where the claims of waiting pods lead nowhere."""
+    """Yield the dangling volume references of pending pods."""
     seen: set[str] = set()
     for pod in pods:
         for key in held_claims(pod):
@@ -203,20 +197,17 @@ def _check_binding_mode(mode: str | None) -> Iterator[FieldProblem]:
         yield "volumeBindingMode", f"{what}; give {' or '.join(BINDING_MODES)}."
 
 
-# Selectors
-
-
 def _check_selector(selector: LabelSelector | None, path: str) -> Iterator[FieldProblem]:
     try:
         compile_selector(selector)
-    except MalformedSelectorError as fault:
-        yield path, f"{fault.reason}. {API_REJECTS}"
+    except MalformedSelectorError as error:
+        yield path, f"{error.reason}. {API_REJECTS}"
 
 
 def _check_node_terms(terms: Iterable[NodeSelectorTerm], path: str) -> Iterator[FieldProblem]:
     for index, term in enumerate(terms):
-        for fault in term_errors(term, path=f"{path}[{index}]"):
-            field, _, what = fault.partition(": ")
+        for error in term_errors(term, path=f"{path}[{index}]"):
+            field, _, what = error.partition(": ")
             yield field, f"{what}. {NO_NODE_MATCHES}"
 
 
@@ -244,18 +235,18 @@ def missing_geometries(found: DecodedInput, ledger: Ledger) -> Iterator[InputPro
 def validate_device_selectors(
     found: DecodedInput, selectors: CelEvaluator
 ) -> Iterator[InputProblem]:
-    """Yield the selectors that do not compile, each with the file that its object stands in."""
+    """Report each CEL selector that does not compile, once instead of per device."""
     if not any(each.spec.device_claims for each in (*found.pods, *found.manifests)):
         return
     for name, path, expressions in _device_selectors(found):
         for index, expression in enumerate(expressions):
-            fault = selectors.fault_of(expression)
-            if fault is not None:
+            error = selectors.fault_of(expression)
+            if error is not None:
                 yield InputProblem(
                     source=found.sources.get(name, ""),
                     object=name,
                     field=f"{path}.selectors[{index}].cel.expression",
-                    message=f"{fault}. No API server takes this; correct it.",
+                    message=f"{error}. No API server takes this; correct it.",
                 )
 
 
@@ -270,10 +261,10 @@ def _device_selectors(found: DecodedInput) -> Iterator[SelectorField]:
 
 
 def _claim_selectors(name: str, path: str, content: ClaimContent) -> Iterator[SelectorField]:
-    for index, asked in enumerate(content.requests):
+    for index, entry in enumerate(content.requests):
         request = f"{path}.devices.requests[{index}]"
-        if isinstance(asked, ExactRequest):
-            yield name, f"{request}.exactly", asked.request.selectors
+        if isinstance(entry, ExactRequest):
+            yield name, f"{request}.exactly", entry.request.selectors
             continue
-        for place, each in enumerate(asked.alternatives):
+        for place, each in enumerate(entry.alternatives):
             yield name, f"{request}.firstAvailable[{place}]", each.selectors

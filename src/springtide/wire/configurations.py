@@ -1,7 +1,6 @@
-"""Configurations of other programs, as far as they decide what a plan may assume.
+"""Detects kube-scheduler and HAMi device configurations, also inside ConfigMaps.
 
-A KubeSchedulerConfiguration is read by `kubescheduler`; HAMi's device configuration is handed on as
-it is, because only its device family understands it. Both are often kept in a ConfigMap.
+`kubescheduler` decodes the former. The latter is passed unchanged to the device families.
 """
 
 from collections.abc import Iterator, Mapping
@@ -15,12 +14,12 @@ from springtide.wire.origin import Origin
 SCHEDULER_GROUP: Final = "kubescheduler.config.k8s.io"
 SCHEDULER_KIND: Final = "KubeSchedulerConfiguration"
 DEVICE_CONFIG_KEY: Final = "device-config.yaml"
-# A device configuration of HAMi has one of these sections at least.
+# A HAMi device configuration has at least one of these sections.
 _DEVICE_SECTIONS: Final = ("nvidia", "vnpus", "hygon")
 
 
 class LoadedSchedulerConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """A valid configuration of the scheduler, and where it was found."""
+    """A validated scheduler configuration and its location in the input."""
 
     configuration: SchedulerConfiguration
     origin: Origin
@@ -34,7 +33,7 @@ def is_device_config(value: Mapping[str, object]) -> bool:
 
 
 def embedded_configs(config_map: Mapping[str, object]) -> Iterator[tuple[str, str]]:
-    """Yield (key, text) of the entries of a ConfigMap that may hold one of the configurations."""
+    """Yield the key and text of each ConfigMap entry that may hold a configuration."""
     data = config_map.get("data")
     for key, text in data.items() if isinstance(data, dict) else ():
         if isinstance(text, str) and (key == DEVICE_CONFIG_KEY or SCHEDULER_KIND in text):

@@ -1,8 +1,7 @@
-"""Our own documents of a whole input: the groups and the profiles that may be used.
+"""Collects the NodeGroups and DeviceProfiles of an input.
 
-A document that a person wrote is refused as a whole, because a plan without it would mislead. A
-profile that is stored in the cluster is left out instead, and so are two profiles that promise
-different devices for one node: an invalid profile is never used for a decision.
+An invalid manifest is an error, because a plan without it would mislead. An invalid stored profile
+is skipped with a warning, as are profiles that specify different devices for one node.
 """
 
 from collections.abc import Iterable, Sequence
@@ -32,7 +31,7 @@ class CustomResourceCollector:
         self.sources: dict[str, str] = {}
 
     def take(self, value: object, kind: str, origin: Origin) -> None:
-        """Take one document, or raise InvalidDocument."""
+        """Add one document, or raise InvalidDocumentError."""
         if kind == nodegroups.KIND:
             self._take_groups(value, origin)
         elif kind == profile_schema.KIND:
@@ -44,16 +43,16 @@ class CustomResourceCollector:
     def usable_profiles(
         self, nodes: Iterable[Node]
     ) -> tuple[tuple[DeviceProfile, ...], tuple[InputProblem, ...]]:
-        """Return the profiles that no node sets against each other, and what is wrong with the rest."""
-        everyone = tuple(self.profiles.values())
+        """Return the profiles without conflicts, and the problems found."""
+        all_profiles = tuple(self.profiles.values())
         templates = (each.template for each in self.groups.values() if each.template is not None)
-        contrary: dict[str, InputProblem] = {}
-        for node in chain(nodes, templates) if len(everyone) > 1 else ():
+        conflicts: dict[str, InputProblem] = {}
+        for node in chain(nodes, templates) if len(all_profiles) > 1 else ():
             _record_conflicts(
-                matching_profiles(everyone, node.labels), node, self.sources, contrary
+                matching_profiles(all_profiles, node.labels), node, self.sources, conflicts
             )
-        usable = tuple(each for each in everyone if each.name not in contrary)
-        return usable, (*contrary.values(), *self._dangling())
+        usable = tuple(each for each in all_profiles if each.name not in conflicts)
+        return usable, (*conflicts.values(), *self._dangling())
 
     def _take_groups(self, value: object, origin: Origin) -> None:
         for index, group in enumerate(nodegroups.read_node_groups(value, origin=origin)):
@@ -77,12 +76,12 @@ class CustomResourceCollector:
                 raise origin.fault(
                     ("metadata", "name"), f'"{profile.name}" is given twice; remove one of them.'
                 )
-        except InvalidDocumentError as fault:
+        except InvalidDocumentError as error:
             if not _is_stored(value):
                 raise
             name = _display_name(value, origin)
             self.sources[name] = origin.label
-            self._warn(name, fault.field, f"{fault.reason} The profile is left out.")
+            self._warn(name, error.field, f"{error.reason} The profile is left out.")
             return
         self.profiles[profile.name] = profile
         self.sources[f"DeviceProfile/{profile.name}"] = origin.label
@@ -127,7 +126,7 @@ def _record_conflicts(
 
 
 def _display_name(value: Any, origin: Origin) -> str:
-    """Return what to call a stored profile that cannot be read: its name, or where it stands."""
+    """Return the name of an invalid stored profile, or else its position."""
     name = value["metadata"].get("name")
     if isinstance(name, str) and name:
         return f"DeviceProfile/{name}"

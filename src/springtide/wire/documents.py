@@ -1,9 +1,8 @@
-"""Whole sources as one input: every document found, every object routed by its kind.
+"""Decodes JSON and YAML sources into one input, dispatching objects by kind.
 
-A source holds JSON or YAML, one document or many. API objects become model records, our own
-documents are read strictly, configurations of other programs are recognised, and everything else is
-counted and left alone. One broken API object is a `Problem`; a document that cannot be read, or one
-of ours that says what cannot be, is a fault that names file, line and field.
+API objects become model records, Springtide's documents are decoded strictly, known configurations
+are detected, and other kinds are only counted. An invalid API object becomes an `InputProblem`. A
+syntax error or an invalid Springtide document raises an error with file, line and field.
 """
 
 import re
@@ -36,19 +35,19 @@ from springtide.wire.source import InputSource
 from springtide.wire.stream import DocumentReader, may_hold_workload
 
 DEVICE_CONFIG: Final = "device configuration"
-"""What HAMi's device configuration is called; it has no name of its own."""
+"""The display name of HAMi's device configuration."""
 
 
 class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
-    """All that a set of sources says.
+    """The decoded content of a set of sources.
 
-    `pods` are stored pods as they stand; `manifests` are pods that no API server has seen, with its
-    defaults filled in but without those of device families. `namespaces` maps names to labels.
-    `scheduler` is None where no scheduler configuration was given. `raws` has nodes and unbound pods
-    (for those of workloads, the template) as they were written, if they are kept. `sources` says where each object
-    stands, by `Node/name`, `Pod/namespace/name`, `NodeGroup/name` and so on. `counts` counts all
-    objects by kind, `ignored` those of them that are of no use here, `notes` are sentences about what
-    was left out on purpose.
+    - `pods`: pods stored by an API server.
+    - `manifests`: pods not created yet, with API defaults but no device family defaults.
+    - `namespaces`: labels by namespace.
+    - `raws`: the original JSON of nodes and unbound pods (or their templates), if requested.
+    - `sources`: the location of each object, by `Node/name`, `Pod/namespace/name` and so on.
+    - `counts`, `ignored`: the number of all objects and of unused objects, by kind.
+    - `notes`: messages about input that was skipped intentionally.
     """
 
     nodes: tuple[Node, ...] = ()
@@ -79,17 +78,17 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def decode(sources: Sequence[InputSource], *, keeps_raws: bool = False) -> DecodedInput:
-    """Read all sources into one input, or raise a DocumentFault.
+    """Decode all sources, or raise a DocumentError.
 
-    Keeping objects as they were written takes longer, since no list is read in one pass then.
+    `keeps_raws` is slower, because lists cannot be decoded in one pass.
     """
-    reading = _InputDecoder(keeps_raws=keeps_raws)
-    reading.reader.read(sources)
-    return reading.finish()
+    decoder = _InputDecoder(keeps_raws=keeps_raws)
+    decoder.reader.read(sources)
+    return decoder.finish()
 
 
 class _Header(msgspec.Struct, frozen=True, rename="camel"):
-    """What decides where an object goes."""
+    """The fields needed to dispatch an object."""
 
     api_version: str = ""
     kind: str = ""
@@ -104,7 +103,7 @@ _NO_KIND: Final = "there is no kind; add apiVersion and kind."
 
 
 class _InputDecoder:
-    """Takes sources one after the other, and says at the end what they amount to."""
+    """Accumulates documents into a `DecodedInput`."""
 
     def __init__(self, *, keeps_raws: bool) -> None:
         self.reader = DocumentReader(self._document)
@@ -117,11 +116,10 @@ class _InputDecoder:
         self._priorities: PriorityRules | None = None
 
     def finish(self) -> DecodedInput:
-        """Return all that was said."""
-        objects, ours = self._objects, self._ours
+        objects, custom = self._objects, self._ours
         objects.finish()
         nodes = tuple(objects.nodes.values())
-        profiles, problems = ours.usable_profiles(nodes)
+        profiles, problems = custom.usable_profiles(nodes)
         return DecodedInput(
             nodes=nodes,
             pods=tuple(objects.pods.values()),
@@ -134,22 +132,22 @@ class _InputDecoder:
             budgets=tuple(objects.budgets.values()),
             quotas=tuple(objects.quotas.values()),
             pod_groups=objects.pod_groups,
-            groups=tuple(ours.groups.values()),
+            groups=tuple(custom.groups.values()),
             pool_objects=tuple(self._pool_objects),
             priorities=self._priorities,
             profiles=profiles,
             device_config=self._device_config,
             scheduler=self._scheduler,
             raws=objects.raws,
-            sources={**objects.sources, **ours.sources},
-            problems=(*self.reader.problems, *objects.problems, *ours.problems, *problems),
+            sources={**objects.sources, **custom.sources},
+            problems=(*self.reader.problems, *objects.problems, *custom.problems, *problems),
             notes=(*self.reader.notes, *objects.notes, *_notes(objects.ignored)),
             counts=dict(sorted((objects.read + objects.ignored).items())),
             ignored=dict(sorted(objects.ignored.items())),
         )
 
     def _document(self, data: bytes, origin: Origin) -> None:
-        """Read one document: a list in one pass if that works, everything else by its kind."""
+        """Decode a list in one pass if possible, else dispatch by kind."""
         if _ARRAY.match(data):
             for index, item in enumerate(_ITEMS.decode(data)):
                 self._route(item, msgspec.structs.replace(origin, path=(index,)))
@@ -190,11 +188,11 @@ class _InputDecoder:
     def _header(self, data: bytes | msgspec.Raw, origin: Origin) -> _Header:
         try:
             return _HEADER.decode(data)
-        except msgspec.ValidationError as fault:
+        except msgspec.ValidationError as error:
             if _may_be_unrelated(origin):
                 return _EMPTY_HEADER
             reason = "this is not an object with a kind; write one, or a List of them."
-            raise origin.fault((), reason) from fault
+            raise origin.fault((), reason) from error
 
     def _take_items(self, header: _Header, origin: Origin) -> None:
         # The items of a NodeList carry no kind of their own.
@@ -235,7 +233,7 @@ class _InputDecoder:
             raise origin.fault((), _NO_KIND)
 
     def _take_config_map(self, value: Any, origin: Origin) -> bool:
-        """Return whether an entry of the ConfigMap is a configuration that we read."""
+        """Decode the configurations in a ConfigMap, and return whether it had any."""
         if pools.is_autoscaler_status(value):
             self._pool_objects.append(("ConfigMap", value, origin))
             return True
@@ -245,9 +243,9 @@ class _InputDecoder:
             inner = f"{origin.label} ({name}, {key})"
             try:
                 embedded = yaml.load_documents(text.encode(), inner)
-            except MalformedDocumentError as fault:
+            except MalformedDocumentError as error:
                 self._objects.problem(
-                    origin.label, name, MalformedObjectError(f'data["{key}"]', str(fault))
+                    origin.label, name, MalformedObjectError(f'data["{key}"]', str(error))
                 )
                 continue
             for document in embedded:
@@ -260,8 +258,8 @@ class _InputDecoder:
             return False
         try:
             rules = priorities.read(text)
-        except MalformedObjectError as fault:
-            self._objects.problem(origin.label, name, fault)
+        except MalformedObjectError as error:
+            self._objects.problem(origin.label, name, error)
             return True
         self._priorities = self._priorities or rules
         if self._priorities != rules:
@@ -284,7 +282,7 @@ class _InputDecoder:
         return False
 
     def _add_scheduler(self, data: bytes, origin: Origin) -> None:
-        # Few inputs have one, and every start would pay for loading what reads it.
+        # Imported late to keep start-up fast.
         from springtide.wire import kubescheduler  # noqa: PLC0415
 
         given = kubescheduler.read(data, origin=origin)
@@ -313,9 +311,9 @@ def _may_be_unrelated(origin: Origin) -> bool:
 
 
 def _with_type_meta(value: object, kind: str, version: str) -> object:
-    """Return an object with what its list says of its items."""
-    said = {"apiVersion": version, "kind": kind} if version else {}
-    return {**said, **value} if isinstance(value, dict) else value
+    """Add the apiVersion and kind that an item inherits from its list."""
+    type_meta = {"apiVersion": version, "kind": kind} if version else {}
+    return {**type_meta, **value} if isinstance(value, dict) else value
 
 
 def _notes(ignored: Mapping[str, int]) -> tuple[str, ...]:

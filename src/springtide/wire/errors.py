@@ -1,20 +1,14 @@
-"""Faults of documents, sorted by what the caller can do about them.
-
-DocumentFault
-├── MalformedDocument   not JSON or YAML at this place: repair or write the file again
-├── InvalidDocument     readable, but a field is wrong or unknown: change the field
-└── MalformedObject     one API object is broken: leave it out, the others still count
-"""
+"""Errors raised when decoding documents."""
 
 from springtide.base.errors import SpringtideError
 
 
 class DocumentError(SpringtideError):
-    """A document cannot be used; the message says where and what to do."""
+    """A document cannot be used; the message gives the location and the remedy."""
 
 
 class MalformedDocumentError(DocumentError):
-    """The text is not JSON or YAML."""
+    """A document has a syntax error."""
 
     def __init__(self, source: str, *, line: int, reason: str, remedy: str) -> None:
         super().__init__(f"{source}, line {line}: {reason} {remedy}")
@@ -24,7 +18,7 @@ class MalformedDocumentError(DocumentError):
 
 
 class InvalidDocumentError(DocumentError):
-    """The document is read, but says something that cannot be."""
+    """A document parses, but has an invalid or unknown field."""
 
     def __init__(self, source: str, *, line: int, field: str, reason: str) -> None:
         where = f"{source}, line {line}" if line else source
@@ -36,7 +30,10 @@ class InvalidDocumentError(DocumentError):
 
 
 class MalformedObjectError(DocumentError):
-    """A field of one API object cannot be read; `field` is its path, empty for the whole object."""
+    """One API object is invalid; callers can skip it and use the others.
+
+    `field` is the field path, empty for the whole object.
+    """
 
     def __init__(self, field: str, reason: str) -> None:
         super().__init__(f"{field}: {reason}" if field else reason)
@@ -44,7 +41,7 @@ class MalformedObjectError(DocumentError):
         self.reason = reason
 
     def within(self, path: str) -> "MalformedObjectError":
-        """Return the fault as seen from outside, with `path` before its own."""
+        """Return the error with `path` prepended to its field."""
         dot = "." if self.field and not self.field.startswith("[") else ""
         joined = f"{path}{dot}{self.field}"
         return MalformedObjectError(joined, self.reason)

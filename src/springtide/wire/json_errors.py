@@ -1,4 +1,4 @@
-"""Where a JSON text breaks, and what was expected there."""
+"""Converts JSON syntax errors into messages with a position and a remedy."""
 
 import re
 from typing import Final
@@ -14,18 +14,18 @@ _REMEDY: Final = "Write it again, for example with kubectl get nodes,pods -A -o 
 
 
 def end_of_first(fault: Exception) -> int | None:
-    """Return where more follows a complete JSON text, None if that is not the complaint."""
+    """Return the offset of trailing data, or None for any other error."""
     matched = _AT.fullmatch(str(fault))
     if matched is None or matched["what"] != _TRAILING:
         return None
-    # Only this complaint counts the character that it points at.
+    # Only this error's offset includes the offending character.
     return int(matched["byte"]) - 1
 
 
 def malformed_json(
     fault: Exception, data: bytes, *, source: str, first_line: int = 1
 ) -> MalformedDocumentError:
-    """Return the decoder's complaint with the place in the source."""
+    """Convert a decoder error, adding its line in the source."""
     matched = _AT.fullmatch(str(fault))
     if str(fault) == _TRUNCATED:
         offset = len(data)
@@ -52,11 +52,11 @@ _EXPECTATIONS: Final = {
 
 
 def _expected(data: bytes) -> str:
-    """Ask the decoder: a character that fits nowhere but inside a text makes it say what would."""
+    """Find the expected token by appending an invalid character and decoding again."""
     try:
         msgspec.json.decode(data + b" x", type=msgspec.Raw)
-    except msgspec.DecodeError as fault:
-        matched = _AT.fullmatch(str(fault))
+    except msgspec.DecodeError as error:
+        matched = _AT.fullmatch(str(error))
         if matched is not None:
             return _EXPECTATIONS.get(matched["what"], "the rest of a value")
     return "the end of a text"
@@ -65,6 +65,6 @@ def _expected(data: bytes) -> str:
 def _first_undecodable(data: bytes) -> int:
     try:
         data.decode()
-    except UnicodeDecodeError as fault:
-        return fault.start
+    except UnicodeDecodeError as error:
+        return error.start
     return 0

@@ -1,7 +1,7 @@
-"""OpenAPI 3.1 of HTTP endpoints: what each takes and answers, and the document that says so.
+"""Generates OpenAPI 3.1 documents.
 
-The schemas are made from the types of the bodies, so that the document cannot tell of fields that are not
-there. It serves nothing: whoever serves names the same endpoints in its table of routes.
+Schemas are derived from the body types, and servers use the same endpoints in their route tables,
+so the document matches the implementation.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -19,7 +19,7 @@ Schemas = Mapping[Any, Schema]
 
 
 class Content(msgspec.Struct, frozen=True, kw_only=True):
-    """A body, by the type of what it holds; `description` says when it is this one."""
+    """A request or response body of the type `holds`."""
 
     holds: Any = str
     media_type: str = JSON
@@ -27,9 +27,9 @@ class Content(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Parameter(msgspec.Struct, frozen=True, kw_only=True):
-    """What may be said beside the body. A part of the path must be, the others need not.
+    """A path, query or header parameter; only path parameters are required.
 
-    `pattern` is the form of the text, `choices` are all that may be said; empty means anything.
+    `pattern` and `choices` restrict the value if they are set.
     """
 
     name: str
@@ -41,10 +41,9 @@ class Parameter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
-    """One method of one path; `{names}` in the path stand for anything without `/` and `:`.
+    """A method and path; `{name}` matches any text without `/` or `:`.
 
-    One that `is_public` is answered to everybody, whoever else must show who they are. A reply of None has
-    no body.
+    An endpoint that `is_public` needs no authentication. A response of None has no body.
     """
 
     method: Literal["GET", "POST", "PUT", "PATCH", "DELETE"]
@@ -58,7 +57,7 @@ class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ApiInfo(msgspec.Struct, frozen=True, kw_only=True):
-    """What the document as a whole is about."""
+    """The `info` object of the document."""
 
     title: str
     version: str
@@ -66,7 +65,6 @@ class ApiInfo(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_openapi(about: ApiInfo, endpoints: Sequence[Endpoint]) -> dict[str, Any]:
-    """Return the document."""
     schemas, components = _schemas(endpoints)
     paths: dict[str, Schema] = {}
     for each in endpoints:
@@ -80,11 +78,11 @@ def build_openapi(about: ApiInfo, endpoints: Sequence[Endpoint]) -> dict[str, An
 
 
 def _schemas(endpoints: Iterable[Endpoint]) -> tuple[Schemas, dict[str, Schema]]:
-    held = list(dict.fromkeys(each.holds for each in _contents(endpoints)))
-    made, components = msgspec.json.schema_components(
-        held, ref_template="#/components/schemas/{name}"
+    types = list(dict.fromkeys(each.holds for each in _contents(endpoints)))
+    result, components = msgspec.json.schema_components(
+        types, ref_template="#/components/schemas/{name}"
     )
-    return dict(zip(held, made, strict=True)), components
+    return dict(zip(types, result, strict=True)), components
 
 
 def _contents(endpoints: Iterable[Endpoint]) -> Iterator[Content]:
@@ -95,32 +93,32 @@ def _contents(endpoints: Iterable[Endpoint]) -> Iterator[Content]:
 
 
 def _operation(each: Endpoint, schemas: Schemas) -> Schema:
-    made: Schema = {"summary": each.summary}
+    result: Schema = {"summary": each.summary}
     if each.description:
-        made["description"] = each.description
+        result["description"] = each.description
     if each.parameters:
-        made["parameters"] = [_parameter(parameter) for parameter in each.parameters]
+        result["parameters"] = [_parameter(parameter) for parameter in each.parameters]
     if each.body is not None:
-        made["requestBody"] = {"required": True, **_content(each.body, schemas)}
-    made["responses"] = {
+        result["requestBody"] = {"required": True, **_content(each.body, schemas)}
+    result["responses"] = {
         str(status): {
             "description": HTTPStatus(status).phrase,
             **({} if content is None else _content(content, schemas)),
         }
         for status, content in sorted(each.replies.items())
     }
-    return made
+    return result
 
 
 def _content(content: Content, schemas: Schemas) -> Schema:
-    made: Schema = {"content": {content.media_type: {"schema": schemas[content.holds]}}}
+    result: Schema = {"content": {content.media_type: {"schema": schemas[content.holds]}}}
     if content.description:
-        made["description"] = content.description
-    return made
+        result["description"] = content.description
+    return result
 
 
 def _parameter(parameter: Parameter) -> Schema:
-    made: Schema = {
+    result: Schema = {
         "name": parameter.name,
         "in": parameter.place,
         "required": parameter.place == "path",
@@ -128,9 +126,9 @@ def _parameter(parameter: Parameter) -> Schema:
         "schema": {"type": "string"},
     }
     if parameter.pattern:
-        made["schema"]["pattern"] = parameter.pattern
+        result["schema"]["pattern"] = parameter.pattern
     if parameter.choices:
-        made["schema"]["enum"] = list(parameter.choices)
+        result["schema"]["enum"] = list(parameter.choices)
     if parameter.is_flag:
-        made["allowEmptyValue"] = True
-    return made
+        result["allowEmptyValue"] = True
+    return result

@@ -1,4 +1,4 @@
-"""Where a value came from, so that a complaint about it can say so."""
+"""Source locations for error messages."""
 
 import msgspec
 
@@ -8,10 +8,9 @@ from springtide.wire.yaml import LineMap, YamlDocument
 
 
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
-    """One object inside a source; `path` leads to it from the document's root.
+    """The location of an object: its source, and its `path` from the document root.
 
-    Only YAML documents know their lines: JSON is written by programs. `is_discovered` is as
-    in `Source`.
+    Only YAML documents have line numbers. `is_discovered` is as in `InputSource`.
     """
 
     source: str
@@ -21,14 +20,14 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def label(self) -> str:
-        """Return the source, with the line of the document where one source has several."""
+        """Return the source name, with the document's line if known."""
         if self.document is None:
             return self.source
         return f"{self.source}:{self.document.line}"
 
     @property
     def place(self) -> str:
-        """Return where inside its document the object stands, empty for the document itself."""
+        """Return the formatted path, empty for the document root."""
         return format_path(self.path)
 
     def item(self, index: int) -> "Origin":
@@ -36,6 +35,6 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, path=(*self.path, "items", index))
 
     def fault(self, path: FieldPath, reason: str) -> InvalidDocumentError:
-        """Return the fault of the field at this path inside the object."""
+        """Return an error for the field at this path within the object."""
         line = self.document.line_of(self.path + path) if self.document is not None else 0
         return InvalidDocumentError(self.source, line=line, field=format_path(path), reason=reason)

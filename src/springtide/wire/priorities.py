@@ -1,7 +1,6 @@
-"""The priorities of node groups as Cluster Autoscaler's priority expander takes them.
+"""Decodes the ConfigMap of Cluster Autoscaler's priority expander.
 
-A text that maps each priority to patterns of group names, kept under the key `priorities` of the
-ConfigMap `cluster-autoscaler-priority-expander`. Of a priority that stands twice the last one counts.
+Its `priorities` entry maps priorities to group name patterns. The last duplicate priority wins.
 """
 
 import re
@@ -19,7 +18,7 @@ _SHAPE: Final = "write a map of priorities to lists of patterns, as in `10: [spo
 
 
 def text_of(config_map: Mapping[str, object]) -> str | None:
-    """Return the text of priorities that a ConfigMap has, None if it is not the one for them."""
+    """Return the `priorities` entry, or None for any other ConfigMap."""
     metadata, data = config_map.get("metadata"), config_map.get("data")
     if not isinstance(metadata, dict) or metadata.get("name") != CONFIG_MAP:
         return None
@@ -28,11 +27,11 @@ def text_of(config_map: Mapping[str, object]) -> str | None:
 
 
 def read(text: str) -> PriorityRules:
-    """Return the rules that a text states, or raise MalformedObject."""
+    """Parse the priority rules, or raise MalformedObjectError."""
     try:
         found = yaml.load_documents(text.encode(), "", repeated=[])
-    except MalformedDocumentError as fault:
-        raise MalformedObjectError(FIELD, f"line {fault.line}: {fault.reason}") from fault
+    except MalformedDocumentError as error:
+        raise MalformedObjectError(FIELD, f"line {error.line}: {error.reason}") from error
     value = found[0].value if found else {}
     if not isinstance(value, dict):
         raise MalformedObjectError(FIELD, f"it is no map; {_SHAPE}")
@@ -51,7 +50,7 @@ def _rule(key: str, value: object) -> tuple[int, tuple[str, ...]]:
     for pattern in patterns:
         try:
             re.compile(pattern)
-        except re.error as fault:
-            reason = f"{pattern!r} is not a regular expression: {fault}; correct the pattern."
-            raise MalformedObjectError(FIELD, reason) from fault
+        except re.error as error:
+            reason = f"{pattern!r} is not a regular expression: {error}; correct the pattern."
+            raise MalformedObjectError(FIELD, reason) from error
     return priority, tuple(patterns)

@@ -1,4 +1,4 @@
-"""Where a document came from: bytes with a name that people recognise."""
+"""Input sources, and detection of their encoding and format."""
 
 import codecs
 import re
@@ -25,19 +25,19 @@ class InputSource(msgspec.Struct, frozen=True, gc=False):
 
 
 def to_utf8(data: bytes) -> bytes:
-    """Return the text as UTF-8 without a mark; some shells redirect output as UTF-16."""
+    """Convert to UTF-8 without a BOM; some shells redirect output as UTF-16."""
     if data.startswith(_UTF16):
         return data.decode("utf-16", errors="replace").encode()
     return data.removeprefix(codecs.BOM_UTF8)
 
 
 def is_json(data: bytes, at: int = 0) -> bool:
-    """Return whether the first character that is not blank starts JSON."""
+    """Return whether the first non-whitespace character opens an object or array."""
     return _JSON.match(data, at) is not None
 
 
 def next_document(data: bytes, at: int) -> int | None:
-    """Return where the document starts that follows at this place, None if none can."""
+    """Return the start of the document that follows this offset, or None."""
     if is_json(data, at):
         return at
     separator = _SEPARATOR.match(data, at)

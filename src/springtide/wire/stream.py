@@ -76,7 +76,7 @@ class DocumentReader:
         self.problems: list[InputProblem] = []
 
     def read(self, sources: Iterable[InputSource]) -> None:
-        """Read all sources, or raise a DocumentFault."""
+        """Read all sources, or raise a DocumentError."""
         for source in sources:
             try:
                 self._read(source)

@@ -1,7 +1,6 @@
-"""Our own documents, read strictly: an unknown field is an error that names the nearest known one.
+"""Strict decoding that reports unknown fields and suggests the closest valid name.
 
-People write these documents by hand, and a misspelt field that is silently ignored gives a wrong
-answer. The types say what is known; this module turns the decoder's complaint into a sentence.
+These documents are written by hand, and an ignored typo would give a wrong result.
 """
 
 import re
@@ -24,15 +23,15 @@ _CHOICE: Final = re.compile(r"Invalid enum value '(?P<value>.*)'")
 
 
 def read(value: object, of: type[T], *, origin: Origin) -> T:
-    """Return the plain value as this record, or raise InvalidDocument."""
+    """Convert plain data to a record, or raise InvalidDocumentError."""
     try:
         return msgspec.convert(value, type=of)
-    except msgspec.ValidationError as fault:
-        raise _invalid(fault, value, of, origin) from fault
+    except msgspec.ValidationError as error:
+        raise _invalid(error, value, of, origin) from error
 
 
 def suggest_name(name: str, known: list[str]) -> str:
-    """Return the remedy for a misspelt name."""
+    """Suggest the closest valid name, or list all of them."""
     close = closest_match(name, known)
     if close is not None:
         return f'did you mean "{close}"?'
@@ -40,9 +39,9 @@ def suggest_name(name: str, known: list[str]) -> str:
 
 
 def _invalid(
-    fault: msgspec.ValidationError, value: object, of: type[object], origin: Origin
+    error: msgspec.ValidationError, value: object, of: type[object], origin: Origin
 ) -> InvalidDocumentError:
-    what, text = split_error(fault)
+    what, text = split_error(error)
     path = resolve_path(text, what, value)
     unknown, choice = _UNKNOWN.fullmatch(what), _CHOICE.fullmatch(what)
     if unknown is not None:
@@ -58,7 +57,7 @@ def _invalid(
 
 
 def _type_at(of: inspect.Type, path: FieldPath) -> inspect.Type:
-    """Return the type of the field at this path; the path exists, because the decoder was there."""
+    """Return the type at a path that the decoder reported."""
     for step in path:
         of = _child(of, step)
     return of

@@ -1,7 +1,7 @@
-"""What is wrong with a decoded value, in words for people instead of the decoder's.
+"""Converts msgspec validation errors into messages for users.
 
-The decoder says "Expected `str`, got `int` - at `$.spec.replicas`". We say where in the reader's own
-notation, name the key where the decoder only shows `[...]`, and add what to write instead.
+Messages use Kubernetes field paths, name the map key that msgspec shows as `[...]`, and add a
+remedy.
 """
 
 import re
@@ -25,30 +25,30 @@ _TYPE_NAMES: Final = {
 _QUOTABLE: Final = frozenset({"int", "float", "bool"})
 
 FieldPath = tuple[str | int, ...]
-"""Steps to a field: its name, an index, or a `Key`."""
+"""A sequence of field names, list indices and `MapKey`s."""
 
 
 class MapKey(str):
-    """A step that is the key of a map, such as a resource name, and no field of its own."""
+    """A path step that is a map key, such as a resource name, rather than a field."""
 
     __slots__ = ()
 
 
 def to_object_error(fault: msgspec.ValidationError, value: object) -> MalformedObjectError:
-    """Return the decoder's complaint about this plain value in our words."""
+    """Convert an error raised while decoding the plain `value`."""
     what, path = split_error(fault)
     return MalformedObjectError(format_path(resolve_path(path, what, value)), explain_error(what))
 
 
 def split_error(fault: msgspec.ValidationError) -> tuple[str, str]:
-    """Return what the decoder says, and the path in its notation."""
+    """Split an error into its message and its msgspec path."""
     matched = _ERROR.fullmatch(str(fault))
     assert matched is not None
     return matched["what"], matched["path"] or ""
 
 
 def resolve_path(path: str, what: str, value: object) -> FieldPath:
-    """Return the decoder's path as steps, with real keys in place of its `[...]`."""
+    """Parse a msgspec path, replacing `[...]` with the actual keys."""
     steps: list[str | int] = []
     matches = list(_STEP.finditer(path))
     for matched in matches:
@@ -63,7 +63,7 @@ def resolve_path(path: str, what: str, value: object) -> FieldPath:
 
 
 def format_path(path: FieldPath) -> str:
-    """Return a path as people write it: `spec.containers[0].resources.limits["cpu"]`."""
+    """Format a path like `spec.containers[0].resources.limits["cpu"]`."""
     text = ""
     for step in path:
         if isinstance(step, int):
@@ -76,7 +76,7 @@ def format_path(path: FieldPath) -> str:
 
 
 def explain_error(what: str) -> str:
-    """Return a sentence about the complaint, with the remedy."""
+    """Rewrite a msgspec message and add a remedy."""
     types = _TYPES.fullmatch(what)
     if types is not None and types["found"]:
         return _wrong_type(types["expected"].split(" | "), types["found"])
@@ -113,7 +113,7 @@ def _step(matched: re.Match[str], value: object, *, found: str) -> str | int:
         return int(matched["index"])
     if matched["name"] is not None:
         return matched["name"]
-    # The decoder does not say which key; it is the first whose value has the type that it found.
+    # msgspec omits the key; use the first whose value has the reported type.
     entries = value if isinstance(value, dict) else {}
     if not found:
         return MapKey(_only_container(entries))
@@ -121,7 +121,7 @@ def _step(matched: re.Match[str], value: object, *, found: str) -> str | int:
 
 
 def _only_container(entries: dict[str, object]) -> str:
-    """Return the key on the way to a field further inside, where only one can lead there."""
+    """Return the key of the only nested collection, or `...` if it is ambiguous."""
     keys = [key for key, each in entries.items() if isinstance(each, dict | list)]
     return keys[0] if len(keys) == 1 else "..."
 

@@ -1,8 +1,7 @@
-"""YAML documents as kubectl reads them, as plain data with line numbers.
+"""Parses YAML to plain data with line numbers, giving the same JSON as kubectl.
 
-The parser is libyaml's; what its events mean is decided here and in `scalars`, so that a document
-gives the same JSON as through kubectl. Merge keys apply where they stand, as there. We are stricter
-in one place: a key that stands twice in one map is an error, where kubectl lets the last one win.
+libyaml produces the events, which this module and `yaml_scalars` interpret. As in kubectl, merge
+keys apply in document order. Unlike kubectl, a duplicate key is an error.
 """
 
 import base64
@@ -59,7 +58,7 @@ class YamlDocument(Struct, frozen=True, kw_only=True):
     lines: dict[tuple[int, str | int], int]
 
     def line_of(self, path: tuple[str | int, ...]) -> int:
-        """Return the line of the field at this path, or of the nearest field around it."""
+        """Return the line of the field at this path, or of the nearest enclosing field."""
         line, value = self.line, self.value
         for step in path:
             line = self.lines.get((id(value), step), line)
@@ -73,7 +72,7 @@ class YamlDocument(Struct, frozen=True, kw_only=True):
 
 
 DuplicateKeys = list[tuple[str, int]]
-"""Keys that stand twice in one map, with the line of the second."""
+"""Duplicate keys, each with the line of its repetition."""
 
 
 def load_documents(
@@ -83,19 +82,19 @@ def load_documents(
     repeated: DuplicateKeys | None = None,
     limits: YamlLimits | None = None,
 ) -> list[YamlDocument]:
-    """Return the documents of a stream, empty ones left out, or raise MalformedDocument.
+    """Return the non-empty documents of a stream, or raise MalformedDocumentError.
 
-    A list for repeated keys takes them in, and their last value counts.
+    If `repeated` is given, duplicate keys are appended to it and the last value wins.
     """
     try:
         found = _documents(data, source, repeated, limits or YamlLimits())
         return [each for each in found if each.value is not None]
-    except yaml.reader.ReaderError as fault:
-        line = data[: fault.position].count(b"\n") + 1
-        reason = f"this is not YAML: {fault.reason}."
-        raise _malformed(source, line, reason, "Write the file as UTF-8 text.") from fault
-    except yaml.MarkedYAMLError as fault:
-        raise _not_yaml(fault, data, source) from fault
+    except yaml.reader.ReaderError as error:
+        line = data[: error.position].count(b"\n") + 1
+        reason = f"this is not YAML: {error.reason}."
+        raise _malformed(source, line, reason, "Write the file as UTF-8 text.") from error
+    except yaml.MarkedYAMLError as error:
+        raise _not_yaml(error, data, source) from error
 
 
 def _documents(
@@ -145,11 +144,10 @@ class _Builder:
         self._line = 0
 
     def document(self) -> YamlDocument:
-        """Return the finished document."""
         return YamlDocument(value=self._root, line=self._line, lines=self._lines)
 
     def take(self, event: yaml.Event) -> None:
-        """Fold one event into the document."""
+        """Process one parser event."""
         assert event.start_mark is not None
         line = event.start_mark.line + 1
         match event:
@@ -265,7 +263,7 @@ class _Builder:
         self._lines[id(frame.value), key] = line
 
     def _merge(self, into: dict[str, Plain], value: Plain, line: int) -> None:
-        # Of several maps the first wins, so the last goes in first.
+        # Earlier maps take precedence, so apply them last.
         for each in reversed(value) if isinstance(value, list) else [value]:
             if not isinstance(each, dict):
                 reason = 'the merge key "<<" takes a map or a list of maps.'
@@ -325,8 +323,8 @@ def _decode_base64(text: str) -> str | _TypeMismatch:
         return _TypeMismatch("base64 of a text")
 
 
-def _not_yaml(fault: yaml.MarkedYAMLError, data: bytes, source: str) -> MalformedDocumentError:
-    mark = fault.problem_mark or fault.context_mark
+def _not_yaml(error: yaml.MarkedYAMLError, data: bytes, source: str) -> MalformedDocumentError:
+    mark = error.problem_mark or error.context_mark
     line = mark.line + 1 if mark is not None else 1
     lines = data.splitlines()
     text = lines[line - 1] if line <= len(lines) else b""
@@ -340,7 +338,7 @@ def _not_yaml(fault: yaml.MarkedYAMLError, data: bytes, source: str) -> Malforme
         remedy = "Replace the no-break spaces in or above this line with spaces."
     elif b"{{" in text:
         remedy = _RENDER
-    return _malformed(source, line, f"this is not YAML: {fault.problem}.", remedy)
+    return _malformed(source, line, f"this is not YAML: {error.problem}.", remedy)
 
 
 def _malformed(source: str, line: int, reason: str, remedy: str) -> MalformedDocumentError:

@@ -58,7 +58,9 @@ class _NeedsFullParserError(Exception):
 def to_json(
     data: bytes, source: str, limits: yaml.YamlLimits
 ) -> Iterable[tuple[bytes, yaml.LineMap]]:
-    """Return each document of a YAML stream as JSON with its lines, or raise MalformedDocument."""
+    """Return each document of a YAML stream as JSON with its lines, or raise
+    MalformedDocumentError.
+    """
     try:
         return list(_documents(data))
     except (_NeedsFullParserError, MalformedDocumentError):

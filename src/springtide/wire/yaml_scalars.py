@@ -1,7 +1,7 @@
-"""Plain YAML scalars as kubectl reads them: YAML 1.1 words, Go's numbers, no dates.
+"""Resolves plain YAML scalars like kubectl 1.37: YAML 1.1 booleans, Go numbers, no dates.
 
-`yes no on off y n` are booleans, `017` and `0o17` are 15, `1e3` is 1000, `1:30` and `2001-01-01` stay
-text. The table agrees with what kubectl 1.37 printed for the same documents.
+`yes no on off y n` are booleans, `017` and `0o17` are 15, and `1e3` is 1000. `1:30` and
+`2001-01-01` remain strings.
 """
 
 import math
@@ -14,7 +14,7 @@ Scalar = str | int | float | bool | None
 SCALAR_CACHE_ENTRIES: Final = 4096
 _UINT64_MAX: Final = 2**64 - 1
 _INT64_MIN: Final = -(2**63)
-# JSON as Go writes it shows whole numbers below this one without an exponent.
+# Go's JSON encoder writes integral floats below this without an exponent.
 _WHOLE_BELOW: Final = 1e21
 
 
@@ -40,7 +40,6 @@ _FLOAT: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0
 
 @lru_cache(maxsize=SCALAR_CACHE_ENTRIES)
 def resolve_scalar(text: str) -> Scalar:
-    """Return what a plain scalar means."""
     if text in _WORDS:
         return _WORDS[text]
     if text[0] not in "+-.0123456789":
@@ -50,7 +49,7 @@ def resolve_scalar(text: str) -> Scalar:
 
 
 def as_key(value: Scalar) -> str | None:
-    """Return the JSON name that a scalar key becomes, None where kubectl takes it for no key."""
+    """Convert a scalar to a JSON key, or return None if kubectl rejects it."""
     match value:
         case str():
             return value
@@ -65,7 +64,7 @@ def as_key(value: Scalar) -> str | None:
 
 
 def as_json(value: Scalar) -> Scalar:
-    """Return the value as JSON would show it: a whole number is an integer however it was written."""
+    """Convert integral floats to integers, as a round trip through JSON would."""
     if isinstance(value, float) and value.is_integer() and abs(value) < _WHOLE_BELOW:
         return int(value)
     return value

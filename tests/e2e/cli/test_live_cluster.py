@@ -1,4 +1,4 @@
-"""Live reads of a real kube-apiserver: pages, rights, credentials, and snapshots of it."""
+"""Reading a real kube-apiserver: pagination, RBAC, credentials and snapshots."""
 
 import json
 from collections.abc import Iterator

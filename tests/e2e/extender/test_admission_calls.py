@@ -1,6 +1,6 @@
-"""What the API server asks others in the middle of a request: webhooks over TLS, and APIs behind it.
+"""The API server's requests to webhooks and aggregated APIs.
 
-The bodies of admission reviews are recorded as those of extenders are, in both versions.
+AdmissionReviews of both versions are compared with recorded bodies.
 """
 
 import base64

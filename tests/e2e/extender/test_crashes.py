@@ -1,4 +1,4 @@
-"""Our extender killed at each step of a bind, and the API server restarted: nothing is lost or leaked."""
+"""Extender crashes at each bind step, and API server restarts, lose and leak nothing."""
 
 import signal
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The stand-in for HAMi's device plugin on a real API server, the scheduler's part played by hand."""
+"""The fake HAMi device plugin on a real API server, without a scheduler."""
 
 from collections.abc import Iterator
 

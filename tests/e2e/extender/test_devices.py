@@ -1,4 +1,4 @@
-"""Whose devices they are when things go wrong: quotas, silent plugins, nodes that go, pods that end badly."""
+"""Device accounting with quotas, unresponsive plugins, deleted nodes and failed pods."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

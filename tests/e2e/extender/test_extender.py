@@ -1,4 +1,4 @@
-"""The extender in a process of its own, called by an unmodified kube-scheduler, with device plugins that answer."""
+"""The extender process with an unmodified kube-scheduler and fake device plugins."""
 
 import signal
 from pathlib import Path

@@ -1,8 +1,6 @@
-"""What an unmodified kube-scheduler asks an extender: recorded bodies still are what it sends.
+"""kube-scheduler's requests still match `tests/recorded/kube-extender-calls`.
 
-`tests/recorded/kube-extender-calls` keeps one exact body of each call, for those who serve it. Here the
-same situations are played again, and the calls must have the same form: every field and its type, not
-the values. SPRINGTIDE_REGENERATE=1 records them anew.
+Fields and types are compared, not values. SPRINGTIDE_REGENERATE=1 records them again.
 """
 
 import json

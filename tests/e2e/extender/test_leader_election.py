@@ -1,4 +1,4 @@
-"""Two replicas that elect their leader: one of them decides, and the other one goes on where it ends."""
+"""Leader election and failover between two extender replicas."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""Many pods at once through an unmodified kube-scheduler: where they go, how they wait, and what stays behind."""
+"""Bursts of pods through an unmodified kube-scheduler: placement, queueing and leaks."""
 
 import json
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""An unmodified kube-scheduler chooses nodes by scores of ours, and our bind reserves on what it chose."""
+"""kube-scheduler selects a node by our scores, and the bind reserves devices on it."""
 
 from pathlib import Path
 from typing import Final

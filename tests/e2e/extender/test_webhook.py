@@ -1,4 +1,4 @@
-"""Our webhook, registered as `deploy/` has it, over TLS and asked by the API server about every new pod."""
+"""The mutating webhook as registered in `deploy/`, called by a real API server."""
 
 import base64
 import json

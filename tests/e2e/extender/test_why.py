@@ -1,4 +1,4 @@
-"""`springtide why` about a pod of a real cluster: asked of the extender by way of the API server's proxy."""
+"""`springtide why` queries the extender through the API server's proxy."""
 
 import json
 import socket

@@ -1,7 +1,4 @@
-"""Our adapter behind a real API server: the aggregator asks it, and a native autoscaler scales by its answers.
-
-Pods are of stand-in kubelets. The cluster reaches the adapter by a Service of an external name.
-"""
+"""The metrics adapter behind the real aggregator, driving a real HPA."""
 
 import urllib.request
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The alerts and the scraping of replicas on a real Prometheus: when each fires, and whose samples are whose."""
+"""Alert rules and scrape relabelling on a real Prometheus."""
 
 import json
 import shutil

@@ -1,7 +1,4 @@
-"""Members as real processes that leave late, badly or not at all: who may hold state is kept, and so is the floor.
-
-Rows of the fault table.
-"""
+"""Slow, failed and stuck drains keep their scale-down protection."""
 
 import time
 from collections.abc import Iterator

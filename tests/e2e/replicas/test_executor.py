@@ -1,4 +1,4 @@
-"""Our executor as a process of its own, with members that are processes: growth, drains, kills and late servers."""
+"""The executor with member processes: scale-up, drains, kills and delayed servers."""
 
 import signal
 import time

@@ -1,4 +1,4 @@
-"""Our executor on the scale of a StatefulSet, behind a real API server with its controllers."""
+"""The executor scaling a StatefulSet through a real API server."""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The whole chain with real members: their load rises and falls, and native autoscalers follow them to the pod."""
+"""Full stack: HPAs scale real members to the exact count as load changes."""
 
 import time
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The whole chain with a Deployment: who drained goes, and after a wrong victim nobody does."""
+"""Full stack with a Deployment: drained pods go first, and a wrong victim halts scale-down."""
 
 import time
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Our guard, registered as `deploy/` has it: what a real API server lets through, and what kubectl says otherwise."""
+"""The guard webhook as registered in `deploy/`: allowed changes and kubectl's errors."""
 
 import base64
 import json

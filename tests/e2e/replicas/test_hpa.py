@@ -1,7 +1,6 @@
-"""The real controllers of autoscalers and StatefulSets, by the rows of the tables: what they do is held against
-the stand-ins, and with our metrics no pod that holds state is deleted.
+"""The real HPA and StatefulSet controllers match the fakes and delete no stateful pod.
 
-All rows of arithmetic run side by side on one control plane; pods are of stand-in kubelets.
+All calculation cases run concurrently on one control plane.
 """
 
 import signal

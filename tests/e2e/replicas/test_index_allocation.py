@@ -1,4 +1,4 @@
-"""Members without ordinals claim numbers in a real etcd, and share values of a discovery."""
+"""Index claims and shared discovery values on a real etcd."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable

@@ -1,6 +1,6 @@
-"""Members of a StatefulSet meet in a real cluster with the rights of deploy/replicas, and with no others.
+"""The Kubernetes store with only the RBAC permissions of deploy/replicas.
 
-Pods are objects that nobody starts: what a kubelet would report is written on them.
+There are no kubelets; the tests write pod statuses.
 """
 
 import asyncio

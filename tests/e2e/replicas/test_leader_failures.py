@@ -1,7 +1,4 @@
-"""Members as real processes whose leader hangs, is cut off, or is not the only one: one history of numbers all the same.
-
-Rows of the fault table. Each generation that etcd has seen is one more than the one before.
-"""
+"""Hung, partitioned and competing leaders still write consecutive generations."""
 
 import time
 from collections.abc import Iterator

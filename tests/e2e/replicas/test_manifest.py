@@ -1,6 +1,6 @@
-"""What `springtide replicas manifest` prints, taken by a real API server as an operator applies it.
+"""A real API server accepts the output of `springtide replicas manifest`.
 
-PodMonitor and PrometheusRule are kinds of an operator that is not there; their definitions here take any field.
+PodMonitor and PrometheusRule use schemaless CRDs, so their fields are not validated.
 """
 
 import json

@@ -1,8 +1,7 @@
-"""Members as real processes whose metrics are missing, late, old or wrong: nothing shrinks by what nobody knows.
+"""Missing, delayed, stale or invalid metrics never cause a scale-down.
 
-Rows of the fault table. Clocks that differ (F-9) are in tests/unit/replicas/member/test_faults.py, where time is virtual: no
-process here can have a clock of its own. Executors (F-10) and kills in the middle of a migration (F-16) have their own
-tests.
+Clock skew (F-9) needs virtual time and is a unit test. Executor failures (F-10) and kills during
+migration (F-16) have their own tests.
 """
 
 import time

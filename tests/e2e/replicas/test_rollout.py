@@ -1,6 +1,6 @@
-"""The commands of the guide for rolling replicas out, typed against a real API server in their order.
+"""Runs the rollout guide's commands in order on a real API server.
 
-There are no kubelets: what asks a pod, waits for one or asks the adapter is left out, and tested with those.
+Commands that need running pods or the adapter are skipped here and tested elsewhere.
 """
 
 import re

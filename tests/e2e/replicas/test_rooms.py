@@ -1,4 +1,4 @@
-"""The example service as a reader runs it: processes, signals, and the verdict that it prints."""
+"""The rooms example from the command line: processes, signals and the final report."""
 
 import asyncio
 import subprocess

@@ -1,4 +1,4 @@
-"""A member as a user runs it: what is wrong is told with its field and the remedy, and it ends as it is told to."""
+"""`springtide replicas run`: configuration errors and shutdown."""
 
 import subprocess
 import sys

@@ -1,7 +1,4 @@
-"""Members as real processes whose etcd is away, forgets, or holds what nobody can read: nobody who serves stops.
-
-Rows of the fault table.
-"""
+"""Members keep serving through etcd outages, data loss and corruption."""
 
 from collections import Counter
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Nodes that register what their profile promises, more, less, nonsense or nothing, on a real control plane."""
+"""The profile controller with matching, differing, malformed and missing registrations."""
 
 import json
 import os

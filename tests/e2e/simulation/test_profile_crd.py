@@ -1,4 +1,4 @@
-"""The definition of device profiles on a real API server, which refuses what our reader refuses."""
+"""The DeviceProfile CRD rejects the same documents as our decoder."""
 
 import urllib.error
 from typing import Final

@@ -1,7 +1,7 @@
-"""Groups that are warm or cold, grown by an autoscaler that asks the simulation, on a real control plane.
+"""Simulated scale-up of warm and empty node groups on a real control plane.
 
-A kube-scheduler that sends whole nodes (`nodeCacheCapable: false`) decides live, and the simulation beside it
-answers what a further node would do; neither is ever taken for the other.
+kube-scheduler sends full nodes (`nodeCacheCapable: false`); its requests must never be confused
+with simulations.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Who holds which devices, by two accounts that must agree: the pods' annotations, and our metrics."""
+"""Compares device usage in pod annotations with the extender's metrics."""
 
 from collections import defaultdict
 from typing import Any, Final
@@ -21,11 +21,11 @@ _BY_US: Final = {
 }
 
 Use = tuple[int, int, int]
-"""How many pods hold a card, and how much memory in MiB and how many cores all of them hold."""
+"""A card's pod count, memory in MiB and cores."""
 
 
 def usage_from_annotations(plane: ControlPlane) -> dict[str, Use]:
-    """Return the use of each card that pods on nodes have, by what is written on them."""
+    """Return the usage of bound, unfinished pods by card."""
     found: dict[str, Use] = defaultdict(lambda: (0, 0, 0))
     for pod in plane.ask("GET", ALL_PODS)["items"]:
         if pod["spec"].get("nodeName") and pod["status"]["phase"] not in ("Succeeded", "Failed"):
@@ -40,7 +40,6 @@ def usage_from_annotations(plane: ControlPlane) -> dict[str, Use]:
 
 
 def usage_from_metrics(replica: ExtenderReplica) -> dict[str, Use]:
-    """Return the use of each card that is used, by our metrics."""
     columns = [
         {labels["device_uuid"]: int(value) // unit for labels, value in replica.figures(name)}
         for name, unit in _BY_US.items()
@@ -50,7 +49,7 @@ def usage_from_metrics(replica: ExtenderReplica) -> dict[str, Use]:
 
 
 def wait_for_consistent_usage(plane: ControlPlane, replica: ExtenderReplica) -> dict[str, Use]:
-    """Wait until both accounts agree and nothing is held for a pod that is not bound, and return them."""
+    """Wait until annotations and metrics agree and no reservation remains."""
 
     def look() -> tuple[dict[str, Use], dict[str, Use], float, float]:
         held, leaked = replica.figure("reservations_held"), replica.figure("reservations_leaked")

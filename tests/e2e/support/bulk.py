@@ -1,4 +1,4 @@
-"""Many nodes and many pods at once, for what is about numbers: created from several threads, nothing kept alive."""
+"""Concurrent creation of many nodes and pods, without kubelets, for load tests."""
 
 import asyncio
 import json
@@ -23,14 +23,14 @@ from tests.support.fakes.kubernetes.live_fleet import gpu_node, now
 from tests.support.harness.polling import eventually
 
 NODE_GRACE_S: Final = 3_600
-"""The grace of nodes that nobody keeps alive."""
+"""These nodes send no heartbeats."""
 THREADS: Final = 4
 _CREATED: Final = 201
 _SAMPLE: Final = re.compile(r"^(\w+)(?:\{(.*)\})? (\S+)$", re.MULTILINE)
 
 
 def create_nodes(plane: ControlPlane, count: int) -> None:
-    """Create nodes with eight cards that are registered already, and wait until pods may go there."""
+    """Create nodes with eight registered cards, and wait until they are schedulable."""
     create_all(plane, NODES, [_node(f"node-{number:04}") for number in range(count)])
     eventually(lambda: _tainted(plane), lambda found: found == 0)
 
@@ -68,7 +68,7 @@ def create_all(plane: ControlPlane, path: str, bodies: Sequence[Object]) -> None
 
 @contextmanager
 def admin_cluster(plane: ControlPlane) -> Iterator[tuple[KubeCluster, BackgroundLoop]]:
-    """Connect as the administrator, with an event loop beside this thread."""
+    """Connect as the administrator on a background event loop."""
     with BackgroundLoop() as aside:
         connection = aside.done(connect(ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))))
         waiting = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
@@ -79,13 +79,13 @@ def admin_cluster(plane: ControlPlane) -> Iterator[tuple[KubeCluster, Background
 
 
 def metrics(port: int) -> dict[str, float]:
-    """Return what the extender on a port says of itself, by name with labels."""
+    """Scrape the extender's metrics."""
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as answer:
         return samples(answer.read().decode())
 
 
 def samples(text: str) -> dict[str, float]:
-    """Return what metrics say, by name with labels."""
+    """Parse exposition text into values by series."""
     return {
         f"{name}{{{labels}}}" if labels else name: float(value)
         for name, labels, value in _SAMPLE.findall(text)
@@ -100,6 +100,6 @@ def _node(name: str) -> Object:
 
 
 def _tainted(plane: ControlPlane) -> int:
-    """Return how many nodes take no pods yet."""
+    """Return the number of tainted nodes."""
     listed = plane.ask("GET", NODES)["items"]
     return sum(bool(each["spec"].get("taints")) for each in listed)

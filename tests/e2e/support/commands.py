@@ -1,4 +1,4 @@
-"""How the programs of a control plane are called, and the files that they are given."""
+"""Command lines and configuration files of the control plane components."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -14,7 +14,7 @@ CLIENT_BURST: Final = 4000
 
 
 class Ports(msgspec.Struct, frozen=True, kw_only=True):
-    """Where everybody listens on the loopback address."""
+    """Loopback ports of the components."""
 
     etcd: int
     peer: int
@@ -24,11 +24,11 @@ class Ports(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlaneOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What a control plane is to be like.
+    """Control plane options.
 
-    `has_controllers` runs the controller manager and the scheduler, too. `extenders` and `profiles` are
-    fields of the scheduler's configuration. A node whose kubelet is silent for `grace_s` is not ready.
-    `api_flags` and `controller_flags` come last and so win, and `users` are added to those that there always are.
+    `has_controllers` adds the controller manager and scheduler. `extenders` and `profiles` go into
+    the scheduler configuration. `grace_s` is the node monitor grace period. `api_flags` and
+    `controller_flags` override the defaults; `users` are added to the built-in ones.
     """
 
     has_controllers: bool = False
@@ -41,7 +41,7 @@ class PlaneOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlaneLayout(msgspec.Struct, frozen=True, kw_only=True):
-    """The programs, the folder that their files lie in, and their ports."""
+    """The binary directory, working directory and ports."""
 
     programs: Path
     folder: Path
@@ -49,25 +49,21 @@ class PlaneLayout(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def etcd_url(self) -> str:
-        """Where the store answers."""
         return f"http://127.0.0.1:{self.ports.etcd}"
 
     @property
     def url(self) -> str:
-        """Where the API answers."""
         return f"https://127.0.0.1:{self.ports.api}"
 
     def program(self, name: str) -> str:
-        """The path of a program."""
         return str(self.programs / name)
 
     def file(self, name: str) -> Path:
-        """The path of a file of ours."""
         return self.folder / name
 
 
 def etcd(site: PlaneLayout) -> list[str]:
-    """The store, which does not wait for the disk."""
+    """Return the etcd command, with fsync disabled."""
     peers = f"http://127.0.0.1:{site.ports.peer}"
     return [
         site.program("etcd"),
@@ -83,11 +79,11 @@ def etcd(site: PlaneLayout) -> list[str]:
 
 
 def api_server(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
-    """The API, with webhooks and whatever stands behind its front proxy."""
-    # Nobody waits here until a new namespace has its account.
+    """Return the kube-apiserver command, with webhooks and aggregation."""
+    # Tests do not wait for a namespace's default ServiceAccount.
     disabled = ["ServiceAccount"]
     if not setup.has_controllers:
-        # Nobody would take the taint off again.
+        # No controller would remove the taint.
         disabled.append("TaintNodesByCondition")
     return [
         site.program("kube-apiserver"),
@@ -104,7 +100,7 @@ def api_server(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
         f"--service-account-key-file={site.file('tls.key')}",
         f"--service-account-signing-key-file={site.file('tls.key')}",
         f"--disable-admission-plugins={','.join(disabled)}",
-        # Who watches is sent away, and does not keep a server from stopping.
+        # Open watches must not block shutdown.
         "--shutdown-watch-termination-grace-period=1s",
         *_front_proxy(site),
         *setup.api_flags,
@@ -112,7 +108,7 @@ def api_server(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
 
 
 def controller_manager(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
-    """The controllers, quick to see that a node is silent."""
+    """Return the controller manager command, with fast node failure detection."""
     return [
         site.program("kube-controller-manager"),
         f"--kubeconfig={site.file('controllers.json')}",
@@ -121,7 +117,7 @@ def controller_manager(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
         *_serving(site),
         f"--root-ca-file={site.file('ca.pem')}",
         f"--service-account-private-key-file={site.file('tls.key')}",
-        # Roles are made for each controller, not for all of them.
+        # The default RBAC roles are bound per controller.
         "--use-service-account-credentials=true",
         "--leader-elect=false",
         "--node-monitor-period=1s",
@@ -133,7 +129,6 @@ def controller_manager(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
 
 
 def scheduler(site: PlaneLayout) -> list[str]:
-    """The scheduler; what it is to do stands in its configuration."""
     return [
         site.program("kube-scheduler"),
         f"--config={site.file('scheduler-config.json')}",
@@ -144,7 +139,6 @@ def scheduler(site: PlaneLayout) -> list[str]:
 
 
 def write_scheduler_configuration(site: PlaneLayout, setup: PlaneOptions) -> None:
-    """Writes the configuration of the scheduler."""
     document: Object = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
@@ -169,7 +163,7 @@ def _serving(site: PlaneLayout) -> list[str]:
 
 
 def _front_proxy(site: PlaneLayout) -> list[str]:
-    """How the server shows who it is to APIs behind it; only those of external names are reached."""
+    """Return the aggregation flags. Only ExternalName Services are reachable."""
     return [
         f"--requestheader-client-ca-file={site.file('front-ca.pem')}",
         "--requestheader-allowed-names=front-proxy-client",

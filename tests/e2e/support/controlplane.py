@@ -1,8 +1,7 @@
-"""A real control plane on this machine: etcd and kube-apiserver, and if wanted controllers and scheduler.
+"""Runs a real etcd and kube-apiserver, optionally with controllers and scheduler.
 
-The programs are those of `make controlplane`, or of the folder that KUBEBUILDER_ASSETS names as envtest
-does. Each plane has its own folder, loopback ports and certificates, nothing is shared, and it ends with
-its block or with this process.
+Binaries come from `make controlplane` or KUBEBUILDER_ASSETS. Each control plane has its own
+directory, loopback ports and certificates, and never outlives this process.
 """
 
 import json
@@ -30,7 +29,7 @@ MISSING: Final = f"There is no control plane: run `make controlplane`, or name o
 START_S: Final = 90.0
 ANSWER_S: Final = 30.0
 ADMIN: Final = "system:masters"
-# All but the first two may what roles allow them.
+# All but the first two are subject to RBAC.
 USERS: Final = {
     "admin": f'admin-token,admin,1,"{ADMIN}"',
     "controllers": "controllers-token,system:kube-controller-manager,2",
@@ -41,7 +40,7 @@ USERS: Final = {
 
 
 class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
-    """Where it is, whom it trusts, and what runs."""
+    """A running control plane."""
 
     site: PlaneLayout
     authority: trustme.CA
@@ -50,16 +49,14 @@ class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def url(self) -> str:
-        """Where the API answers."""
         return self.site.url
 
     @property
     def ca_pem(self) -> bytes:
-        """The certificate of the authority that everything here is signed by."""
         return self.authority.cert_pem.bytes()
 
     def kubeconfig(self, user: str) -> str:
-        """Return the kubeconfig of one of the users, or of one that nobody knows."""
+        """Write a kubeconfig for a user, who may be unknown to the server."""
         return kubeconfig(
             self.site.file(f"{user}.json"),
             self.url,
@@ -75,7 +72,7 @@ class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
         *,
         content_type: str = "application/json",
     ) -> Any:
-        """Return what the API answers to the administrator; raises HTTPError for a refusal."""
+        """Send a request as the administrator; raise HTTPError on failure."""
         headers = {"Authorization": "Bearer admin-token", "Content-Type": content_type}
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(
@@ -90,16 +87,16 @@ class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
         return self.ask("POST", path, body)
 
     def stop(self, name: str, *, how: signal.Signals = signal.SIGTERM) -> None:
-        """Stop one of the programs, by default as an operator would."""
+        """Stop a component, by default gracefully."""
         self.processes.stop(name, how=how)
 
     def start(self, name: str) -> None:
-        """Start one of the programs again, and wait until it is ready."""
+        """Restart a component and wait until it is ready."""
         self.processes.again(name)
         self._wait(name)
 
     def run(self, name: str, command: list[str]) -> None:
-        """Start one of the programs, and wait until it is ready."""
+        """Start a component and wait until it is ready."""
         self.processes.start(name, command)
         self._wait(name)
 
@@ -124,7 +121,7 @@ def all_programs() -> Path | None:
 def control_plane(
     programs: Path, folder: Path, setup: PlaneOptions | None = None
 ) -> Iterator[ControlPlane]:
-    """Run a control plane as long as the block; it is ready when the block begins."""
+    """Run a control plane and yield it once it is ready."""
     wanted = setup or PlaneOptions()
     site = PlaneLayout(programs=programs, folder=folder, ports=_ports())
     authority = trustme.CA()
@@ -151,7 +148,7 @@ def _start(plane: ControlPlane, setup: PlaneOptions) -> None:
 
 
 def _write_certificates(site: PlaneLayout, authority: trustme.CA) -> None:
-    """Write a certificate for servers, and one for the front proxy by an authority of its own."""
+    """Write the serving certificate, and a front-proxy certificate with its own CA."""
     authority.cert_pem.write_to_path(str(site.file("ca.pem")))
     _write_pair(site, "tls", authority.issue_cert("127.0.0.1", "localhost"))
     front = trustme.CA()
@@ -165,7 +162,7 @@ def _write_pair(site: PlaneLayout, name: str, pair: trustme.LeafCert) -> None:
 
 
 def _probe(site: PlaneLayout, name: str) -> str:
-    """Return the address that answers well once a program is ready."""
+    """Return a component's readiness URL."""
     ports = site.ports
     return {
         "etcd": f"{site.etcd_url}/readyz",
@@ -192,5 +189,4 @@ def _is_good(url: str, trust: ssl.SSLContext) -> bool:
 
 
 def _ports() -> Ports:
-    """Return ports that nobody listens on, a moment ago at least."""
     return Ports(**{name: free_port() for name in Ports.__struct_fields__})

@@ -1,4 +1,4 @@
-"""Our extender in a process of its own, set up as HAMi's chart sets up its own, for an unmodified kube-scheduler."""
+"""Runs the extender process, configured for kube-scheduler as in HAMi's chart."""
 
 import os
 import subprocess
@@ -35,7 +35,6 @@ def extender_config(port: int) -> Object:
 def extender(
     plane: ControlPlane, port: int, log: Path, *, options: Sequence[str] = ()
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """Run the extender while the block is entered."""
     arguments = [
         f"--http_bind=127.0.0.1:{port}",
         "--metrics-bind-address=",
@@ -54,13 +53,12 @@ def extender(
 
 
 def shared_gpu_pod(name: str, *, memory_mib: int, cores: int) -> Object:
-    """Return a pod that asks for a part of one card."""
     amounts = ("1", str(memory_mib), str(cores))
     return a_pod(name, limits=(dict(zip(RESOURCES, amounts, strict=True)),))
 
 
 def wait_for_devices(port: int, count: int) -> None:
-    """Wait until the extender answers and knows so many devices."""
+    """Wait until the extender reports `count` devices."""
     eventually(lambda: _known(port), lambda found: found == count)
 
 

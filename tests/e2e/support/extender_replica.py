@@ -1,7 +1,6 @@
-"""Our extender as replicas that a test starts, kills, ends and looks into, configured as in `deploy/`.
+"""Runs extender replicas configured as in `deploy/`.
 
-A replica is one of the programs of a control plane: it ends with it, and what it printed last is shown
-beside a test that fails. It keeps its ports however often it is started.
+A replica is managed and logged like a control plane component, and keeps its ports across restarts.
 """
 
 import json
@@ -29,8 +28,6 @@ Labels = Mapping[str, str]
 
 
 class ExtenderReplica:
-    """One of them."""
-
     def __init__(
         self,
         plane: ControlPlane,
@@ -50,7 +47,7 @@ class ExtenderReplica:
         self.configure(document)
 
     def configure(self, document: Object) -> None:
-        """Write the configuration for the next start; what it says goes before what tests go by."""
+        """Write the configuration for the next start; `document` overrides the defaults."""
         whole = {
             "apiVersion": "springtide.io/v1alpha1",
             "kind": "ExtenderConfiguration",
@@ -67,7 +64,7 @@ class ExtenderReplica:
         return self._plane.site.file(f"{self.name}-configuration.json")
 
     def start(self) -> None:
-        """Start it, and wait until it knows the cluster."""
+        """Start the replica and wait until it has synced."""
         files = (f"--config={self._file}", f"--kubeconfig={self._kubeconfig}")
         command = [sys.executable, "-m", "springtide", "extender", *files]
         processes = self._plane.processes
@@ -75,32 +72,29 @@ class ExtenderReplica:
         processes.wait_until(self.is_ready, "ready", name=self.name, limit_s=READY_S)
 
     def kill(self) -> None:
-        """End it as a machine without power would."""
         self._plane.processes.stop(self.name, how=signal.SIGKILL)
 
     def end(self) -> int:
-        """End it as a kubelet would, and return its code."""
+        """Stop gracefully and return the exit code."""
         return self._plane.processes.stop(self.name)
 
     def freeze(self) -> None:
-        """Let it stand still until it is killed."""
         os.kill(self._plane.processes.process_id(self.name), signal.SIGSTOP)
 
     def is_ready(self) -> bool:
-        """Return whether it says that it can answer."""
         try:
             return self.page("/readyz") == "ok"
         except OSError:
             return False
 
     def page(self, path: str) -> str:
-        """Return what a probe or a monitor is shown."""
+        """GET a probe or metrics endpoint."""
         url = f"http://127.0.0.1:{self.pages}{path}"
         with urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
             return str(answer.read().decode())
 
     def post(self, path: str, body: Mapping[str, Any]) -> Any:
-        """Return what a scheduler is answered."""
+        """Call an extender verb."""
         request = urllib.request.Request(
             f"http://127.0.0.1:{self.port}{path}", data=json.dumps(body).encode()
         )
@@ -114,12 +108,12 @@ class ExtenderReplica:
         return [(each.labels, each.value) for each in samples if each.name == name]
 
     def figure(self, name: str) -> float:
-        """Return the value of a metric of ours that has no labels."""
+        """Return an unlabelled extender metric."""
         ((_, value),) = self.figures(METRIC_PREFIX + name)
         return value
 
     def told(self, event: str) -> list[Object]:
-        """Return what it has logged of an event, however often it was started."""
+        """Return the log entries of an event, across restarts."""
         with self._plane.processes.log(self.name).open(encoding="utf-8") as lines:
             found = [json.loads(line) for line in lines if line.startswith("{")]
         return [each for each in found if each["event"] == event]
@@ -135,7 +129,7 @@ def replica(
     kubeconfig: str = "",
     pod: str = "",
 ) -> Iterator[ExtenderReplica]:
-    """Run a replica while the block is entered, unless the block ends it; it must have found no bug."""
+    """Run a replica and assert that it logs no unexpected exception."""
     found = ExtenderReplica(
         plane,
         name,
@@ -154,5 +148,4 @@ def replica(
 
 
 def wait_for_metrics(found: ExtenderReplica, **figures: float) -> None:
-    """Wait until metrics of ours have these values."""
     eventually(lambda: {name: found.figure(name) for name in figures}, lambda seen: seen == figures)

@@ -1,4 +1,4 @@
-"""A control plane whose kube-scheduler asks our extender, nodes with cards, and pods that ask for cards."""
+"""A control plane with GPU nodes and a kube-scheduler that calls the extender."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -21,11 +21,11 @@ from tests.support.harness.ports import free_port
 NODES: Final = ("gpu-a", "gpu-b")
 CARDS: Final = 2
 PROMPT_S: Final = 25.0
-"""Less than a bind waits for a node's lock; several of kube-scheduler's backoffs."""
+"""Shorter than a bind's lock timeout, but several kube-scheduler backoffs long."""
 
 
 class GpuCluster(msgspec.Struct, frozen=True, kw_only=True):
-    """The plane, where its scheduler looks for our extender, and the nodes."""
+    """The control plane, the extender's port and the nodes."""
 
     plane: ControlPlane
     port: int
@@ -34,7 +34,7 @@ class GpuCluster(msgspec.Struct, frozen=True, kw_only=True):
 
 @contextmanager
 def gpu_cluster(planes: Planes) -> Iterator[GpuCluster]:
-    """Run all of it but the extender as long as the block."""
+    """Run everything except the extender."""
     port = free_port()
     plane = planes(
         PlaneOptions(has_controllers=True, extenders=(extender_config(port),), users=ACCOUNT)
@@ -51,7 +51,7 @@ def delete_all_pods(plane: ControlPlane) -> None:
 
 
 def whole_card(name: str, *, node: str = "", annotations: dict[str, str] | None = None) -> Object:
-    """Return a pod that shares its card with nobody, wherever or on a node."""
+    """Return a pod that needs an exclusive card, optionally on a given node."""
     pod = shared_gpu_pod(name, memory_mib=2000, cores=100)
     pod["metadata"]["annotations"] = annotations or {}
     if node:
@@ -60,34 +60,30 @@ def whole_card(name: str, *, node: str = "", annotations: dict[str, str] | None 
 
 
 def wait_until_running(plane: ControlPlane, *names: str) -> None:
-    """Wait until these pods run, and no others are there; no bind may wait for long meanwhile."""
+    """Wait up to `PROMPT_S` until exactly these pods are running."""
     wanted = dict.fromkeys(names, "Running")
     eventually(lambda: phases(plane), lambda found: found == wanted, limit_s=PROMPT_S)
 
 
 def have_distinct_cards(plane: ControlPlane, *names: str) -> bool:
-    """Return whether each of these pods has a card, and none is another's."""
     given = [card for name in names for card in cards(plane, f"{PODS}/{name}")]
     return len(set(given)) == len(given) == len(names)
 
 
 def wait_until_unlocked(plane: ControlPlane) -> None:
-    """Wait until no node is locked."""
     eventually(lambda: locks(plane), lambda found: found == {})
 
 
 def node_of(plane: ControlPlane, name: str) -> str:
-    """Return the node that a pod is on."""
     return str(plane.ask("GET", f"{PODS}/{name}")["spec"].get("nodeName", ""))
 
 
 def phase_of(plane: ControlPlane, path: str) -> str:
-    """Return the phase of one pod."""
     return str(plane.ask("GET", path)["status"]["phase"])
 
 
 def scheduling_messages(plane: ControlPlane, name: str, *, namespace: str = "default") -> str:
-    """Return what kube-scheduler says about a pod that it cannot place."""
+    """Return kube-scheduler's event messages for an unschedulable pod."""
     events = plane.ask("GET", f"/api/v1/namespaces/{namespace}/events")["items"]
     return " ".join(
         each.get("message", "")
@@ -99,7 +95,6 @@ def scheduling_messages(plane: ControlPlane, name: str, *, namespace: str = "def
 def wait_for_rejection(
     plane: ControlPlane, name: str, reason: str, *, namespace: str = "default"
 ) -> None:
-    """Wait until kube-scheduler has told a pod this reason of ours."""
     eventually(
         lambda: scheduling_messages(plane, name, namespace=namespace), lambda found: reason in found
     )

@@ -1,8 +1,4 @@
-"""A narrow place before a server: a proxy that can hold one chosen request, or the answer to it.
-
-It ends TLS on both sides, looks at every request, and passes bytes on as they are. One is held as long
-as a test wants: before the server has it, or when it is answered and the caller does not know yet.
-"""
+"""A TLS-terminating proxy that can hold one selected request or its response."""
 
 import asyncio
 import re
@@ -25,9 +21,9 @@ _LENGTH: Final = re.compile(rb"\r\ncontent-length: (\d+)", re.IGNORECASE)
 
 
 class RequestMatcher(msgspec.Struct, frozen=True, kw_only=True):
-    """Which request is held: its method, what its path has in it, and what its body has.
+    """Matches by method, path substring and body substring (`says`).
 
-    With `is_answered` the server has done what it asks for by then.
+    With `is_answered`, the response is held instead of the request.
     """
 
     method: str
@@ -36,14 +32,13 @@ class RequestMatcher(msgspec.Struct, frozen=True, kw_only=True):
     is_answered: bool = False
 
     def picks(self, head: bytes, body: bytes) -> bool:
-        """Return whether this is the request."""
         method, path = head.split(b" ", 2)[:2]
         is_there = self.path.encode() in path and self.says.encode() in body
         return method == self.method.encode() and is_there
 
 
 class HeldRequest:
-    """The first request that a rule picks, from when it is caught until it is let go or dropped."""
+    """The first matching request, held until it is released or dropped."""
 
     def __init__(self, rule: RequestMatcher, loop: asyncio.AbstractEventLoop) -> None:
         self.rule = rule
@@ -53,7 +48,7 @@ class HeldRequest:
         self._loop = loop
 
     def catch(self) -> None:
-        """Tell the test that it is held."""
+        """Signal that the request was intercepted."""
         self._caught.set()
 
     def wait(self) -> None:
@@ -61,17 +56,17 @@ class HeldRequest:
         assert self._caught.wait(CAUGHT_S), f"there was no such request: {self.rule}"
 
     def go(self) -> None:
-        """Let it go on."""
+        """Release the request."""
         self._loop.call_soon_threadsafe(self.let.set)
 
     def drop(self) -> None:
-        """Close its connections instead, as when the caller is gone."""
+        """Close the connections instead, as if the client had died."""
         self.is_dropped = True
         self.go()
 
 
 class InterceptingProxy:
-    """The proxy before a port; if that is the API server's, our extender's `kubeconfig` leads through it."""
+    """Proxies a local port. For the API server, `kubeconfig` points at the proxy."""
 
     def __init__(self, plane: ControlPlane, aside: BackgroundLoop, *, before: int) -> None:
         self._plane = plane
@@ -91,17 +86,17 @@ class InterceptingProxy:
         )
 
     def hold(self, rule: RequestMatcher) -> HeldRequest:
-        """Hold the next request that a rule picks."""
+        """Hold the next matching request."""
         hold = HeldRequest(rule, self._aside.loop)
         self._holds.append(hold)
         return hold
 
     def close(self) -> None:
-        """Let nobody in any more; who is inside is sent away with the loop."""
+        """Stop listening; open connections end with the loop."""
         self._aside.loop.call_soon_threadsafe(self._server.close)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        # asyncio complains of a connection whose task was cancelled, as all are in the end.
+        # asyncio logs cancelled connection handlers at shutdown.
         with suppress(OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
             await self._connected(reader, writer)
         writer.transport.abort()
@@ -148,7 +143,7 @@ async def _pass_back(
 
 
 async def _is_dropped(hold: HeldRequest) -> bool:
-    """Hold what was caught, and return whether it is to go no further."""
+    """Block until the request is released, and return whether it was dropped."""
     hold.catch()
     await hold.let.wait()
     return hold.is_dropped
@@ -158,7 +153,7 @@ async def _is_dropped(hold: HeldRequest) -> bool:
 def intercepting_proxy(
     plane: ControlPlane, *, before: int | None = None
 ) -> Iterator[InterceptingProxy]:
-    """Run the proxy as long as the block, before the API server unless told otherwise."""
+    """Run the proxy, by default in front of the API server."""
     with BackgroundLoop() as aside:
         found = InterceptingProxy(plane, aside, before=before or plane.site.ports.api)
         try:

@@ -1,4 +1,4 @@
-"""A fleet of stand-in nodes beside a test, in a thread of its own."""
+"""Runs a fleet of fake nodes on a background thread."""
 
 import asyncio
 import threading
@@ -24,7 +24,7 @@ BEAT_S: Final = 1.0
 
 
 class BackgroundLoop:
-    """An event loop in a thread of its own, for the length of a block."""
+    """A context manager that runs an event loop in a thread."""
 
     def __init__(self) -> None:
         self.loop = asyncio.new_event_loop()
@@ -46,26 +46,26 @@ class BackgroundLoop:
         self.loop.close()
 
     def start(self, work: Coroutine[Any, Any, T]) -> Future[T]:
-        """Start work and go on."""
+        """Schedule a coroutine without waiting."""
         return asyncio.run_coroutine_threadsafe(work, self.loop)
 
     def done(self, work: Coroutine[Any, Any, T]) -> T:
-        """Return what comes of some work."""
+        """Run a coroutine and return its result."""
         return self.start(work).result(TIMEOUT_S)
 
 
 class RunningFleet(msgspec.Struct, frozen=True):
-    """What a test may tell its fleet."""
+    """A synchronous handle to a fleet."""
 
     fleet: NodeFleet
     aside: BackgroundLoop
 
     def order(self, name: str, conduct: NodeBehavior) -> None:
-        """Let a node behave like this from now on."""
+        """Change a node's behavior."""
         self.aside.done(self.fleet.order(name, conduct))
 
     def join(self, name: str) -> None:
-        """Let a node that was deleted come back."""
+        """Register a deleted node again."""
         self.aside.done(self.fleet.join(name))
 
 
@@ -73,7 +73,7 @@ class RunningFleet(msgspec.Struct, frozen=True):
 def running_fleet(
     plane: ControlPlane, nodes: Sequence[FakeNode], *, beat_s: float = BEAT_S
 ) -> Iterator[RunningFleet]:
-    """Keep nodes alive as long as the block; a fleet that fails fails the block."""
+    """Keep nodes alive, and propagate the fleet's exceptions."""
     with BackgroundLoop() as aside:
         connection = aside.done(connect(ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))))
         try:
@@ -89,7 +89,6 @@ def running_fleet(
 
 
 async def _cancel_other_tasks() -> None:
-    """Cancel everything else that runs, and wait until it has ended."""
     others = asyncio.all_tasks() - {asyncio.current_task()}
     for each in others:
         each.cancel()

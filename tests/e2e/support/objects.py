@@ -1,4 +1,4 @@
-"""Objects of the API as these tests create and read them."""
+"""Builders and accessors for pods and nodes on a real API server."""
 
 from typing import Any, Final
 
@@ -16,7 +16,7 @@ def a_pod(
     limits: tuple[dict[str, str], ...] = ({},),
     **spec: Any,
 ) -> Object:
-    """Return a pod with a container for each of the limits; it asks for next to nothing else."""
+    """Return a pod with one container per entry of `limits`."""
     containers = [
         {
             "name": f"c{position}",
@@ -40,7 +40,7 @@ def phases(plane: ControlPlane) -> dict[str, str]:
 
 
 def readiness(plane: ControlPlane) -> dict[str, str]:
-    """Return what is said of each node: "True", "False" or "Unknown"."""
+    """Return the status of each node's Ready condition."""
     listed = plane.ask("GET", NODES)["items"]
     return {
         each["metadata"]["name"]: condition["status"]
@@ -51,7 +51,6 @@ def readiness(plane: ControlPlane) -> dict[str, str]:
 
 
 def annotations(plane: ControlPlane, path: str) -> dict[str, str]:
-    """Return the annotations of an object."""
     found = plane.ask("GET", path)["metadata"].get("annotations", {})
     assert isinstance(found, dict)
     return found

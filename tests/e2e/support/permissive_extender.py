@@ -1,4 +1,4 @@
-"""A scheduler extender that says yes to everything, for tests of what it is asked."""
+"""An extender that accepts every pod, for inspecting kube-scheduler's requests."""
 
 import json
 from collections.abc import Callable
@@ -13,7 +13,7 @@ BIND: Final = "/bind"
 
 
 def accept_all(bind: Callable[[Body], None]) -> Responder:
-    """Return what answers every call; `bind` does what a Binding would."""
+    """Return the request handler; `bind` creates the Binding."""
 
     def answer(path: str, said: Body) -> Body | list[Any]:
         match path:
@@ -30,7 +30,7 @@ def accept_all(bind: Callable[[Body], None]) -> Responder:
 
 
 def calls(extender: ScriptedServer, path: str, pod: str) -> list[bytes]:
-    """Return the bodies of the calls of a path that are about a pod of this name."""
+    """Return the request bodies for a path and pod name."""
     return [
         body
         for called, body in list(extender.bodies)

@@ -1,4 +1,4 @@
-"""The rights of our programs as `deploy/` grants them, for users of the API server who are their accounts."""
+"""Applies the RBAC manifests of `deploy/` to test users named after the ServiceAccounts."""
 
 from pathlib import Path
 from typing import Final
@@ -11,7 +11,7 @@ EXTENDER: Final = "extender"
 ACCOUNT: Final = {
     EXTENDER: f"{EXTENDER}-token,system:serviceaccount:kube-system:springtide-extender,6"
 }
-"""To be given to `Setup` as `users`."""
+"""Pass as `PlaneOptions.users`."""
 MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "extender" / "rbac.yaml"
 ROOT: Final = "/apis/rbac.authorization.k8s.io/v1"
 OF_ALL: Final = {"ClusterRole": "clusterroles", "ClusterRoleBinding": "clusterrolebindings"}
@@ -19,7 +19,7 @@ OF_SPACE: Final = {"Role": "roles", "RoleBinding": "rolebindings"}
 
 
 def grant(plane: ControlPlane, manifest: Path = MANIFEST) -> None:
-    """Let an account do what its program may do, the extender unless told, and nothing else."""
+    """Apply a manifest's roles and bindings, by default the extender's."""
     namespaces = "/api/v1/namespaces"
     eventually(
         lambda: {each["metadata"]["name"] for each in plane.ask("GET", namespaces)["items"]},

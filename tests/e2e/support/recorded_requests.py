@@ -1,7 +1,6 @@
-"""Bodies that real programs send, kept byte for byte for those who serve them.
+"""Compares requests from real components with recorded bodies.
 
-A test that plays the same again holds the recorded body to what is sent today: every field and its type,
-not the values. SPRINGTIDE_REGENERATE=1 records anew.
+Fields and types must match; values may differ. SPRINGTIDE_REGENERATE=1 records them again.
 """
 
 import json
@@ -14,7 +13,6 @@ FREE: Final = frozenset({"annotations", "labels", "managedFields"})
 
 
 def assert_matches_recording(body: bytes, name: str) -> None:
-    """Fail if a body has another form than the recorded one of this name."""
     path = RECORDED / f"{name}.json"
     if os.environ.get("SPRINGTIDE_REGENERATE"):
         path.write_bytes(body)
@@ -22,9 +20,9 @@ def assert_matches_recording(body: bytes, name: str) -> None:
 
 
 def form(value: Any) -> Any:
-    """Return a value with types for values, and items of a list that are alike only once.
+    """Replace values with type names and deduplicate list items.
 
-    What stands in maps with free keys depends on which controllers have been there by then.
+    Free-form maps are not inspected, because their keys depend on controller timing.
     """
     match value:
         case dict():

@@ -1,4 +1,4 @@
-"""The address of a Service: whoever connects reaches the replica that is labelled as the leader."""
+"""A fake Service that routes connections to the replica labelled as leader."""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -21,7 +21,7 @@ def roles(plane: ControlPlane) -> dict[str, str]:
 
 
 class ServiceProxy:
-    """The address; `inside` is asked for the port behind it whenever somebody connects."""
+    """Calls `inside` for the backend port on every connection."""
 
     def __init__(self, aside: BackgroundLoop, inside: Callable[[], int | None]) -> None:
         self._aside = aside
@@ -30,11 +30,11 @@ class ServiceProxy:
         self.port = int(self._server.sockets[0].getsockname()[1])
 
     def close(self) -> None:
-        """Let nobody in any more; who is inside is sent away with the loop."""
+        """Stop listening; open connections end with the loop."""
         self._aside.loop.call_soon_threadsafe(self._server.close)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        # asyncio complains of a connection whose task was cancelled, as all are in the end.
+        # asyncio logs cancelled connection handlers at shutdown.
         with suppress(OSError, asyncio.CancelledError):
             port = await asyncio.to_thread(self._inside)
             if port is not None:
@@ -62,7 +62,6 @@ async def _pass(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 @contextmanager
 def service_proxy(inside: Callable[[], int | None]) -> Iterator[ServiceProxy]:
-    """Keep the address as long as the block."""
     with BackgroundLoop() as aside:
         found = ServiceProxy(aside, inside)
         try:

@@ -1,4 +1,4 @@
-"""A live cluster as input of `springtide plan`: when it is read, and which exit code its faults mean."""
+"""`springtide plan` on a live cluster: source selection and exit codes."""
 
 import gzip
 import json

@@ -1,4 +1,4 @@
-"""What a command loads: help answers at once, and offline work loads nothing that talks to servers."""
+"""Help and offline commands do not import heavy or network modules."""
 
 import subprocess
 import sys

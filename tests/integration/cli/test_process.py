@@ -1,4 +1,4 @@
-"""The command as a shell sees it: a process with pipes, signals and an exit code."""
+"""The CLI as a process: pipes, signals and exit codes."""
 
 import contextlib
 import os

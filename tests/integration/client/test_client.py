@@ -1,4 +1,4 @@
-"""The client asks a real server over TLS: both kinds of it, with sessions, problems and tries."""
+"""The synchronous and asynchronous clients over TLS: sessions, errors and retries."""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""The examples in deploy/: what they set up is read, and the rights that they grant are those that are used."""
+"""deploy/extender is valid and grants exactly the permissions used."""
 
 import asyncio
 from collections.abc import Iterator

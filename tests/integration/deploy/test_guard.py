@@ -1,4 +1,4 @@
-"""The example in deploy/replicas-guard: it fits together, and the rights that it grants are those that are used."""
+"""deploy/replicas-guard is consistent and grants exactly the permissions used."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The rights in deploy/replicas: enough for the store in a cluster, and no more; none of them scales anything."""
+"""deploy/replicas grants only what the Kubernetes store needs, and no scaling."""
 
 import asyncio
 import re

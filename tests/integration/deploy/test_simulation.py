@@ -1,4 +1,4 @@
-"""The examples in deploy/simulation: what they set up is read, and they grant what is used and nothing else."""
+"""deploy/simulation is valid and grants exactly the permissions used."""
 
 import asyncio
 from pathlib import Path

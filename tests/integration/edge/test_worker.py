@@ -1,4 +1,4 @@
-"""One piece of work in a process of its own: its answer, and what is said where there is none."""
+"""Results and failures of a one-shot worker process."""
 
 import asyncio
 from collections.abc import Iterator

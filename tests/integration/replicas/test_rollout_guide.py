@@ -1,4 +1,4 @@
-"""The guide for rolling replicas out: its commands that need no cluster, its files, and its alerts."""
+"""The rollout guide's offline commands, files and alerts."""
 
 import re
 from pathlib import Path

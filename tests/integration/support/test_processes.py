@@ -1,4 +1,4 @@
-"""Programs beside a test end with it, however it ends."""
+"""Managed subprocesses never outlive the test process."""
 
 import fcntl
 import subprocess

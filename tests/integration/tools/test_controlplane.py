@@ -1,4 +1,4 @@
-"""Where the programs of the control plane are looked for, and how they are built."""
+"""Lookup and build of the control plane binaries."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""Reviews of replicas, as an API server sends them."""
+"""Builders for AdmissionReviews of scale and HPA changes."""
 
 import json
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Chips, containers, pods and small clusters for tests; every test says only what it is about."""
+"""Builders for Ascend chips, pods and small clusters."""
 
 from collections.abc import Mapping, Sequence
 
@@ -94,7 +94,7 @@ def pod(
 
 
 def pod_request(wanted: Pod, *, family: Ascend | None = None) -> AscendPodRequest:
-    """Return what the pod asks, as it was admitted."""
+    """Return the pod's device request after admission."""
     family = family or Ascend()
     answer = family.ask(admitted(family, wanted))
     assert isinstance(answer, AscendPodRequest), answer
@@ -110,7 +110,7 @@ def limits_after(
 
 
 def place(wanted: Pod, node: DeviceView, *, family: Ascend | None = None) -> list[list[str]] | str:
-    """Return the ids that each container gets, or the refusal's text."""
+    """Return each container's chip IDs, or the rejection text."""
     family = family or Ascend()
     answer = family.place(pod_request(wanted, family=family), node)
     return answer.text if isinstance(answer, Rejection) else ids(answer)
@@ -123,7 +123,7 @@ def ids(allocation: Allocation) -> list[list[str]]:
 def registered(
     *devices: Device, name: str = "n1", annotations: Mapping[str, str] | None = None
 ) -> Node:
-    """Return a node that registers these chips, each under the word that is its type."""
+    """Return a node that registers these chips by type."""
     notes = {
         f"hami.io/node-register-{word}": register.encode(
             [device for device in devices if device.type == word]
@@ -140,11 +140,11 @@ class AscendCluster(DeviceCluster):
         super().__init__(family or Ascend(), *nodes)
 
     def run(self, name: str, node: str, word: str, text: str) -> None:
-        """Let a pod run that carries this allocation."""
+        """Add a running pod with this allocation."""
         self.hold(pod(name=name, annotations={VGPU_NODE: node, allocated(word): text}))
 
     def picks(self, wanted: Pod) -> dict[str, list[list[str]] | str]:
-        """Return every node's chips by container, or its refusal's text."""
+        """Return each node's chips by container, or its rejection text."""
         return {
             name: ids(answer) if isinstance(answer, Allocation) else answer.text
             for name, answer in self.answers(wanted).items()

@@ -1,4 +1,4 @@
-"""Jobs and requests for benchmarks on the invented trace of the examples, and answers with set numbers."""
+"""Benchmark jobs, requests and reports on the example trace."""
 
 from pathlib import Path
 from typing import Final
@@ -23,12 +23,11 @@ ALL: Final = JobOutputs(has_steps=True, has_cells=True, is_checked=True)
 
 
 def source(path: Path) -> InputSource:
-    """A file as it is read."""
     return InputSource(path.name, path.read_bytes())
 
 
 def job(policy: str = "fgd", *, order: ArrivalOrder | None = None, repeat: int = 1) -> BenchJob:
-    """A run on the example, with everything that can come back."""
+    """Return a job with all optional outputs enabled."""
     return BenchJob(
         trace="own",
         policy=policy,
@@ -41,7 +40,6 @@ def job(policy: str = "fgd", *, order: ArrivalOrder | None = None, repeat: int =
 
 
 def request(*policies: str, seeds: range = range(1, 3)) -> BenchRequest:
-    """What asks for runs on the example."""
     return BenchRequest(
         nodes=source(EXAMPLE / "nodes.csv"),
         traces=(BenchTrace(name="own", pods=source(EXAMPLE / "pods.csv")),),
@@ -55,7 +53,7 @@ def request(*policies: str, seeds: range = range(1, 3)) -> BenchRequest:
 def reported(
     policy: str, *, trace: str = "default", at_100: float | None = None, at_130: float | None = None
 ) -> RunReport:
-    """A report of the example with other names and other allocations."""
+    """Return a report with the given names and allocation figures."""
     found = run_job(job()).report
     alloc_pct = {**found.alloc_pct, "100": at_100, "130": at_130}
     return msgspec.structs.replace(
@@ -64,7 +62,6 @@ def reported(
 
 
 def with_fixed_timings(report: RunReport) -> RunReport:
-    """The report as if every run took the same time on the same machine."""
     return msgspec.structs.replace(
         report,
         load_s=0.25,
@@ -82,7 +79,6 @@ def with_fixed_timings(report: RunReport) -> RunReport:
 
 
 def recording(arrivals: str, ranks: str) -> RecordedOrder:
-    """An order that was recorded."""
     return RecordedOrder(
         name="own_t13",
         arrivals=InputSource("arrivals", arrivals.encode()),
@@ -91,5 +87,4 @@ def recording(arrivals: str, ranks: str) -> RecordedOrder:
 
 
 def done(report: RunReport, *, violation: str | None = None) -> BenchJobResult:
-    """An answer with this report."""
     return msgspec.structs.replace(run_job(job()), report=report, violation=violation)

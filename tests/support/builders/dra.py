@@ -1,4 +1,4 @@
-"""Devices, slices and claims for tests: every builder takes only what a test is about."""
+"""Builders for DRA devices, slices and claims."""
 
 from collections.abc import Mapping, Sequence
 
@@ -37,13 +37,12 @@ CLASS = DeviceClass(name="gpu")
 
 
 class AttributeSelectors:
-    """Selectors for tests: `model=a100` compares an attribute, which a device must have."""
+    """A minimal selector language: `model=a100` compares a required attribute."""
 
     def __init__(self) -> None:
         self.asked = 0
 
     def matches(self, expression: str, device: DeviceProperties) -> bool:
-        """Return whether the attribute has this value, or raise SelectorFault if there is none."""
         self.asked += 1
         name, _, wanted = expression.partition("=")
         value = device.attributes.get(f"{DRIVER}/{name}")
@@ -65,7 +64,7 @@ def dra_device(
     binds: bool = False,
     conditions: Sequence[str] = (),
 ) -> SliceDevice:
-    """Return a device; what it takes is of the counter set `set`."""
+    """Return a device; it consumes from the counter set `set`."""
     sizes = sorted((capacity or {}).items())
     return SliceDevice(
         name=name,
@@ -86,7 +85,6 @@ def dra_device(
 
 
 def counters(amounts: Mapping[str, str], name: str = "set") -> CounterSet:
-    """Return a counter set."""
     return CounterSet(
         name, tuple((key, quantity.parse(each)) for key, each in sorted(amounts.items()))
     )
@@ -128,7 +126,6 @@ def request(
     admin: bool = False,
     class_name: str = "gpu",
 ) -> ClaimDeviceRequest:
-    """Return a request for devices."""
     return ClaimDeviceRequest(
         name=name,
         class_name=class_name,
@@ -143,7 +140,7 @@ def request(
 
 
 def first_of(*alternatives: ClaimDeviceRequest, name: str = "r") -> FirstAvailableRequest:
-    """Return a request that is met by the first of these that can be."""
+    """Return a firstAvailable request."""
     return FirstAvailableRequest(name, alternatives)
 
 
@@ -151,7 +148,7 @@ def content(
     *requests: ClaimDeviceRequest | FirstAvailableRequest,
     constraints: Sequence[DeviceConstraint] = (),
 ) -> ClaimContent:
-    """Return what a claim asks for."""
+    """Return a claim's spec."""
     wanted: list[ClaimRequest] = [
         each if isinstance(each, FirstAvailableRequest) else ExactRequest(each) for each in requests
     ]
@@ -162,7 +159,7 @@ def wanted(
     *requests: ClaimDeviceRequest | FirstAvailableRequest,
     constraints: Sequence[DeviceConstraint] = (),
 ) -> PreparedClaim:
-    """Return a claim that is ready to be searched for, of the class `gpu`."""
+    """Return a resolved claim of the class `gpu`."""
     asked = content(*requests, constraints=constraints)
     return prepare_claim("default/mine", asked, {CLASS.name: CLASS})
 
@@ -201,7 +198,7 @@ def claim(
     allocation: ClaimAllocation | None = None,
     users: Sequence[str] = (),
 ) -> ResourceClaim:
-    """Return a claim for one device, unless something else is asked."""
+    """Return a claim, by default for one device."""
     return ResourceClaim(
         namespace="default",
         name=name,

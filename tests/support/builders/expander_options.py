@@ -1,4 +1,4 @@
-"""Options for expanders in tests."""
+"""Builders for expander options."""
 
 from collections.abc import Sequence
 
@@ -25,7 +25,7 @@ def option(
     card_count: int = 0,
     card_memory_used: int = 0,
 ) -> ExpansionOption:
-    """Return an option that adds so many nodes and lets these pods run."""
+    """Return an option that adds `nodes` nodes for these pods."""
     devices = (
         DeviceTotals(
             family="NVIDIA",
@@ -55,13 +55,12 @@ def kept(expander: Expander, options: Sequence[ExpansionOption]) -> list[str]:
 def priced(
     name: str, price: float, *, nodes: int, pods: int = 1, cores: int = 2
 ) -> ExpansionOption:
-    """Return an option with a price for nodes of so many cores."""
     half = replicas(pods, pod(cpu="500m", memory="500Mi"))
     return option(name, nodes=nodes, pods=half, of=node(cpu=cores), price=price)
 
 
 def prices(*, preferred: int) -> PriceExpander:
-    """Return the expander by price in a cluster where nodes of so many cores are sensible."""
+    """Return the price expander with a preferred node size in cores."""
     return PriceExpander(
         PriceModel(per_core_hour=20.0, per_gib_hour=0.0, preferred_cpu_milli=preferred * 1000)
     )

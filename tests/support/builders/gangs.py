@@ -1,4 +1,4 @@
-"""Gangs for tests: their pods are named after them."""
+"""Builders for gangs whose pods are named after them."""
 
 from collections.abc import Sequence
 
@@ -19,7 +19,7 @@ def gang(
     task_names: Sequence[str] = (),
     apart: int = 0,
 ) -> Gang:
-    """Return a gang of these pods, in order of the names of their tasks where these are given."""
+    """Return a gang; `task_names` gives each pod's task."""
     names = task_names or [""] * len(pods)
     return Gang(
         api="test",
@@ -34,12 +34,12 @@ def gang(
 
 
 def equal(name: str, count: int, minimum: int, *, cpu: int = 1, priority: int = 0) -> Gang:
-    """Return a gang of so many equal pods."""
+    """Return a gang of identical pods."""
     return gang(name, minimum, replicas(count, pod(name, cpu=cpu, priority=priority)))
 
 
 def sized(name: str, minimum: int, cores: Sequence[int]) -> Gang:
-    """Return a gang of pods that ask for so many cores each."""
+    """Return a gang with one pod per CPU request in `cores`."""
     pods = [
         replace(pod(f"{name}-{index}", cpu=each), uid=f"{name}-{index}")
         for index, each in enumerate(cores)

@@ -1,4 +1,4 @@
-"""Nodes, holdings and the whole content of a ledger, for tests that draw them at random."""
+"""Hypothesis strategies for ledger contents, and a comparable ledger dump."""
 
 from collections.abc import Mapping, Sequence
 
@@ -75,13 +75,13 @@ def inventories_of(kind: int) -> Mapping[str, Inventory]:
 
 
 def holdings_on(kinds: Sequence[int]) -> st.SearchStrategy[Holding]:
-    """Draw what some pod holds on one of these nodes; overcommitting is allowed."""
+    """Draw a pod's usage on one of these nodes; it may overcommit."""
     return st.integers(0, len(kinds) - 1).flatmap(lambda row: holdings(row, kinds[row]))
 
 
 @st.composite
 def holdings(draw: st.DrawFn, row: int, kind: int) -> Holding:
-    """Draw what some pod holds on this row, which is a node of this kind."""
+    """Draw a pod's usage on a row of this node kind."""
     names = st.sampled_from(["pods", "cpu", "memory", "nvidia.com/gpu", "example.com/r11", "x/new"])
     amounts = draw(st.dictionaries(names, st.integers(0, 5000), max_size=3))
     ports = st.builds(
@@ -125,10 +125,7 @@ def _shares(devices: int) -> st.SearchStrategy[DeviceShare]:
 
 
 def content(ledger: Ledger) -> dict[str, object]:
-    """Return everything that a ledger says about its rows, arrays as bytes.
-
-    What has been heard of but is nowhere (a further resource, a device family) does not count.
-    """
+    """Return a ledger's contents, with arrays as bytes and unused columns omitted."""
     count, resources = ledger.count, ledger.resources
     amounts = {
         name: (

@@ -1,7 +1,4 @@
-"""API objects as people write them, for tests of what is wrong with them.
-
-Every builder makes one that is right; what a test gives it replaces a part of it.
-"""
+"""Valid API objects for validation tests; keyword arguments override fields."""
 
 from typing import Any, Final
 
@@ -12,7 +9,6 @@ BOUND: Final = {"pv.kubernetes.io/bind-completed": "yes"}
 
 
 def node(**status: object) -> Json:
-    """Return a node with room."""
     allocatable = {"cpu": "4", "memory": "8Gi", "pods": "10", **status}
     return api_object("Node", "n1", labels={"zone": "a"}) | {"status": {"allocatable": allocatable}}
 
@@ -25,7 +21,6 @@ def pod(name: str = "p", *, requests: object = None, **spec: object) -> Json:
 
 
 def api_object(kind: str, name: str, *, version: str = "v1", **metadata: object) -> Json:
-    """Return an object without anything in it."""
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name, **metadata}}
 
 
@@ -42,7 +37,6 @@ def claim(*, is_bound: bool = False, **spec: object) -> Json:
 
 
 def volume(**spec: object) -> Json:
-    """Return a volume of its class."""
     capacity = {"storage": "1Gi"}
     return api_object("PersistentVolume", "pv") | {
         "spec": {"storageClassName": "fast", "capacity": capacity, **spec}
@@ -50,7 +44,6 @@ def volume(**spec: object) -> Json:
 
 
 def storage_class(**fields: object) -> Json:
-    """Return the class of both."""
     made = api_object("StorageClass", "fast", version="storage.k8s.io/v1")
     mode = "WaitForFirstConsumer"
     return made | {"provisioner": "csi.example.com", "volumeBindingMode": mode, **fields}
@@ -87,7 +80,7 @@ def configured(**fields: object) -> Json:
 
 
 def arguments(name: str, **args: object) -> Json:
-    """Return one with arguments of one plugin."""
+    """Return a scheduler configuration with one plugin's arguments."""
     return configured(profiles=[{"pluginConfig": [{"name": name, "args": args}]}])
 
 

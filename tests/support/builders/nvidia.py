@@ -1,4 +1,4 @@
-"""Cards, containers, pods and small clusters for tests; every test says only what it is about."""
+"""Builders for NVIDIA cards, pods and small clusters."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -142,7 +142,7 @@ def pod(
 
 
 def pod_request(wanted: Pod, *, family: Nvidia | None = None) -> NvidiaPodRequest:
-    """Return what the pod asks, as it was admitted."""
+    """Return the pod's device request after admission."""
     family = family or Nvidia()
     answer = family.ask(admitted(family, wanted))
     assert isinstance(answer, NvidiaPodRequest), answer
@@ -150,7 +150,7 @@ def pod_request(wanted: Pod, *, family: Nvidia | None = None) -> NvidiaPodReques
 
 
 def place(wanted: Pod, node: DeviceView, *, family: Nvidia | None = None) -> list[list[str]] | str:
-    """Return the ids that each container gets, or the refusal's text."""
+    """Return each container's card IDs, or the rejection text."""
     family = family or Nvidia()
     answer = family.place(pod_request(wanted, family=family), node)
     if isinstance(answer, Rejection):
@@ -178,11 +178,11 @@ class NvidiaCluster(DeviceCluster):
         super().__init__(family or Nvidia(), *nodes)
 
     def run(self, name: str, node: str, allocated: str, **more: str) -> None:
-        """Let a pod run that carries this allocation."""
+        """Add a running pod with this allocation."""
         self.hold(pod(name=name, annotations={VGPU_NODE: node, ALLOCATED: allocated} | more))
 
     def texts(self, wanted: Pod) -> dict[str, str]:
-        """Return every node's allocation text or refusal text."""
+        """Return each node's allocation or rejection text."""
         return {
             name: self.family.encode(answer)[ALLOCATED]
             if isinstance(answer, Allocation)

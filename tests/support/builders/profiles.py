@@ -1,4 +1,4 @@
-"""Device profiles as documents and records, for tests; each builder takes only what a test is about."""
+"""Builders for DeviceProfiles, and tables of valid and invalid ones."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -26,7 +26,7 @@ SHAPE: Final[Document] = {
 
 
 def definition() -> Any:
-    """Return the definition of the resource, as it is deployed."""
+    """Return the shipped CRD."""
     (found,) = yaml.load_documents(DEFINITION.read_bytes(), DEFINITION.name)
     return found.value
 
@@ -72,7 +72,7 @@ def _expressing(**fields: Any) -> Document:
 
 
 def good() -> Iterator[tuple[str, Document]]:
-    """Yield documents that everybody accepts, each under what it is about."""
+    """Yield named valid documents."""
     yield "the least", document()
     yield "a name with dots", document("a10.8x")
     yield "one numa node for all", _with(numa=[1])
@@ -99,7 +99,7 @@ def good() -> Iterator[tuple[str, Document]]:
 
 
 def bad() -> Iterator[tuple[str, Document]]:
-    """Yield documents that nobody accepts, each under what is wrong with it."""
+    """Yield named invalid documents."""
     yield from _bad_devices()
     yield from _bad_rest()
 

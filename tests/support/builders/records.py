@@ -1,4 +1,4 @@
-"""Records for tests. Every builder takes only what a test is about, and makes up the rest."""
+"""Builders for model records, with defaults for everything a test does not set."""
 
 from collections.abc import Mapping, Sequence
 
@@ -23,7 +23,7 @@ Amount = str | int
 
 
 def resources(amounts: Mapping[str, Amount]) -> Resources:
-    """Return named quantities, zero ones left out."""
+    """Return a resource list without zero quantities."""
     pairs = ((name, quantity.parse(str(amount))) for name, amount in sorted(amounts.items()))
     return tuple(pair for pair in pairs if pair[1].nano)
 
@@ -43,7 +43,7 @@ def node(
     is_ready: bool = True,
     is_unschedulable: bool = False,
 ) -> Node:
-    """Return a node; its cards are registered in its annotation, as their plugin does it."""
+    """Return a node with its cards in the registration annotation."""
     amounts = resources({"cpu": cpu, "memory": memory, "pods": pods, **(others or {})})
     notes = dict(annotations or {})
     if cards:
@@ -85,7 +85,6 @@ def card(
 
 
 def cards(count: int, *, memory: int = 24576) -> tuple[Device, ...]:
-    """Return equal cards."""
     return tuple(card(f"GPU-{position}", memory=memory) for position in range(count))
 
 
@@ -128,7 +127,7 @@ def pod(
     daemon_of: str = "",
     on: str = "",
 ) -> Pod:
-    """Return a pod with one container; cards are asked as limits that are requests too."""
+    """Return a single-container pod whose device limits equal its requests."""
     asked = resources(
         {
             "cpu": cpu,
@@ -166,7 +165,7 @@ def pod(
 
 
 def replicas(count: int, first: Pod) -> tuple[Pod, ...]:
-    """Return pods that are equal but for their names."""
+    """Return pods that differ only in name."""
     return tuple(
         Pod(
             namespace=first.namespace,
@@ -233,7 +232,7 @@ def group(
     profile: str = "",
     ignored_taints: Sequence[str] = (),
 ) -> NodeGroup:
-    """Return a node group whose nodes are told by their provider ids, `<name>-…`."""
+    """Return a node group that matches the provider IDs `<name>-…`."""
     return NodeGroup(
         name=name,
         provider_id_pattern=f"{name}-.*",

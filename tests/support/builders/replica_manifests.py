@@ -1,4 +1,4 @@
-"""Configurations, workloads and autoscalers for tests of the objects that are made for them."""
+"""Valid replica configurations, workloads and HPAs; keyword arguments override fields."""
 
 from typing import Any, Final
 
@@ -27,7 +27,6 @@ HOOK: Final = {"httpGet": {"path": "/hpa/prestop?timeout=155", "port": "metrics"
 
 
 def configuration(**fields: Any) -> Json:
-    """Return a configuration that an autoscaler can be made of, with these fields in the place of its own."""
     return {
         "apiVersion": "springtide.io/v1alpha1",
         "kind": "ReplicasConfiguration",
@@ -41,17 +40,15 @@ def configuration(**fields: Any) -> Json:
 
 
 def settings(**fields: Any) -> ReplicaSettings:
-    """Return the settings of such a configuration."""
     return read_replicas(configuration(**fields), origin=ORIGIN)
 
 
 def chosen(choices: ManifestOptions = CHOSEN, **fields: Any) -> ManifestOptions:
-    """Return settled choices, with these fields in the place of their own."""
+    """Return resolved manifest options."""
     return resolve_options(msgspec.structs.replace(choices, **fields), settings(), None)
 
 
 def container(**fields: Any) -> Json:
-    """Return the container of a member that nothing is wrong with."""
     return {
         "name": "chat",
         "image": "registry.invalid/chat:1",
@@ -71,7 +68,6 @@ def container(**fields: Any) -> Json:
 def workload(
     kind: str = "StatefulSet", *, pod: Json | None = None, labels: Json | None = None, **spec: Any
 ) -> Json:
-    """Return a workload that nothing is wrong with, with these parts in the place of its own."""
     own = {"serviceName": "chat", "podManagementPolicy": "Parallel"}
     return {
         "apiVersion": "apps/v1",
@@ -95,7 +91,6 @@ def workload(
 
 
 def metric(name: str, *, target: Json | None = None, labels: Json | None = None) -> Json:
-    """Return a metric of an autoscaler."""
     return {
         "type": "External",
         "external": {
@@ -109,7 +104,6 @@ def metric(name: str, *, target: Json | None = None, labels: Json | None = None)
 
 
 def scaler(name: str = "chat", *, of: str = "chat", **spec: Any) -> Json:
-    """Return an autoscaler that nothing is wrong with, with these parts in the place of its own."""
     rules = {"tolerance": "0", "selectPolicy": "Disabled"}
     return {
         "apiVersion": "autoscaling/v2",
@@ -135,7 +129,7 @@ def read(*objects: Json) -> ScalingObjects:
 def lint_objects(
     *objects: Json, choices: ManifestOptions | None = None, **fields: Any
 ) -> tuple[tuple[LintFinding, ...], ManifestOptions]:
-    """Return what is wrong with objects, and the choices by which they were judged."""
+    """Return lint findings and the options used."""
     known, scaled = settings(**fields), read(*objects)
     target: SourcedObject[WorkloadManifest] | None = None
     given = choices or (ManifestOptions() if scaled.workloads else CHOSEN)
@@ -146,6 +140,6 @@ def lint_objects(
 
 
 def rules(*objects: Json, choices: ManifestOptions | None = None, **fields: Any) -> list[str]:
-    """Return the rules and places of what is wrong."""
+    """Return the rule and field path of each finding."""
     findings, _ = lint_objects(*objects, choices=choices, **fields)
     return [f"{each.rule} {each.where}" for each in findings]

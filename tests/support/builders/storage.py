@@ -1,4 +1,4 @@
-"""Storage for tests: every builder takes only what a test is about, and makes up the rest."""
+"""Builders for claims, volumes and storage classes."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TypeVar
@@ -25,13 +25,12 @@ CLASS = "fast"
 
 
 def pod_using(*volumes: Volume | str, name: str = "pending", on: str = "") -> Pod:
-    """Return a pod with these volumes; a text is the name of a claim."""
+    """Return a pod with these volumes; a string is a claim name."""
     named = tuple(ClaimVolume(each) if isinstance(each, str) else each for each in volumes)
     return Pod(namespace="default", name=name, uid=name, spec=PodSpec(volumes=named), node_name=on)
 
 
 def bound_claim(name: str, volume: str, *, modes: Sequence[str] = ()) -> VolumeClaim:
-    """Return a claim that is bound to a volume."""
     return VolumeClaim(
         namespace="default",
         name=name,
@@ -44,7 +43,6 @@ def bound_claim(name: str, volume: str, *, modes: Sequence[str] = ()) -> VolumeC
 
 
 def unbound_claim(name: str, *, size: str = "5Gi", selected_node: str | None = None) -> VolumeClaim:
-    """Return a claim that has no volume yet."""
     return VolumeClaim(
         namespace="default",
         name=name,
@@ -95,7 +93,6 @@ def storage_of(
     *objects: VolumeClaim | PersistentVolume | StorageClass | CsiNode | CsiDriver | StorageCapacity,
     attached: Mapping[str, tuple[str, ...]] | None = None,
 ) -> StorageObjects:
-    """Return a storage of these objects."""
     return StorageObjects(
         claims={each.key: each for each in objects if isinstance(each, VolumeClaim)},
         volumes={each.name: each for each in of_kind(objects, PersistentVolume)},
@@ -111,5 +108,4 @@ RecordT = TypeVar("RecordT")
 
 
 def of_kind(objects: Iterable[object], kind: type[RecordT]) -> list[RecordT]:
-    """Return the objects of one kind."""
     return [each for each in objects if isinstance(each, kind)]

@@ -1,4 +1,4 @@
-"""The public trace as it lies in the tree, and small traces written out."""
+"""Loaders for the bundled public trace, and builders for small traces."""
 
 from collections.abc import Mapping, Sequence
 from functools import cache
@@ -78,7 +78,7 @@ def trace_pod(
 
 
 def in_order(nodes: Sequence[TraceNode], pods: Sequence[TracePod]) -> TraceWorkload:
-    """Return a workload in which pods come and nodes rank in the order given."""
+    """Return a workload with pod arrivals and node ranks in the given order."""
     return recorded_workload(
         nodes,
         pods,

@@ -1,7 +1,7 @@
-"""An API server over an object store: what it answers, how it watches, and how it fails when told to.
+"""A fake API server over an object store, with watches and fault injection.
 
-`answer` and `watch` are the server; `direct` asks them without a network, for virtual time, and `served`
-puts them behind HTTP. `scripted` replies go first, each once, to the requests whose path begins so.
+`DirectTransport` calls it in process, for virtual time; `serve_api` serves it over HTTP. Each
+`scripted` response is used once, for the next request with its path prefix.
 """
 
 import asyncio
@@ -29,11 +29,11 @@ from tests.support.fakes.object_store import (
 WatchFailure = Literal["end", "cut", "silence"]
 TIMEOUT_S = 30.0
 WAIT_S_MIN = 0.001
-"""Sums of floats may end a little early, and virtual time would stand still before what is left."""
+"""Without a minimum, float rounding could leave a wait too short to advance virtual time."""
 
 
 class ApiReply(msgspec.Struct, frozen=True, kw_only=True):
-    """What is sent instead of the answer; `cuts` breaks the connection off, `hangs` sends nothing."""
+    """A scripted response. `cuts` aborts the connection; `hangs` never responds."""
 
     status: int = 200
     body: bytes = b""
@@ -43,8 +43,6 @@ class ApiReply(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReceivedRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """One request."""
-
     method: str
     path: str
     query: Mapping[str, str]
@@ -59,7 +57,7 @@ class _Address(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def status(refused: ApiStatusError, *, retry_after: str = "") -> ApiReply:
-    """Return a refusal as an API server words it."""
+    """Return an error response with a Status body."""
     cause = {"reason": refused.cause, "field": refused.field}
     causes = [cause] if any(cause.values()) else []
     body = {
@@ -75,7 +73,7 @@ def status(refused: ApiStatusError, *, retry_after: str = "") -> ApiReply:
 
 
 class _Watcher:
-    """One watch: lines to send, and orders to fail."""
+    """One watch, with a queue of events and injected failures."""
 
     def __init__(self, api: "KubeApi", place: GroupResource, asked: ReceivedRequest) -> None:
         self.queue: asyncio.Queue[bytes | WatchFailure] = asyncio.Queue()
@@ -86,7 +84,7 @@ class _Watcher:
         self._version = int(asked.query.get("resourceVersion", "0"))
 
     def hear(self, entry: ObjectChange) -> None:
-        """Send what a change is to somebody who sees only what the selectors choose."""
+        """Queue the watch event for a change, after applying the selectors."""
         if entry.place != self._place or not self._is_in_namespace(entry):
             return
         self._version = entry.version
@@ -98,7 +96,7 @@ class _Watcher:
             self.queue.put_nowait(self._line("DELETED", {**entry.before, "metadata": metadata}))
 
     def bookmark(self) -> bytes:
-        """Return a line that says how far everything is told, none before that is news."""
+        """Return a BOOKMARK event for the current resource version."""
         version = self._api.store.version
         if version < self._version:
             return b""
@@ -115,8 +113,6 @@ class _Watcher:
 
 
 class KubeApi:
-    """The server."""
-
     def __init__(
         self, store: ObjectStore, *, page_objects: int = 500, bookmark_s: float = 60.0
     ) -> None:
@@ -132,7 +128,7 @@ class KubeApi:
         self._watched = asyncio.Event()
 
     def order(self, order: WatchFailure) -> None:
-        """Have all watches end, break off or fall silent, once they have sent what they have."""
+        """End, abort or stall all watches after their queued events."""
         for each in self.watchers:
             each.queue.put_nowait(order)
 
@@ -142,22 +138,22 @@ class KubeApi:
             each.queue.put_nowait(each.bookmark())
 
     def repeat(self, entry: ObjectChange) -> None:
-        """Have all watches tell a change again."""
+        """Send a duplicate event on all watches."""
         for each in self.watchers:
             each.hear(entry)
 
     def expire_pages(self) -> None:
-        """Forget the lists that somebody is in the middle of."""
+        """Expire all continue tokens."""
         self._snapshots.clear()
 
     async def until_watched(self) -> None:
-        """Wait until somebody watches."""
+        """Wait until a watch is open."""
         while not self.watchers:
             self._watched.clear()
             await self._watched.wait()
 
     def script(self, asked: ReceivedRequest) -> ApiReply | None:
-        """Return what was to be replied out of turn."""
+        """Pop the scripted response for a request, if any."""
         for index, (prefix, reply) in enumerate(self.scripted):
             if asked.path.startswith(prefix):
                 del self.scripted[index]
@@ -165,14 +161,14 @@ class KubeApi:
         return None
 
     def answer(self, asked: ReceivedRequest) -> ApiReply:
-        """Return what to send back to everything but a watch."""
+        """Handle any request except a watch."""
         try:
             return self._answer(asked, _address(asked.path))
         except ApiStatusError as refused:
             return status(refused)
 
     async def watch(self, asked: ReceivedRequest) -> AsyncGenerator[bytes | ApiReply, None]:
-        """Yield the lines of a watch; a reply says that there is none, or how it breaks off."""
+        """Yield watch events, or a reply that rejects or aborts the watch."""
         try:
             place = _address(asked.path).place
             missed = self.store.since(place, int(asked.query["resourceVersion"]))
@@ -206,7 +202,7 @@ class KubeApi:
                     line = await watcher.queue.get()
             except TimeoutError:
                 if not watcher.queue.empty():
-                    # It came with the last moment of waiting, and goes before any bookmark.
+                    # An event that arrived at the timeout must precede the bookmark.
                     continue
                 if now_s() >= end_s:
                     return
@@ -290,7 +286,7 @@ class KubeApi:
 
 
 def _scale(workload: Object) -> Object:
-    """Return the part of a workload that scalers see."""
+    """Return a workload's scale subresource."""
     parts = {
         part: {"replicas": workload.get(part, {}).get("replicas", 0)} for part in ("spec", "status")
     }
@@ -319,21 +315,20 @@ def _address(path: str) -> _Address:
 
 
 class DirectTransport:
-    """The transport of somebody in the same process."""
+    """An in-process transport."""
 
     def __init__(self, api: KubeApi, *, latency_s: float = 0.0) -> None:
         self._api = api
         self._latency_s = latency_s
 
     async def send(self, request: ApiRequest) -> ApiResponse:
-        """Return the whole answer."""
         body = None if request.body is None else json.loads(json.dumps(request.body))
         asked = ReceivedRequest(
             method=request.method, path=request.path, query=dict(request.query), body=body
         )
         self._api.asked.append(asked)
         reply = self._api.script(asked) or self._api.answer(asked)
-        # Whoever asks a server waits for a moment, in which others do something.
+        # Yield to other tasks, as a network call would.
         await asyncio.sleep(self._latency_s)
         return await _received(reply)
 
@@ -385,7 +380,7 @@ async def _received(reply: ApiReply) -> ApiResponse:
 
 @asynccontextmanager
 async def serve_api(api: KubeApi) -> AsyncIterator[str]:
-    """Serve it by HTTP as long as the block; yields where."""
+    """Serve over HTTP and yield the URL."""
     application = web.Application(client_max_size=1 << 24)
     application.router.add_route("*", "/{path:.*}", _handler(api))
     runner = web.AppRunner(
@@ -438,7 +433,7 @@ async def _stream(api: KubeApi, request: web.Request, asked: ReceivedRequest) ->
         if isinstance(first, ApiReply):
             return await _sent(request, first)
         await response.prepare(request)
-        # An empty line gets the head of the answer on its way, and means nothing.
+        # An empty line flushes the response headers.
         await response.write(b"\n")
         async for line in lines:
             if isinstance(line, ApiReply):

@@ -1,7 +1,7 @@
-"""An API server for tests: a real HTTP server that lists objects in pages, and fails as it is told to.
+"""A read-only fake API server with pagination and scripted failures.
 
-It serves what it is given by path, without `kind` and `apiVersion` in the items as a real one does,
-and answers 404 to everything else. `scripted` replies to a path go first, one after the other.
+List items have no `kind` or `apiVersion`, as on a real server. Unknown paths get 404. `scripted`
+responses are served first, in order.
 """
 
 import json
@@ -28,7 +28,7 @@ VERSIONS = {
 
 
 class ListReply(msgspec.Struct, frozen=True, kw_only=True):
-    """What is sent instead of a list. `cuts` breaks the connection off, `hangs` sends nothing."""
+    """A scripted response. `cuts` aborts the connection; `hangs` never responds."""
 
     status: int = 200
     body: bytes = b""
@@ -38,15 +38,13 @@ class ListReply(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def status(code: int, message: str = "", *, retry_after: str = "") -> ListReply:
-    """Return a refusal as an API server words it."""
+    """Return an error response with a Status body."""
     body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message}
     headers = (("Retry-After", retry_after),) if retry_after else ()
     return ListReply(status=code, body=json.dumps(body).encode(), headers=headers)
 
 
 class ListRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """One request."""
-
     path: str
     query: Mapping[str, str]
     headers: Mapping[str, str]
@@ -54,7 +52,7 @@ class ListRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ApiServer:
-    """The server: its objects by path, what it was asked, and what it says out of turn."""
+    """Serves lists by path and records requests in `asked`."""
 
     def __init__(
         self, objects: Sequence[Object], *, page_objects: int, tls: ssl.SSLContext | None
@@ -80,7 +78,6 @@ class ApiServer:
         self._thread.start()
 
     def reply(self, asked: ListRequest) -> ListReply:
-        """Return what to send back."""
         self.asked.append(asked)
         if self.scripted[asked.path]:
             return self.scripted[asked.path].pop(0)
@@ -93,7 +90,7 @@ class ApiServer:
         if name := asked.query.get("fieldSelector", "").partition("metadata.name=")[2]:
             objects = [each for each in objects if each["metadata"]["name"] == name]
         start = int(asked.query.get("continue", "0"))
-        # The most that a client may ask for is what makes a test page small.
+        # Cap the page size so that small lists are paginated too.
         size = min(int(asked.query.get("limit", "0")) or len(objects), self._page_objects)
         size = size if "limit" in asked.query else len(objects)
         end = start + size
@@ -108,11 +105,11 @@ class ApiServer:
         return {"kind": f"{kind}List", "apiVersion": version, "metadata": metadata, "items": items}
 
     def count(self, path: str) -> int:
-        """Return how often a path was asked for."""
+        """Return the number of requests for a path."""
         return sum(each.path == path for each in self.asked)
 
     def close(self) -> None:
-        """Let whoever hangs go, and stop."""
+        """Release hanging requests and stop."""
         self.ended.set()
         self._server.shutdown()
         self._thread.join()
@@ -123,7 +120,6 @@ class ApiServer:
 def api_server(
     objects: Sequence[Object] = (), *, page_objects: int = 500, tls: ssl.SSLContext | None = None
 ) -> Iterator[ApiServer]:
-    """Run an API server as long as the block."""
     server = ApiServer(objects, page_objects=page_objects, tls=tls)
     try:
         yield server
@@ -159,20 +155,19 @@ class _Listening(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Say nothing: clients that give up are what is tested."""
+        """Ignore client disconnects, which tests cause on purpose."""
 
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    # A connection that is kept must not keep the server from ending.
+    # Keep-alive connections must not block shutdown.
     timeout: ClassVar[float | None] = 1.0
 
     def do_PATCH(self) -> None:
-        """Answer one request with a body, which changes nothing here."""
+        """Accept a patch without applying it."""
         self.do_GET()
 
     def do_GET(self) -> None:
-        """Answer one request."""
         assert isinstance(self.server, _Listening)
         api = self.server.api
         parts = urlsplit(self.path)
@@ -197,4 +192,4 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(reply.body)
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""

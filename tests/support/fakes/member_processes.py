@@ -1,6 +1,6 @@
-"""Members as real processes for tests of executors: a small program, a systemctl of our own, and who runs.
+"""Fake member processes and a fake systemctl for executor tests.
 
-The program writes a line at its birth and at its end, so that nobody is started twice unseen.
+Members log their start and exit, so that duplicate starts are detected.
 """
 
 import json
@@ -68,33 +68,33 @@ elif verb == "kill" and pid(name):
 
 
 class MemberProcesses:
-    """Who was born, and who runs."""
+    """Reads the members' start and exit log."""
 
     def __init__(self, folder: Path) -> None:
         self.births = folder / "births"
         self.folder = folder
 
     def command(self, *, is_stubborn: bool = False) -> tuple[str, ...]:
-        """Return how a member is started."""
+        """Return a member's command line."""
         stubborn = ("stubborn",) if is_stubborn else ()
         return (sys.executable, "-S", "-c", MEMBER, "{index}", str(self.births), *stubborn)
 
     def told(self, what: str) -> list[tuple[int, int]]:
-        """Return number and process of each line of a kind."""
+        """Return the index and PID of each log line of a kind."""
         lines = self.births.read_text().splitlines() if self.births.exists() else []
         found = [each.split() for each in lines]
         return [(int(index), int(pid)) for kind, index, pid in found if kind == what]
 
     def born(self) -> list[int]:
-        """Return the numbers in the order of births."""
+        """Return member indexes in start order."""
         return [index for index, _ in self.told("born")]
 
     def running(self) -> list[int]:
-        """Return the numbers of who runs, each as often as it does."""
+        """Return the indexes of running members, including duplicates."""
         return sorted(index for index, pid in self.told("born") if is_alive(pid))
 
     def systemctl(self, *, is_stubborn: bool = False) -> dict[str, str]:
-        """Put a systemctl of our own on a path, and return the environment that finds it."""
+        """Install the fake systemctl and return an environment that finds it."""
         path = self.folder / "bin" / "systemctl"
         path.parent.mkdir(exist_ok=True)
         command = list(self.command(is_stubborn=is_stubborn))
@@ -115,7 +115,7 @@ def is_alive(pid: int) -> bool:
 
 @contextmanager
 def members(folder: Path) -> Iterator[MemberProcesses]:
-    """Keep watch over members, and end them all with the block."""
+    """Track members and kill them on exit."""
     found = MemberProcesses(folder)
     try:
         yield found
@@ -146,7 +146,7 @@ if found["hangs"]:
 
 
 class ReplicaCountFile:
-    """How many members there are, in a file that commands read and write."""
+    """A replica count that external commands read and write."""
 
     def __init__(self, folder: Path, replicas: int) -> None:
         self.path = folder / "number.json"
@@ -158,11 +158,11 @@ class ReplicaCountFile:
         return (sys.executable, "-S", "-c", NUMBERS, str(self.path), how)
 
     def put(self, **facts: object) -> None:
-        """Change what the file says."""
+        """Update fields of the file."""
         self.path.write_text(json.dumps({**json.loads(self.path.read_text()), **facts}))
 
     @property
     def orders(self) -> list[list[str]]:
-        """Return what the command was told."""
+        """Return the recorded invocations."""
         found: list[list[str]] = json.loads(self.path.read_text())["orders"]
         return found

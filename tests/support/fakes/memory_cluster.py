@@ -1,4 +1,4 @@
-"""The `Cluster` port over an object store, without bytes on the way: what tests of processes run on."""
+"""The `Cluster` port implemented directly on an object store, without HTTP."""
 
 import asyncio
 from collections.abc import Iterator, Mapping
@@ -58,15 +58,12 @@ CONFIG_MAP_PLACE: Final = ("", "configmaps")
 
 
 class MemoryCluster:
-    """A cluster in memory; whatever is done to the store is told to those who follow."""
-
     def __init__(self, store: ObjectStore) -> None:
         self.store = store
 
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
-        """Tell what there is and then what changes, until cancelled."""
         follower = _Follower(kind, deliver, scope)
         changes: asyncio.Queue[ObjectChange] = asyncio.Queue()
         self.store.heard.append(changes.put_nowait)
@@ -81,13 +78,11 @@ class MemoryCluster:
             self.store.heard.remove(changes.put_nowait)
 
     async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
-        """Return one object as it is now."""
         target = ObjectRef(resource=kind.resource, name=name, namespace=namespace)
         with _translated(target):
             return kind.decode(_raw(self.store.read(_of(target), namespace, name)))
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
-        """Set annotations and labels of an object, and return its new version."""
         metadata = {
             "annotations": dict(change.annotations),
             "labels": dict(change.labels),
@@ -100,14 +95,12 @@ class MemoryCluster:
         return str(made["metadata"]["resourceVersion"])
 
     async def patch_status(self, target: ObjectRef, status: Mapping[str, Any]) -> str:
-        """Merge fields into the status of an object, and return its new version."""
         patch = {"metadata": _identity(target), "status": dict(status)}
         with _translated(target):
             made = self.store.merge(_of(target), target.namespace, target.name, patch)
         return str(made["metadata"]["resourceVersion"])
 
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
-        """Put a taint on a node."""
         others = [
             each
             for each in self._taints(node)
@@ -117,7 +110,6 @@ class MemoryCluster:
         self._write_taints(node, [*others, said])
 
     async def untaint(self, node: ObjectRef, taint: Taint) -> None:
-        """Take this very taint off a node."""
         self._write_taints(
             node,
             [
@@ -142,78 +134,67 @@ class MemoryCluster:
             self.store.merge(_of(node), "", node.name, patch)
 
     async def bind(self, pod: ObjectRef, node: str) -> None:
-        """Give a pod its node."""
         with _translated(pod):
             binding = {"metadata": _identity(pod), "target": {"name": node}}
             self.store.bind(pod.namespace, pod.name, binding)
 
     async def evict(self, pod: ObjectRef) -> None:
-        """Ask for a pod to end."""
         with _translated(pod):
             self.store.evict(pod.namespace, pod.name, _identity(pod))
 
     async def create_node(self, node: Node) -> ObjectRef:
-        """Create a node."""
         target = ObjectRef(resource=NODES, name=node.name)
         with _translated(target):
             made = self.store.create(_of(target), "", node_object(node))["metadata"]
         return replace(target, uid=made["uid"], version=made["resourceVersion"])
 
     async def delete(self, target: ObjectRef, *, grace_s: int | None = None) -> None:
-        """Delete an object; it ends at once, whatever its grace."""
+        """Delete an object immediately, ignoring the grace period."""
         del grace_s
         with _translated(target):
             self.store.delete(_of(target), target.namespace, target.name, _identity(target))
 
     async def record(self, occurrence: KubeEvent) -> None:
-        """Create an event."""
         with _translated(occurrence.name):
             self.store.create(EVENTS, occurrence.namespace, event_object(occurrence))
 
     async def recount(self, occurrence: KubeEvent) -> None:
-        """Say of an event how often it has happened by now."""
         with _translated(occurrence.name):
             changes = event_patch(occurrence)
             self.store.merge(EVENTS, occurrence.namespace, occurrence.name, changes)
 
     async def read_lease(self, namespace: str, name: str) -> Lease:
-        """Return a lease."""
         return await self.read(TypedResource(LEASES, decode_lease), name, namespace=namespace)
 
     async def create_lease(self, lease: Lease) -> Lease:
-        """Create a lease."""
         with _translated(lease.name):
             made = self.store.create(LEASE_PLACE, lease.namespace, lease_object(lease))
         return decode_lease(_raw(made))
 
     async def replace_lease(self, lease: Lease) -> Lease:
-        """Write a lease."""
         with _translated(lease.name):
             made = self.store.replace(LEASE_PLACE, lease.namespace, lease_object(lease))
         return decode_lease(_raw(made))
 
     async def create_config_map(self, config: ConfigMap) -> ConfigMap:
-        """Create a ConfigMap."""
         with _translated(config.name):
             made = self.store.create(CONFIG_MAP_PLACE, config.namespace, config_map_object(config))
         return decode_config_map(_raw(made))
 
     async def patch_data(self, target: ObjectRef, data: Mapping[str, str | None]) -> ConfigMap:
-        """Set and remove texts of a ConfigMap."""
         patch = {"metadata": _identity(target), **data_patch(data)}
         with _translated(target):
             made = self.store.merge(_of(target), target.namespace, target.name, patch)
         return decode_config_map(_raw(made))
 
     async def read_scale(self, target: ObjectRef) -> WorkloadScale:
-        """Return the scale of a workload, which is part of it here."""
         with _translated(target):
             found = self.store.read(_of(target), target.namespace, target.name)
         return decode_scale(_raw(found))
 
 
 class _Follower(Generic[T]):
-    """Turns changes of the store into what is told of one kind."""
+    """Converts store changes into informer events of one kind."""
 
     def __init__(self, kind: TypedResource[T], deliver: EventHandler[T], scope: WatchScope) -> None:
         self._kind = kind
@@ -222,7 +203,6 @@ class _Follower(Generic[T]):
         self._told: dict[str, str] = {}
 
     async def hear(self, entry: ObjectChange) -> None:
-        """Tell of a change."""
         if entry.place != _place(self._kind.resource.group, self._kind.resource.plural):
             return
         if self._is_chosen(entry.after):
@@ -234,7 +214,6 @@ class _Follower(Generic[T]):
                 await self._deliver(Deleted(key, self._told.pop(key)))
 
     async def see(self, each: Object) -> None:
-        """Tell of an object as it is."""
         if not self._is_chosen(each):
             return
         key, uid, version = _key(each), each["metadata"]["uid"], each["metadata"]["resourceVersion"]

@@ -1,6 +1,6 @@
-"""Objects as an API server keeps them: versions, preconditions, subresources, and a log of changes.
+"""In-memory API server storage: resource versions, preconditions and a change log.
 
-What it refuses it raises with the code, reason and words of the real one. It does no I/O.
+Errors have the code, reason and message of the real server.
 """
 
 import copy
@@ -31,8 +31,6 @@ KINDS: Mapping[GroupResource, str] = {
 
 
 class ApiStatusError(Exception):
-    """What the store does not do."""
-
     def __init__(
         self, code: int, reason: str, message: str, *, cause: str = "", field: str = ""
     ) -> None:
@@ -72,14 +70,12 @@ class ObjectStore:
         return [each for _, each in sorted(self.objects[place].items())]
 
     def read(self, place: GroupResource, namespace: str, name: str) -> Object:
-        """Return one object."""
         found = self.objects[place].get((namespace, name))
         if found is None:
             raise ApiStatusError(404, "NotFound", f'{place[1]} "{name}" not found')
         return found
 
     def create(self, place: GroupResource, namespace: str, given: Object) -> Object:
-        """Create an object."""
         made = copy.deepcopy(given)
         metadata = made.setdefault("metadata", {})
         name = metadata["name"]
@@ -95,7 +91,6 @@ class ObjectStore:
         return self._put(place, None, made)
 
     def replace(self, place: GroupResource, namespace: str, given: Object) -> Object:
-        """Write a whole object."""
         before = self.read(place, namespace, given["metadata"]["name"])
         self._match(place, before, given["metadata"])
         return self._put(place, before, {**before, **copy.deepcopy(given)})
@@ -113,7 +108,6 @@ class ObjectStore:
     def delete(
         self, place: GroupResource, namespace: str, name: str, conditions: Mapping[str, str]
     ) -> Object:
-        """Delete an object at once."""
         before = self.read(place, namespace, name)
         self._match(place, before, conditions)
         self._note(place, before, None)
@@ -121,7 +115,6 @@ class ObjectStore:
         return before
 
     def bind(self, namespace: str, name: str, binding: Object) -> None:
-        """Give a pod its node."""
         place = ("", "pods")
         before = self.read(place, namespace, name)
         self._match(place, before, binding["metadata"])
@@ -130,7 +123,7 @@ class ObjectStore:
         self._put(place, before, _merged(before, {"spec": {"nodeName": binding["target"]["name"]}}))
 
     def evict(self, namespace: str, name: str, conditions: Mapping[str, str]) -> None:
-        """End a pod, unless it is protected."""
+        """Evict a pod unless it is in `protected`."""
         self.read(("", "pods"), namespace, name)
         if name in self.protected:
             message = "Cannot evict pod as it would violate the pod's disruption budget."
@@ -138,12 +131,12 @@ class ObjectStore:
         self.delete(("", "pods"), namespace, name, conditions)
 
     def forget(self) -> None:
-        """Forget how everything came about."""
+        """Compact the change log."""
         self.compacted = self.version
         self.log.clear()
 
     def restore(self, version: int) -> None:
-        """Go back to a version of long ago, as from a backup; the objects stay as they are."""
+        """Reset the resource version as a backup restore would, keeping the objects."""
         self.version = version
         self.log.clear()
 

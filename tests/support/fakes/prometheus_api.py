@@ -1,7 +1,7 @@
-"""A Prometheus for tests: its query API over HTTP, as far as the adapter asks it, from samples in memory.
+"""A fake Prometheus query API over in-memory samples.
 
-It knows selectors of one name with labels that must be there or equal, `timestamp`, `label_replace` and `or`. What it
-answers is held against a real Prometheus by tests/contract/test_prometheus.py.
+Supports single-name selectors with presence and equality matchers, `timestamp`, `label_replace` and
+`or`. tests/contract/test_prometheus.py compares it with a real Prometheus.
 """
 
 import json
@@ -27,22 +27,18 @@ Labels = Mapping[str, str]
 
 
 class StoredSample(msgspec.Struct, frozen=True):
-    """One sample."""
-
     labels: dict[str, str]
     value: str
     unix_s: float
 
 
 class PromReply(msgspec.Struct, frozen=True, kw_only=True):
-    """What is sent instead of an answer."""
-
     status: int = 200
     body: bytes = b""
 
 
 class FakePrometheus:
-    """The server: what it has, what it was asked, and how it fails when told to."""
+    """Records queries in `asked`; `fails_with` overrides the response."""
 
     def __init__(self) -> None:
         self.samples: list[StoredSample] = []
@@ -72,7 +68,6 @@ class FakePrometheus:
         self.put(name, value, age_s=age_s, **labels)
 
     def reply(self, form: Mapping[str, list[str]]) -> PromReply:
-        """Return the answer to a query."""
         query = form["query"][0]
         self.asked.append(query)
         if self.fails_with is not None:
@@ -124,7 +119,6 @@ class _Handler(BaseHTTPRequestHandler):
     timeout: ClassVar[float | None] = 1.0
 
     def do_POST(self) -> None:
-        """Answer one query."""
         api = self.server.api  # type: ignore[attr-defined]
         data = self.rfile.read(int(self.headers["Content-Length"]))
         api.headers.append(dict(self.headers))
@@ -136,12 +130,12 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(reply.body)
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
 
 @contextmanager
 def prometheus(api: FakePrometheus | None = None, *, port: int = 0) -> Iterator[FakePrometheus]:
-    """Serve it as long as the block."""
+    """Serve the fake on loopback."""
     found = api or FakePrometheus()
     server = ThreadingHTTPServer(("127.0.0.1", port), _Handler)
     server.api = found  # type: ignore[attr-defined]

@@ -1,4 +1,4 @@
-"""A scheduler extender for tests: a real HTTP server in a thread, which answers as it is told to."""
+"""A threaded HTTP server with scripted responses, used as a fake extender or webhook."""
 
 import json
 import ssl
@@ -14,7 +14,7 @@ Body = Mapping[str, Any]
 
 
 class ScriptedReply(msgspec.Struct, frozen=True, kw_only=True):
-    """What the server sends back. `cuts` announces more than is sent; `hangs` sends nothing."""
+    """A raw response. `cuts` truncates the body; `hangs` never responds."""
 
     status: int = 200
     body: bytes = b""
@@ -25,14 +25,11 @@ class ScriptedReply(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Responder = Callable[[str, Body], ScriptedReply | Body | list[Any]]
-"""From the path and the request to the reply, or to the document of an ordinary one."""
+"""Maps a path and request to a raw response or a JSON document."""
 
 
 class ScriptedServer:
-    """The server: where it is, and what it was asked, as (path, request) in order of arrival.
-
-    `bodies` has the same as it came; a request without body is one of an empty document.
-    """
+    """Records (path, request) pairs in `asked` and raw bodies in `bodies`."""
 
     def __init__(self, answer: Responder, *, tls: ssl.SSLContext | None = None) -> None:
         self.asked: list[tuple[str, Body]] = []
@@ -54,7 +51,6 @@ class ScriptedServer:
         self._thread.start()
 
     def reply(self, path: str, data: bytes) -> ScriptedReply:
-        """Return what to send back for a request."""
         request = json.loads(data or b"{}")
         self.bodies.append((path, data))
         self.asked.append((path, request))
@@ -69,7 +65,7 @@ class ScriptedServer:
         self._server.serve_forever(poll_interval=0.01)
 
     def close(self) -> None:
-        """Let whoever hangs go, and stop."""
+        """Release hanging requests and stop."""
         self.ended.set()
         self._server.shutdown()
         self._thread.join()
@@ -80,7 +76,6 @@ class ScriptedServer:
 def scripted_server(
     answer: Responder, *, tls: ssl.SSLContext | None = None
 ) -> Iterator[ScriptedServer]:
-    """Run an extender as long as the block."""
     extender = ScriptedServer(answer, tls=tls)
     try:
         yield extender
@@ -96,12 +91,12 @@ class _Server(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Say nothing: clients that give up are what is tested."""
+        """Ignore client disconnects, which tests cause on purpose."""
 
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    # A connection that is kept must not keep the server from ending.
+    # Keep-alive connections must not block shutdown.
     timeout: ClassVar[float | None] = 1.0
 
     def setup(self) -> None:
@@ -114,11 +109,9 @@ class _Handler(BaseHTTPRequestHandler):
         return self.server.extender
 
     def do_GET(self) -> None:
-        """Answer one request without body."""
         self.do_POST()
 
     def do_POST(self) -> None:
-        """Answer one request."""
         extender = self._extender
         data = self.rfile.read(int(self.headers.get("Content-Length", "0")))
         extender.headers.append(dict(self.headers))
@@ -139,7 +132,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.close_connection = reply.cuts
 
     def _trickle(self, body: bytes) -> None:
-        """Send byte by byte, never fast enough, until the client gives up."""
+        """Send one byte at a time until the client times out."""
         for byte in body:
             self.wfile.write(bytes([byte]))
             self.wfile.flush()
@@ -147,4 +140,4 @@ class _Handler(BaseHTTPRequestHandler):
                 return
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""

@@ -1,6 +1,4 @@
-"""A line to a server that can be cut: refused to whoever connects, slow, broken off in the middle of what the server
-says, or silent while it looks whole.
-"""
+"""A TCP proxy that can refuse, delay, truncate or silently drop traffic."""
 
 import asyncio
 import time
@@ -14,8 +12,6 @@ REQUEST: Final = b" HTTP/1.1\r\n"
 
 
 class ProxyMode(Enum):
-    """What becomes of bytes."""
-
     PASS = auto()
     REFUSE = auto()
     SWALLOW = auto()
@@ -24,7 +20,7 @@ class ProxyMode(Enum):
 
 
 class TcpProxy:
-    """A proxy before a port of this machine; `port` is its own."""
+    """Listens on `port` and forwards to the local port `before`."""
 
     def __init__(self, server: asyncio.Server, before: int) -> None:
         self.before = before
@@ -42,35 +38,34 @@ class TcpProxy:
         self._let = asyncio.Event()
 
     def turn(self, mode: ProxyMode) -> None:
-        """Change what becomes of bytes; whoever is inside is sent away, unless they are swallowed or late."""
+        """Set the mode. All modes but SWALLOW and DELAY close open connections."""
         self.mode = mode
         if mode not in {ProxyMode.SWALLOW, ProxyMode.DELAY}:
             self.drop()
 
     def freeze(self, saying: bytes = b"") -> None:
-        """Let those that are inside hear nothing more, of which the last that they said has this in it."""
+        """Stop responses on connections whose last request contains `saying`."""
         self._frozen |= self.saying(saying)
 
     def saying(self, what: bytes) -> frozenset[asyncio.StreamWriter]:
-        """Return those that are inside of which the last that they said has this in it."""
+        """Return the connections whose last request contains `what`."""
         return frozenset(each for each, said in self._said.items() if what in said)
 
     def hold(self, saying: bytes) -> None:
-        """Hold what has this in it on its way to the server."""
+        """Hold requests that contain `saying`."""
         self._held = saying
 
     def let(self) -> None:
-        """Let go what is held."""
+        """Release held requests."""
         self._held = b""
         self._let.set()
 
     def drop(self) -> None:
-        """Send away whoever is inside."""
+        """Abort all connections."""
         for writer in list(self._writers):
             writer.transport.abort()
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Serve one connection."""
         self.connected += 1
         self.asked_at_s.append(time.monotonic())
         if self.mode is ProxyMode.REFUSE:
@@ -84,7 +79,7 @@ class TcpProxy:
                 with closing(ahead):
                     await asyncio.gather(*ways)
         except asyncio.CancelledError:
-            # asyncio complains of a connection whose task was cancelled, as all are in the end.
+            # asyncio logs cancelled connection handlers at shutdown.
             pass
         finally:
             writer.transport.abort()
@@ -121,7 +116,6 @@ class TcpProxy:
 
 @asynccontextmanager
 async def tcp_proxy(before: int) -> AsyncIterator[TcpProxy]:
-    """Open a line to a port as long as the block."""
     made: list[TcpProxy] = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

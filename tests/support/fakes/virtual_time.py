@@ -1,7 +1,6 @@
-"""An event loop whose time is virtual: who waits, waits no time at all.
+"""An event loop with virtual time.
 
-When nobody has anything to do, the time is moved to when the first one wakes up. Nothing in it may wait
-for the world outside.
+When all tasks are idle, the clock jumps to the next timer. Tasks must not wait for real I/O.
 """
 
 import asyncio
@@ -13,36 +12,31 @@ T = TypeVar("T")
 
 
 class _Selector(selectors.SelectSelector):
-    """Moves the time instead of waiting."""
+    """Advances the clock instead of blocking."""
 
     def __init__(self) -> None:
         super().__init__()
         self.now_s = 0.0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        """Return what is ready now."""
         assert timeout is not None, "everybody waits for somebody else, so nothing will happen"
         self.now_s += max(timeout, 0.0)
         return super().select(0)
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
-    """The loop; it is a clock, too."""
-
     def __init__(self) -> None:
         self._virtual = _Selector()
         super().__init__(self._virtual)
 
     def time(self) -> float:
-        """Return the virtual time."""
         return self._virtual.now_s
 
 
 class LoopClock:
-    """The clock of the loop that runs."""
+    """The running loop's clock."""
 
     def monotonic_s(self) -> float:
-        """Return its time."""
         return asyncio.get_running_loop().time()
 
 

@@ -1,4 +1,4 @@
-"""An adapter that runs over a stand-in API server and Prometheus, called over TLS on loopback."""
+"""Runs a metrics adapter over loopback TLS with a fake API server and Prometheus."""
 
 import asyncio
 import json
@@ -44,12 +44,12 @@ SERVED: Final = (ServedMetric(metric=EXPECTED), ServedMetric(metric=INDEX))
 
 
 def value_path(metric: str, namespace: str = "game", query: str = CHAT) -> str:
-    """Return where a metric is asked for."""
+    """Return the request path of an external metric."""
     return f"{ROOT}/namespaces/{namespace}/{metric}?{query}"
 
 
 class FakeAuthApi:
-    """The API server as far as the adapter asks it: who is known, who may, and what workloads there are."""
+    """Fakes the authentication, authorization and scale APIs."""
 
     def __init__(self) -> None:
         self.front_ca = trustme.CA()
@@ -64,7 +64,6 @@ class FakeAuthApi:
         self.asked: list[ApiRequest] = []
 
     async def send(self, request: ApiRequest) -> ApiResponse:
-        """Answer one request."""
         self.asked.append(request)
         if self.is_down:
             return ApiResponse(status=500, body=b"{}")
@@ -78,11 +77,10 @@ class FakeAuthApi:
         )
 
     def stream(self, path: str, query: Query) -> Any:
-        """Follow nothing."""
         raise AssertionError("the adapter follows nothing")
 
     def of(self, word: str) -> list[ApiRequest]:
-        """Return the requests whose path has a word."""
+        """Return the requests whose path contains `word`."""
         return [each for each in self.asked if word in each.path]
 
     def _found(self, request: ApiRequest) -> Any:
@@ -124,8 +122,6 @@ class FakeAuthApi:
 
 
 class RunningAdapter:
-    """An adapter that runs, and calls to it."""
-
     def __init__(
         self, process: AdapterServer, endpoints: Listeners, log: CapturedLog, pki: "Pki"
     ) -> None:
@@ -140,11 +136,11 @@ class RunningAdapter:
     async def ask(
         self, path: str, *, by: str = HPA, tls: ssl.SSLContext | None = None
     ) -> loopback.RawResponse:
-        """Ask as the front proxy does, for somebody."""
+        """Send a request as the front proxy, on behalf of a user."""
         return await call(self.calls, "GET", path, extra=by, tls=tls or self.pki.front_proxy())
 
     async def value(self, metric: str, *, query: str = CHAT, namespace: str = "game") -> str:
-        """Return the value of a metric, or the code and reason of its refusal."""
+        """Return a metric's value, or the error code and reason."""
         answer = await self.ask(value_path(metric, namespace, query))
         document = json.loads(answer.body)
         if answer.status != 200:
@@ -154,7 +150,7 @@ class RunningAdapter:
 
 
 class Pki:
-    """The adapter's own certificate, and those of its callers."""
+    """Server and client certificates."""
 
     def __init__(self, folder: Path, authority: FakeAuthApi) -> None:
         self.folder = folder
@@ -166,13 +162,13 @@ class Pki:
         self.renew()
 
     def renew(self) -> None:
-        """Write a new certificate of the server."""
+        """Rotate the serving certificate."""
         pair = self.serving_ca.issue_cert("localhost")
         pair.cert_chain_pems[0].write_to_path(self.files.certificate)
         pair.private_key_pem.write_to_path(self.files.key)
 
     def front_proxy(self, name: str = FRONT, ca: trustme.CA | None = None) -> ssl.SSLContext:
-        """Return what shows the certificate of a front proxy."""
+        """Return a TLS context with a front-proxy client certificate."""
         context = self.stranger()
         (ca or self._authority.front_ca).issue_cert(
             f"{name}.test", common_name=name
@@ -180,7 +176,7 @@ class Pki:
         return context
 
     def stranger(self) -> ssl.SSLContext:
-        """Return what shows no certificate."""
+        """Return a TLS context without a client certificate."""
         context = ssl.create_default_context()
         self.serving_ca.configure_trust(context)
         return context
@@ -196,7 +192,7 @@ async def running_adapter(
     upstream: UpstreamClient | None = None,
     serves_custom_metrics: bool = False,
 ) -> AsyncIterator[RunningAdapter]:
-    """Run an adapter while the block is entered; it must have found no bug."""
+    """Run an adapter and assert that it logs no unexpected exception."""
     log, pki, stop = CapturedLog(), Pki(folder, authority), asyncio.Event()
     calls, pages = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
     async with PrometheusClient(PrometheusConfig(url=prometheus.url)) as client:

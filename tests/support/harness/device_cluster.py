@@ -1,4 +1,4 @@
-"""Small clusters of one device family, through the family's own reading, placing and accounting."""
+"""Small clusters that use one device family's decoding, placement and accounting."""
 
 import numpy as np
 from msgspec import structs
@@ -21,7 +21,7 @@ def admitted(family: DeviceFamily, wanted: Pod) -> Pod:
 
 
 class DeviceCluster:
-    """Nodes and running pods; on the way vector verdicts are held against exact placement."""
+    """Nodes and running pods. Every query checks vectorized against exact placement."""
 
     def __init__(self, family: DeviceFamily, *nodes: Node) -> None:
         self.family = family
@@ -32,7 +32,7 @@ class DeviceCluster:
             self.ledger.add_node(node, {} if found is None else {family.name: found})
 
     def hold(self, running: Pod) -> None:
-        """Charge what a pod's annotations say that it holds."""
+        """Charge the allocation in a pod's annotations."""
         allocation = self.family.decode(running)
         assert isinstance(allocation, Allocation), allocation
         row = self.ledger.rows[running.annotations[VGPU_NODE]]
@@ -42,14 +42,14 @@ class DeviceCluster:
         self.ledger.hold(Holding(uid=running.uid, row=row, shares=((self.family.name, shares),)))
 
     def ask(self, wanted: Pod) -> PodDeviceRequest:
-        """Return what the pod asks, as it was admitted."""
+        """Return the pod's device request after admission."""
         answer = self.family.ask(admitted(self.family, wanted))
         assert answer is not None
         assert not isinstance(answer, Rejection), answer.text
         return answer
 
     def answers(self, wanted: Pod) -> dict[str, Allocation | Rejection]:
-        """Return every node's answer; vector verdicts must agree with it."""
+        """Return each node's allocation or rejection."""
         wish = self.ask(wanted)
         found: dict[str, Allocation | Rejection] = {}
         for name, row in self.ledger.rows.items():
@@ -79,7 +79,7 @@ class DeviceCluster:
         return node, fits[node]
 
     def _hold_and_release(self, placed: Pod) -> None:
-        """Charge a pod; what it would free with its end is what it took."""
+        """Charge a pod and check that releasing it would restore the node."""
         row = self.ledger.rows[placed.annotations[VGPU_NODE]]
         before = self.ledger.view(row, self.family.name)
         self.hold(placed)

@@ -1,7 +1,7 @@
-"""A cluster in memory around the live scheduler: objects with versions, and commands performed on them.
+"""A synchronous in-memory cluster around the extender's scheduler.
 
-Nothing waits: what the scheduler asks for is done at once, and told back as informers would tell it. A
-test orders faults by the command that is to fail next.
+Commands run immediately and their effects come back as informer events. Tests inject failures by
+command type.
 """
 
 from collections.abc import Mapping, Sequence
@@ -45,17 +45,16 @@ NOW_S = 1_767_225_900.0
 
 
 LOST = "the answer was lost"
-"""The message of a failure after which the command has been performed all the same."""
+"""Marks a failure in which the command took effect but the response was lost."""
 
 
 def both_families() -> dict[str, DeviceFamily]:
-    """Return the families of a cluster."""
     nvidia, ascend = Nvidia(), Ascend()
     return {nvidia.name: nvidia, ascend.name: ascend}
 
 
 class SchedulerCluster:
-    """Nodes and pods as the API server has them, and a live scheduler that sees them."""
+    """API server state and a scheduler that watches it."""
 
     def __init__(self, settings: DeviceSchedulerSettings | None = None, families=None) -> None:
         self.families = families or both_families()
@@ -72,7 +71,7 @@ class SchedulerCluster:
         self.tells = True
         self.rejects_cleanup = False
 
-    # What users, kubelets and plugins do
+    # Users, kubelets and device plugins
 
     def add(self, *nodes: Node) -> None:
         """Add nodes or change them."""
@@ -103,12 +102,12 @@ class SchedulerCluster:
         self.tell_pod(uid)
 
     def delete(self, uid: str) -> None:
-        """Delete a pod, or let a list be without it."""
+        """Delete a pod."""
         self.pods.pop(uid, None)
         self.perform(self.live.pod_gone(uid, now_s=self.now_s))
 
     def allocate(self, name: str) -> None:
-        """Let the plugin of a node allocate for the pod that has the lock, and release it."""
+        """Act as the device plugin: allocate for the lock holder and release the lock."""
         value = self.nodes[name].annotations.get(NODE_LOCK)
         if value is None:
             return
@@ -119,12 +118,12 @@ class SchedulerCluster:
                 self.change(uid, annotations=notes, phase="Running")
         self.annotate(name, {NODE_LOCK: None})
 
-    # What kube-scheduler does
+    # kube-scheduler
 
     def filter(
         self, pod: Pod, names: Sequence[str] | None = None, *, is_lost: bool = False
     ) -> FilterDecision:
-        """Ask for a node, and write the reservation on the pod, unless the patch is lost."""
+        """Filter a pod and apply the reservation patch, unless it is set to be lost."""
         if pod.uid not in self.pods:
             self.create(pod)
         asked = list(self.nodes) if names is None else list(names)
@@ -139,7 +138,7 @@ class SchedulerCluster:
         return isinstance(self.outcome(patch), CommandSucceeded)
 
     def bind(self, uid: str, node: str) -> str | None:
-        """Bind a pod; None if there is no answer yet."""
+        """Bind a pod; return None while the bind is pending."""
         pod = self.pods.get(uid)
         namespace, name = (pod.namespace, pod.name) if pod else ("default", "gone")
         self.answers.pop(uid, None)
@@ -156,14 +155,14 @@ class SchedulerCluster:
         self.rejects_cleanup = False
 
     def wait(self, seconds: float) -> None:
-        """Let time pass."""
+        """Advance the clock."""
         self.now_s += seconds
         self.perform(self.live.tick(now_s=self.now_s))
 
-    # What the shell does
+    # Command execution
 
     def perform(self, commands: Commands) -> None:
-        """Perform commands, and those that follow from what came of them."""
+        """Execute commands and their follow-up commands."""
         waiting = list(commands)
         while waiting:
             command = waiting.pop(0)
@@ -173,7 +172,7 @@ class SchedulerCluster:
                 waiting += self.live.outcome(bind, outcome, now_s=self.now_s)
 
     def outcome(self, command: Command) -> CommandResult | None:
-        """Perform one command, or let it fail as ordered, and return what came of it."""
+        """Execute one command or its injected failure."""
         self.performed.append(command)
         planned = self.faults.get(type(command))
         if getattr(command, "bind", ""):
@@ -267,18 +266,18 @@ class SchedulerCluster:
         return CommandSucceeded()
 
     def tell_node(self, name: str) -> Commands:
-        """Let the informer see a node as it is."""
+        """Deliver an informer event for a node."""
         version = str(self.versions[name])
         return self.live.node_seen(self.nodes[name], now_s=self.now_s, version=version)
 
     def tell_pod(self, uid: str) -> None:
-        """Let the informer see a pod as it is."""
+        """Deliver an informer event for a pod."""
         self.perform(self.live.pod_seen(self.pods[uid], now_s=self.now_s))
 
-    # What tests look at
+    # Inspection
 
     def rebuilt(self) -> DeviceScheduler:
-        """Return a live scheduler that has seen nothing but the objects as they are now."""
+        """Return a new scheduler built from the current objects."""
         fresh = DeviceScheduler(self.families, self.settings)
         for name, each in self.nodes.items():
             fresh.node_seen(each, now_s=self.now_s, version=str(self.versions[name]))
@@ -291,7 +290,7 @@ class SchedulerCluster:
         return used(self.live, name, family)
 
     def quota(self, namespace: str) -> dict[str, int]:
-        """Return what a namespace holds, by resource."""
+        """Return a namespace's usage by resource."""
         return dict(self.live.ledger.quotas.counts().get(namespace, {}))
 
     def events(self) -> list[str]:
@@ -322,7 +321,7 @@ def gpu_node(
     count: int | None = None,
     notes: Mapping[str, str] | None = None,
 ) -> Node:
-    """Return a node that registers cards, and whose kubelet counts so many, by default ten each."""
+    """Return a node with cards; `count` is its allocatable, by default ten per card."""
     counted = 10 * len(cards) if count is None else count
     others = {"nvidia.com/gpu": counted} if counted else {}
     return node(name, cards=cards, others=others, annotations=notes)
@@ -341,12 +340,11 @@ def merged(before: Mapping[str, str], notes: Mapping[str, str | None]) -> dict[s
 
 
 def missing(kind: str, name: str) -> CommandFailed:
-    """Return what the API server says of an object that is not there."""
+    """Return a NotFound failure."""
     return CommandFailed(fault=FailureKind.NOT_FOUND, message=f'{kind}s "{name}" not found')
 
 
 def server_error(message: str = "apiserver 500") -> CommandFailed:
-    """Return a failure of the API server."""
     return CommandFailed(fault=FailureKind.OTHER, message=message)
 
 

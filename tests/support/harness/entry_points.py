@@ -1,7 +1,4 @@
-"""The programs that an installation puts on the path, made in a folder for tests that need them there.
-
-Made from the table in pyproject.toml, as an installer does it, so that the tests run this tree.
-"""
+"""Creates the console scripts of pyproject.toml so that they run this checkout."""
 
 import os
 import sys
@@ -12,7 +9,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def install_entry_points(folder: Path) -> dict[str, str]:
-    """Writes the programs into the folder, and returns an environment that finds them first."""
+    """Write the scripts and return an environment with them first on PATH."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     for name, place in project["scripts"].items():
         module, _, function = place.partition(":")

@@ -1,4 +1,4 @@
-"""Asking the estimator in tests: a template, batches of pods, bounds."""
+"""Helpers for running the estimator: templates, batches and limits."""
 
 from collections.abc import Sequence
 
@@ -25,13 +25,10 @@ FAMILIES = {NVIDIA.name: NVIDIA}
 
 
 class ManualClock:
-    """A clock that moves when it is told to."""
-
     def __init__(self) -> None:
         self.now_s = 0.0
 
     def monotonic_s(self) -> float:
-        """Return the seconds so far."""
         return self.now_s
 
 
@@ -48,7 +45,7 @@ def template(of: Node, *, pods: Sequence[Pod] = (), devices: Sequence[Device] = 
 
 
 def tables_of(ledger: Ledger) -> ClassTables:
-    """Return the tables of a ledger whose NVIDIA resources no node needs to have."""
+    """Return class tables that leave NVIDIA resources to the device family."""
     managed = frozenset(name for name in NVIDIA.resource_names() if is_extended_resource(name))
     return ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=managed)), FAMILIES)
 
@@ -62,7 +59,7 @@ def run_estimate(
     existing: int = 1,
     settled: int = 0,
 ) -> NodeEstimate:
-    """Return the estimate for these batches; `settled` nodes came after the templates were asked."""
+    """Estimate these batches. `settled` nodes are added after the template is evaluated."""
     overlay = Overlay(Ledger())
     for index in range(existing):
         overlay.add_node(node(f"old-{index}", cpu="100m", pods=0))
@@ -85,10 +82,10 @@ def batched(items: Sequence[Sequence[Pod]]) -> list[PodBatch]:
 
 
 def in_batches(pods: Sequence[Pod]) -> list[Sequence[Pod]]:
-    """Return the pods of each batch, as a plan would part them."""
+    """Group pods into batches as the planner does."""
     return [each.pods for each in batch_pods(pods, PodClassifier(FAMILIES))]
 
 
 def limiter(nodes_max: int = 0) -> EstimationLimiter:
-    """Return a limiter of nodes whose time stands still."""
+    """Return a node limiter with a stopped clock."""
     return EstimationLimiter([EstimationThreshold(nodes_max)], ManualClock())

@@ -1,4 +1,4 @@
-"""A real etcd for tests, one of its own each: `make controlplane` builds it, or the system has one."""
+"""Runs a private etcd, from `make controlplane` or from PATH."""
 
 import asyncio
 import shutil
@@ -34,18 +34,18 @@ def program() -> str | None:
 
 
 class EtcdOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """More options, and how the operator is known."""
+    """Extra server flags and the admin client's TLS settings."""
 
     options: tuple[str, ...] = ()
     tls: ExtenderTLSConfig | None = None
 
 
 class _Any(msgspec.Struct, frozen=True):
-    """An answer of which nothing is wanted."""
+    """A response whose content is ignored."""
 
 
 class Etcd:
-    """A running one, and what an operator does with it."""
+    """A running etcd. `hand` is its admin client."""
 
     def __init__(self, processes: Processes, folder: Path, given: EtcdOptions) -> None:
         self.data = folder / "etcd"
@@ -72,29 +72,26 @@ class Etcd:
         )
 
     async def stop(self) -> None:
-        """Stop it."""
         await asyncio.to_thread(self._processes.stop, NAME)
 
     async def wipe(self) -> None:
-        """Lose its disk."""
+        """Restart with an empty data directory."""
         await self.stop()
         await asyncio.to_thread(shutil.rmtree, self.data)
         await self.start()
 
     async def tell(self, path: str, fields: Fields) -> None:
-        """Ask for something whose answer does not matter."""
+        """Send a request and ignore the response."""
         await self.hand.ask(path, fields, _Any)
 
     async def do(self, *operations: Fields) -> TxnResponse:
-        """Do operations as one."""
+        """Run operations in one transaction."""
         return await self.hand.ask("/v3/kv/txn", txn(operations), TxnResponse)
 
     async def revision(self) -> int:
-        """Return the revision of now."""
         return (await self.do(get("/"))).header.revision
 
     async def compact(self) -> None:
-        """Forget all that was before now."""
         fields = {"revision": str(await self.revision()), "physical": True}
         await self.tell("/v3/kv/compaction", fields)
 
@@ -120,7 +117,6 @@ class Etcd:
 
 @asynccontextmanager
 async def running_etcd(folder: Path, given: EtcdOptions = EtcdOptions()) -> AsyncIterator[Etcd]:  # noqa: B008
-    """Run one as long as the block."""
     with Processes(folder / "logs") as processes:
         etcd = Etcd(processes, folder, given)
         try:

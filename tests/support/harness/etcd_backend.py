@@ -1,4 +1,4 @@
-"""The site in a real etcd: each member's store goes over a line of its own."""
+"""The store test backend on a real etcd, with one proxy per member."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -26,8 +26,6 @@ KEYS = workload_keys(KeyScope(workload=WORKLOAD))
 
 
 class EtcdBackend:
-    """A `Site` over a real etcd."""
-
     def __init__(self, etcd: Etcd, stack: AsyncExitStack) -> None:
         self.etcd = etcd
         self._stack = stack
@@ -40,50 +38,40 @@ class EtcdBackend:
         )
 
     async def store(self, name: str) -> Store:
-        """Return a store that goes over the line of this member."""
         port = (await self._line(name)).port
         access = EtcdConfig(endpoints=(f"http://127.0.0.1:{port}",), timeout_s=2.0, pace=PACE)
         store = EtcdStore(access, WORKLOAD, rng=SeededRng(port))
         return await self._stack.enter_async_context(store)
 
     async def kill(self, name: str) -> None:
-        """Nobody keeps its lease alive any more."""
+        """Do nothing: the member's lease expires."""
 
     async def cut(self, name: str) -> None:
-        """Refuse connections."""
         (await self._line(name)).turn(ProxyMode.REFUSE)
 
     async def heal(self, name: str) -> None:
-        """Let it in again."""
         (await self._line(name)).turn(ProxyMode.PASS)
 
     async def stop(self) -> None:
-        """Stop the server."""
         await self.etcd.stop()
 
     async def start(self) -> None:
-        """Start the server again."""
         await self.etcd.start()
 
     async def wipe(self) -> None:
-        """Lose its disk."""
         await self.etcd.wipe()
 
     async def compact(self) -> bool:
-        """Forget what was before now."""
         await self.etcd.compact()
         return True
 
     async def damage(self, text: bytes) -> None:
-        """Write it as the status."""
         await self.etcd.do(put(KEYS.status, text))
 
     async def erase(self) -> None:
-        """Delete the status."""
         await self.etcd.do(delete(KEYS.status))
 
     async def writes(self) -> int:
-        """Return the revision."""
         return await self.etcd.revision()
 
     async def _line(self, name: str) -> TcpProxy:
@@ -106,7 +94,7 @@ ETCD = BackendFactory(
 
 @asynccontextmanager
 async def watching_store(store: EtcdStore) -> AsyncIterator[StoreEvents]:
-    """Follow a store as long as the block, and close it."""
+    """Watch a store, and close it on exit."""
     heard = StoreEvents(TIMEOUT_S)
     async with store:
         task = asyncio.create_task(store.follow(heard))

@@ -1,4 +1,4 @@
-"""Asking why in tests: a cluster of nodes and pods, one pod to explain, and a naive second opinion."""
+"""A small cluster for testing explanations, with an uncached fit check."""
 
 from collections.abc import Sequence
 
@@ -18,8 +18,6 @@ from tests.support.fakes.clock import FixedClock
 
 
 class ExplainCluster:
-    """Some nodes and the pods on them, to be asked about further pods."""
-
     def __init__(
         self,
         nodes: Sequence[Node],
@@ -43,11 +41,10 @@ class ExplainCluster:
         )
 
     def explain(self, who: Pod) -> PodExplanation:
-        """Return why the pod has no node."""
         return explain(who, self.scene)
 
     def fits(self, who: Pod) -> bool:
-        """Whether any node takes the pod, asked node by node with nothing remembered."""
+        """Return whether any node fits the pod, using fresh tables."""
         stage = self.stage
         tables = ClassTables(stage.picture.ledger, stage.judges.framework, stage.families)
         pod_class = PodClassifier(stage.families, keys=stage.picture.read_keys).classify(who)

@@ -1,4 +1,4 @@
-"""An extender over a cluster in memory, called over HTTP on loopback, with kubelets that can be ordered."""
+"""Runs an extender on loopback over an in-memory cluster."""
 
 import asyncio
 import time
@@ -44,7 +44,7 @@ def run(work: Coroutine[Any, Any, T]) -> T:
 
 
 async def until(holds: Callable[[], object]) -> None:
-    """Let everybody else go on until something holds."""
+    """Yield to the event loop until a condition holds."""
     end_s = time.monotonic() + LIMIT_S
     while not holds():
         assert time.monotonic() < end_s, "it never came to that"
@@ -66,7 +66,7 @@ def node_object(name: str, cards: Sequence[Device]) -> Object:
 
 
 def pod_object(name: str, **limits: str | int) -> Object:
-    """Return a pod that asks for so much of NVIDIA's resources."""
+    """Return a pod with these NVIDIA limits."""
     amounts = {f"nvidia.com/{key}": str(value) for key, value in limits.items()}
     return {
         "metadata": {"name": name, "namespace": "team"},
@@ -79,7 +79,7 @@ def pod_object(name: str, **limits: str | int) -> Object:
 
 
 class FailingCluster(MemoryCluster):
-    """A cluster whose API server fails when it is told to."""
+    """A cluster whose patches can be held or made to fail."""
 
     def __init__(self, store: ObjectStore) -> None:
         super().__init__(store)
@@ -88,7 +88,6 @@ class FailingCluster(MemoryCluster):
         self.held.set()
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
-        """Patch, unless something was to go wrong first."""
         await self.held.wait()
         if target.resource.plural == "pods" and self.faults:
             raise self.faults.pop(0)
@@ -96,36 +95,32 @@ class FailingCluster(MemoryCluster):
 
 
 class FakeCluster:
-    """The store, and what kubelets and plugins do in it."""
+    """An object store, with the actions of kubelets and device plugins."""
 
     def __init__(self) -> None:
         self.store = ObjectStore()
 
     def add_node(self, name: str, *cards: Device) -> None:
-        """Add a node with cards, two unless given."""
+        """Add a node, by default with two cards."""
         own = cards or (card(f"{name}-0"), card(f"{name}-1"))
         self.store.create(NODES, "", node_object(name, own))
 
     def add_pod(self, name: str, **limits: str | int) -> Object:
-        """Add a pod."""
         return self.store.create(PODS, "team", pod_object(name, **limits))
 
     def pod(self, name: str) -> Object:
-        """Return a pod as it is."""
         return self.store.read(PODS, "team", name)
 
     def annotations(self, name: str) -> Mapping[str, str]:
-        """Return a pod's annotations."""
         annotations: Mapping[str, str] = self.pod(name)["metadata"].get("annotations", {})
         return annotations
 
     def lock(self, name: str) -> str | None:
-        """Return the lock of a node."""
         annotations: Mapping[str, str] = self.store.read(NODES, "", name)["metadata"]["annotations"]
         return annotations.get(LOCK)
 
     def allocate(self, node: str) -> None:
-        """Let the plugin of a node serve the pod that has its lock."""
+        """Act as the device plugin for the pod that holds the node lock."""
         lock = self.lock(node)
         assert lock is not None, "nobody is to be served"
         namespace, name = lock.split(",")[1:]
@@ -139,8 +134,6 @@ class FakeCluster:
 
 
 class RunningExtender:
-    """A process that runs, and calls to it."""
-
     def __init__(
         self, process: ExtenderServer, calls: Listener, pages: Listener, log: CapturedLog
     ) -> None:
@@ -151,11 +144,9 @@ class RunningExtender:
 
     @property
     def live(self) -> DeviceScheduler:
-        """Return what decides in it."""
         return self.process.scheduling.live
 
     async def post(self, path: str, body: object) -> Any:
-        """Post something and return what is answered."""
         data = body if isinstance(body, bytes) else msgspec.json.encode(body)
         extra = "Content-Type: application/json\r\n"
         answer = await call(self.calls, "POST", path, data, extra=extra)
@@ -163,15 +154,15 @@ class RunningExtender:
         return msgspec.json.decode(answer.body)
 
     async def get(self, path: str) -> RawResponse:
-        """Look at a page."""
+        """GET a probe or metrics endpoint."""
         return await call(self.pages, "GET", path)
 
     async def filter(self, pod: Object, *names: str) -> Any:
-        """Ask for a node by names."""
+        """Call /filter with node names."""
         return await self.post("/filter", {"Pod": pod, "Nodes": None, "NodeNames": list(names)})
 
     async def bind(self, pod: Object, node: str) -> str:
-        """Bind a pod, and return what went wrong."""
+        """Call /bind and return its error text."""
         metadata = pod["metadata"]
         body = {
             "PodName": metadata["name"],
@@ -183,12 +174,11 @@ class RunningExtender:
         return error
 
     async def settled(self) -> None:
-        """Wait until nothing is to be done any more."""
+        """Wait for pending API writes."""
         await self.process.performer.idle()
 
 
 def new_scheduler(settings: DeviceSchedulerSettings | None = None) -> DeviceScheduler:
-    """Return a live scheduler that knows nothing yet."""
     chosen = settings or DeviceSchedulerSettings(scheduler_name=SCHEDULER, single_wait_s=5.0)
     return DeviceScheduler(build_families(None, PlacementPolicies()), chosen)
 
@@ -205,7 +195,7 @@ async def running_extender(
     watchdog: Watchdog | None = None,
     guard: RequestGuard | None = None,
 ) -> AsyncIterator[RunningExtender]:
-    """Run an extender while the block is entered, once it is ready unless told not to wait."""
+    """Run an extender; by default, wait until it is ready."""
     log = CapturedLog()
     process = ExtenderServer(
         cluster,

@@ -1,4 +1,4 @@
-"""Asking the framework about a pod and a few nodes, for tests."""
+"""Helpers for running filter plugins on a few nodes."""
 
 from collections.abc import Mapping, Sequence
 
@@ -25,17 +25,14 @@ def resource_list(resources: Mapping[str, str | int]) -> Resources:
 
 
 def container(resources: Mapping[str, str | int], *, is_sidecar: bool = False) -> Container:
-    """Return a container that asks for these resources."""
     return Container(name="any", requests=resource_list(resources), is_sidecar=is_sidecar)
 
 
 def pod(spec: PodSpec | None = None, *, name: str = "pending", on: str = "") -> Pod:
-    """Return a pod of this spec."""
     return Pod(namespace="default", name=name, uid=name, spec=spec or PodSpec(), node_name=on)
 
 
 def large_node(name: str = "node", labels: Mapping[str, str] | None = None) -> Node:
-    """Return a node on which resources are never short."""
     return Node(name=name, labels=labels or {}, allocatable=CAPACITY)
 
 
@@ -45,7 +42,7 @@ Namespaces = Mapping[str, Mapping[str, str]]
 def ledger_of(
     nodes: Sequence[Node], running: Sequence[Pod] = (), namespaces: Namespaces | None = None
 ) -> Ledger:
-    """Return a ledger of these nodes, with what the pods on them hold."""
+    """Return a ledger with these nodes and running pods."""
     ledger = Ledger()
     ledger.namespaces = namespaces or {}
     for node in nodes:
@@ -65,7 +62,7 @@ def filter_nodes(
     storage: StorageObjects | None = None,
     namespaces: Namespaces | None = None,
 ) -> list[Rejection | None]:
-    """Return each node's refusal, None where it takes the pod."""
+    """Return each node's rejection, or None where the pod fits."""
     ledger = ledger_of(nodes, running, namespaces)
     framework = Framework(config, storage)
     prepared = framework.prepare(build_pod_info(pending, with_identity=True), ledger)
@@ -88,17 +85,17 @@ def filter_node(
     running: Sequence[PodSpec] = (),
     config: FrameworkConfig | None = None,
 ) -> Rejection | None:
-    """Return the refusal of one node on which pods of these specs run."""
+    """Filter one node that runs pods with the given specs."""
     others = [pod(each, name=f"other-{index}", on=node.name) for index, each in enumerate(running)]
     (refusal,) = filter_nodes(pod(spec), [node], others, config)
     return refusal
 
 
 def resolvable(rule: str, *reasons: str) -> Rejection:
-    """Return a refusal that evicting pods could help."""
+    """Return a rejection that preemption could resolve."""
     return Rejection(rule=rule, reasons=reasons)
 
 
 def unresolvable(rule: str, *reasons: str) -> Rejection:
-    """Return a refusal that evicting pods could not help."""
+    """Return a rejection that preemption cannot resolve."""
     return Rejection(rule=rule, reasons=reasons, is_unresolvable=True)

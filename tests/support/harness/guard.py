@@ -1,4 +1,4 @@
-"""A guard that runs over a stand-in API server and Prometheus, called over TLS on loopback."""
+"""Runs a scale-down guard over loopback TLS with a fake API server and Prometheus."""
 
 import asyncio
 import json
@@ -36,7 +36,7 @@ def workload(
     marks: dict[str, Any] | None = None,
     resource: str = "statefulsets",
 ) -> None:
-    """Let the cluster have a workload whose pods all run; it is marked unless told."""
+    """Add a workload with running pods; it is guarded by default."""
     path = f"/apis/apps/v1/namespaces/game/{resource}/{name}"
     given = {"annotations": {MARK: "true"}} if marks is None else marks
     authority.scales[path] = {"metadata": given, "spec": {"replicas": replicas}}
@@ -45,8 +45,6 @@ def workload(
 
 
 class RunningGuard:
-    """A guard that runs, and reviews that it is asked for."""
-
     def __init__(self, endpoints: Listeners, log: CapturedLog, pki: Pki) -> None:
         assert endpoints.pages is not None
         self.calls = endpoints.calls
@@ -55,20 +53,20 @@ class RunningGuard:
         self.pki = pki
 
     async def review(self, data: bytes) -> tuple[bool, str]:
-        """Return whether a change may be, and what is said of it."""
+        """Return whether the change is allowed, and the message."""
         answer = await call(self.calls, "POST", "/validate", data, tls=self.pki.stranger())
         assert answer.status == 200
         response = json.loads(answer.body)["response"]
         return response["allowed"], response.get("status", {}).get("message", "")
 
     async def reason(self, data: bytes) -> str:
-        """Return the reason of a refusal, empty if there is none."""
+        """Return the denial reason, or an empty string."""
         is_allowed, message = await self.review(data)
         assert is_allowed == (not message)
         return message.partition(":")[0]
 
     async def page(self, path: str) -> tuple[int, str]:
-        """Return what a probe or a monitor is shown."""
+        """GET a probe or metrics endpoint."""
         answer = await call(self.pages, "GET", path)
         return answer.status, answer.body.decode()
 
@@ -81,7 +79,7 @@ async def running_guard(
     *,
     settings: GuardSettings = GUARDED,
 ) -> AsyncIterator[RunningGuard]:
-    """Run a guard while the block is entered; it must have found no bug."""
+    """Run a guard and assert that it logs no unexpected exception."""
     log, pki, stop = CapturedLog(), Pki(folder, authority), asyncio.Event()
     calls, pages = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
     async with PrometheusClient(PrometheusConfig(url=prometheus.url)) as client:

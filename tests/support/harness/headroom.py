@@ -1,4 +1,4 @@
-"""Asking for headroom in tests: ledgers with pods on them, and the plain way to fill them."""
+"""Helpers for headroom tests, including a pod-by-pod reference."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -39,19 +39,17 @@ def ledger_of(
 
 
 def class_of(pod: Pod) -> PodClass:
-    """Return the class of a pod; every label counts where a rule reads some."""
+    """Return a pod's class, including its `app` label."""
     keys = frozenset({"app"}) if pod.labels else None
     return PodClassifier(FAMILIES, keys=keys).classify(pod)
 
 
 def headroom_of(pod: Pod, ledger: Ledger) -> ClassHeadroom:
-    """Return the room for pods like this one."""
     tables = tables_of(ledger)
     return compute_headroom(class_of(pod), tables, Overlay(ledger), ExactHeadroom(tables))
 
 
 def counts_and_rejections(answer: ClassHeadroom) -> Counted:
-    """Return the counts by row, and each row's refusal."""
     refusals: dict[int, Rejection] = {}
     for refusal, rows in answer.refusals:
         for row in rows.tolist():
@@ -61,7 +59,7 @@ def counts_and_rejections(answer: ClassHeadroom) -> Counted:
 
 
 def one_by_one(pod: Pod, tables: ClassTables) -> Counted:
-    """Return the same by placing pod after pod until no node takes one."""
+    """Compute counts and rejections by placing pods until none fits."""
     pod_class, overlay = class_of(pod), Overlay(tables.ledger)
     counts: Counter[int] = Counter()
     with overlay.trial():

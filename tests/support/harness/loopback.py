@@ -1,4 +1,4 @@
-"""Servers on loopback inside the test's own loop, and callers that speak to them byte by byte."""
+"""Runs servers on the test's event loop and calls them with raw HTTP."""
 
 import asyncio
 import ssl
@@ -12,31 +12,26 @@ from springtide.edge.serving import Listener, open_listener
 
 
 class RawResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What a server answered."""
-
     status: int
     headers: Mapping[str, str]
     body: bytes
 
 
 class CapturedLog:
-    """A log that is kept."""
-
     def __init__(self) -> None:
         self.events: list[tuple[str, Mapping[str, object]]] = []
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Keep it."""
         self.events.append((event, {"is_fault": is_fault, **facts}))
 
     def of(self, event: str) -> list[Mapping[str, object]]:
-        """Return the facts of all events of this name."""
+        """Return the fields of all events with this name."""
         return [facts for name, facts in self.events if name == event]
 
 
 @asynccontextmanager
 async def running_server(server: uvicorn.Server) -> AsyncIterator[Listener]:
-    """Run a server on a free port while the block is entered."""
+    """Run a server on a free port."""
     listener = open_listener("127.0.0.1:0")
     task = asyncio.create_task(server.serve(sockets=[listener.socket]))
     try:
@@ -56,7 +51,6 @@ def head(method: str, path: str, *, length: int | None = None, extra: str = "") 
 async def connected(
     listener: Listener, *, tls: ssl.SSLContext | None = None, source: str = ""
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-    """Open a connection while the block is entered."""
     reader, writer = await asyncio.open_connection(
         listener.host,
         listener.port,
@@ -82,7 +76,7 @@ async def call(
     tls: ssl.SSLContext | None = None,
     source: str = "",
 ) -> RawResponse:
-    """Make one call on a connection of its own."""
+    """Send one request on a new connection."""
     async with connected(listener, tls=tls, source=source) as (reader, writer):
         length = None if body is None else len(body)
         writer.write(head(method, path, length=length, extra=extra) + (body or b""))
@@ -90,7 +84,6 @@ async def call(
 
 
 async def read_response(reader: asyncio.StreamReader) -> RawResponse:
-    """Read one answer."""
     first, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
     headers = {
         name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)

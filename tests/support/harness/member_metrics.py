@@ -1,4 +1,4 @@
-"""What tests of exported metrics share: a process that uses what is said, two clocks, and a page read back."""
+"""Fixtures for member metrics: fake usage, manual clocks and a scrape parser."""
 
 from typing import Final
 
@@ -66,44 +66,35 @@ LEADER: Final = Snapshot(
 
 
 class ManualTime:
-    """A clock and a calendar that go on by hand."""
+    """A monotonic and a wall clock, advanced through `passed_s`."""
 
     def __init__(self) -> None:
         self.passed_s = 0.0
 
     def monotonic_s(self) -> float:
-        """Return the time."""
         return self.passed_s
 
     def unix_s(self) -> float:
-        """Return the time as a date."""
         return NOW_MS / 1000 + self.passed_s
 
 
 class FakeUsage:
-    """A process that has used what the test says."""
-
     def __init__(self) -> None:
         self.processor: float | None = 0.0
         self.loop: float | None = 0.0
         self.resident: int | None = 1 << 20
 
     def processor_s(self) -> float | None:
-        """Return it."""
         return self.processor
 
     def loop_s(self) -> float | None:
-        """Return it."""
         return self.loop
 
     def resident_bytes(self) -> int | None:
-        """Return it."""
         return self.resident
 
 
 class ScrapedMember:
-    """One member and what it exports."""
-
     def __init__(
         self,
         snapshot: Snapshot = LEADER,
@@ -130,11 +121,11 @@ class ScrapedMember:
         self.registry = registry_of(self.exported)
 
     def page(self) -> str:
-        """Return what Prometheus reads."""
+        """Return the exposition text."""
         return render_metrics(self.registry).decode()
 
     def samples(self, name: str) -> list[tuple[dict[str, str], float]]:
-        """Return the samples of a metric, without the labels that all have."""
+        """Return a metric's samples without the common labels."""
         shared = self.exported.labels()
         return [
             ({key: value for key, value in each.labels.items() if key not in shared}, each.value)

@@ -1,8 +1,4 @@
-"""Members of a stateful service in virtual time: controllers on one site in memory, and what they are asked.
-
-`Load` answers every policy as Prometheus would: the total that a test sets, how many members report, and how
-old the oldest of them is.
-"""
+"""Runs replica controllers on an in-memory store in virtual time."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -60,18 +56,17 @@ SETTINGS: Final = ReplicaSettings(
 
 
 class LoopWallClock:
-    """The loop's time as a date; a member's own may be wrong by some seconds."""
+    """The loop's time as a wall clock, with optional skew."""
 
     def __init__(self, offset_s: float = 0.0) -> None:
         self.offset_s = offset_s
 
     def unix_s(self) -> float:
-        """Return the seconds since 1970."""
         return EPOCH_S + asyncio.get_running_loop().time() + self.offset_s
 
 
 class FakeLoad:
-    """What Prometheus says."""
+    """A fake Prometheus that returns the same total for every policy."""
 
     def __init__(self, total: float | None = 0) -> None:
         self.total = total
@@ -81,7 +76,7 @@ class FakeLoad:
         self.answer_with: QueryResult | None = None
 
     async def answer(self, text: str) -> QueryResult:
-        """Return the rows of a policy; the reporting members are those that the query can see."""
+        """Return the series for value, reporting members and sample age."""
         self.asked += 1
         await asyncio.sleep(0.01)
         if self.answer_with is not None:
@@ -104,39 +99,30 @@ def _row(name: str, value: float) -> TimeSeries:
 
 
 class MemberLog:
-    """What was logged."""
-
     def __init__(self) -> None:
         self.told: list[dict[str, object]] = []
 
     def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Keep it."""
         self.told.append({"event": event, "is_fault": is_fault, **facts})
 
     def named(self, event: str) -> list[dict[str, object]]:
-        """Return all of one name."""
         return [each for each in self.told if each["event"] == event]
 
 
 class RecordingListener:
-    """What a listener was told."""
-
     def __init__(self) -> None:
         self.all: list[tuple[str, ...]] = []
 
     def __call__(self, *arguments: str) -> None:
-        """Keep it."""
         self.all.append(arguments)
 
 
 class CrashingStore(MemoryStore):
-    """A store with a bug, when a test wants one."""
+    """A store whose watch raises when `follow_breaks` is set."""
 
     follow_breaks = False
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        """Tell what there is, or break."""
-
         def told(what: StoreEvent) -> None:
             if self.follow_breaks:
                 raise RuntimeError("a bug")
@@ -146,7 +132,7 @@ class CrashingStore(MemoryStore):
 
 
 class FleetMember:
-    """One member: its controller, its own way to the store, and what it holds."""
+    """A member's controller, store and application state."""
 
     def __init__(
         self, fleet: "MemberFleet", index: int | None, *, name: str = "", offset_s: float = 0.0
@@ -180,7 +166,7 @@ class FleetMember:
         return found.is_target, found.is_ready
 
     async def kill(self) -> None:
-        """End it as a SIGKILL does: nothing is said to anybody."""
+        """Stop without cleanup, as with SIGKILL."""
         running = self.controller._running  # noqa: SLF001 - nothing public kills
         assert running is not None
         running.cancel()
@@ -188,7 +174,7 @@ class FleetMember:
 
 
 class MemberFleet:
-    """Members, and the site where they meet."""
+    """Members that share one store backend."""
 
     def __init__(self, settings: ReplicaSettings = SETTINGS, *, load: float | None = 0) -> None:
         self.settings = settings
@@ -198,7 +184,7 @@ class MemberFleet:
         self.members: dict[str, FleetMember] = {}
 
     async def add(self, index: int | None, *, name: str = "", offset_s: float = 0.0) -> FleetMember:
-        """Start a member; all that are started report."""
+        """Start a member and count it as reporting."""
         one = FleetMember(self, index, name=name, offset_s=offset_s)
         self.members[one.name] = one
         self.load.reporting = len(self.members)
@@ -207,11 +193,9 @@ class MemberFleet:
 
     @property
     def leaders(self) -> list[str]:
-        """Return who leads."""
         return [each.name for each in self.members.values() if each.controller.snapshot().is_leader]
 
     async def close(self) -> None:
-        """End everybody."""
         for each in self.members.values():
             await each.controller.close()
 
@@ -236,12 +220,12 @@ def with_policies(*policies: MetricPolicy, settings: ReplicaSettings = SETTINGS)
 
 
 def status_of(found: MemberFleet) -> ScalingStatus | None:
-    """Return the status that the site holds."""
+    """Return the stored status."""
     return found.site.status.status if isinstance(found.site.status, StatusRead) else None
 
 
 async def until(found: MemberFleet, expect: int, *, limit_s: int = 600) -> None:
-    """Wait until so many replicas are expected."""
+    """Wait until the expected replica count is `expect`."""
     for _ in range(limit_s):
         status = status_of(found)
         if status is not None and status.expect == expect:
@@ -251,7 +235,7 @@ async def until(found: MemberFleet, expect: int, *, limit_s: int = 600) -> None:
 
 
 async def seconds_until(holds: Callable[[], bool], *, limit_s: float = 600.0) -> float:
-    """Wait until something holds, and return for how long."""
+    """Wait for a condition and return the elapsed time."""
     begun_s = asyncio.get_running_loop().time()
     for _ in range(int(limit_s * 10)):
         if holds():

@@ -1,4 +1,4 @@
-"""Waits for what another program does in its own time."""
+"""Polling assertions."""
 
 import time
 from collections.abc import Callable
@@ -13,7 +13,7 @@ POLL_S: Final = 0.1
 def eventually(
     look: Callable[[], T], is_enough: Callable[[T], bool], *, limit_s: float = LIMIT_S
 ) -> T:
-    """Look again and again until it is enough, and return what was seen; fail with it otherwise."""
+    """Poll until the value satisfies the condition and return it, or fail at the timeout."""
     end_s = time.monotonic() + limit_s
     while not is_enough(seen := look()):
         assert time.monotonic() < end_s, f"after {limit_s:g} s there is still only {seen!r}"
@@ -22,7 +22,7 @@ def eventually(
 
 
 def consistently(look: Callable[[], T], is_so: Callable[[T], bool], *, for_s: float) -> T:
-    """Look again and again for a while, fail as soon as it is not so, and return what was seen last."""
+    """Assert that the condition holds for `for_s` seconds, and return the last value."""
     end_s = time.monotonic() + for_s
     while True:
         seen = look()

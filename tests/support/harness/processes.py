@@ -1,8 +1,7 @@
-"""Runs programs as long as a block, or as long as this process lives if it is killed in the middle.
+"""Manages subprocesses that never outlive the test process.
 
-All programs are members of one process group. Its leader does nothing but read a pipe of which we hold
-the other end: when we end, however that is, the pipe ends, and the leader kills the group. What the
-programs print goes to a file each, to be shown when something fails.
+All share a process group whose leader reads a pipe from us and kills the group at EOF, even if we
+die by SIGKILL. Each subprocess logs to its own file.
 """
 
 import os
@@ -28,7 +27,7 @@ TAIL_BYTES: Final = 64 << 10
 
 
 class Processes:
-    """Programs by name, to be stopped by leaving the block."""
+    """A context manager for named subprocesses."""
 
     def __init__(self, logs: Path, *, patience_s: float = STOP_S) -> None:
         self._logs = logs
@@ -63,13 +62,13 @@ class Processes:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The programs that were ever started, in that order."""
+        """All names ever started, in order."""
         return tuple(self._commands)
 
     def start(
         self, name: str, command: Sequence[str], *, environ: Mapping[str, str] | None = None
     ) -> None:
-        """Starts a program under a name that is free."""
+        """Start a process under an unused name."""
         assert name not in self._running
         self._commands[name] = command
         with self.log(name).open("ab") as log:
@@ -83,11 +82,11 @@ class Processes:
             )
 
     def again(self, name: str) -> None:
-        """Starts a program that was stopped, as it was."""
+        """Restart a stopped process with the same command."""
         self.start(name, self._commands[name])
 
     def stop(self, name: str, *, how: signal.Signals = signal.SIGTERM) -> int:
-        """Stops a program, and returns its code; one that does not go when asked is killed."""
+        """Stop a process, killing it after a timeout, and return its exit code."""
         process = self._running.pop(name)
         process.send_signal(how)
         try:
@@ -97,19 +96,18 @@ class Processes:
             return process.wait()
 
     def ended(self, name: str, *, limit_s: float) -> int:
-        """Waits until a program ends by itself, and returns its code."""
+        """Wait for a process to exit and return its code."""
         code = self._running[name].wait(limit_s)
         del self._running[name]
         return code
 
     def process_id(self, name: str) -> int:
-        """What the system calls the program."""
         return self._running[name].pid
 
     def wait_until(
         self, is_so: Callable[[], bool], what: str, *, name: str, limit_s: float
     ) -> None:
-        """Waits until something holds of a program, and fails with its last words."""
+        """Wait for a condition; on failure, show the process's log tail."""
         end_s = time.monotonic() + limit_s
         while not is_so():
             code = self._running[name].poll()
@@ -127,5 +125,5 @@ class Processes:
         return "\n".join(text.splitlines()[-lines:])
 
     def log(self, name: str) -> Path:
-        """The file with all that a program printed, however often it was started."""
+        """Return the log file, which is kept across restarts."""
         return self._logs / f"{name}.log"

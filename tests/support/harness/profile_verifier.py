@@ -1,4 +1,4 @@
-"""A cluster that is nothing but records, and the machine that holds its nodes against their profiles."""
+"""An in-memory cluster around the device profile verifier."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -31,7 +31,7 @@ TURNS_MAX: Final = 10
 
 
 def cards(count: int = 2, **fields: Any) -> tuple[Device, ...]:
-    """Return cards as the profiles of these tests promise them, unless said otherwise."""
+    """Return cards that match the test profile by default."""
     return tuple(
         replace(card(f"GPU-{each}"), index=each, **{"mode": "hami-core", **fields})
         for each in range(count)
@@ -48,7 +48,7 @@ def a_node(
     taints: Sequence[Taint] = (),
     is_ready: bool = True,
 ) -> Node:
-    """Return a node that has been ready for a minute, with two cards unless given."""
+    """Return a node that has been ready for a minute, by default with two cards."""
     notes = {**(annotations or {}), **({REGISTRATION: text} if text else {})}
     made = node(
         name,
@@ -62,7 +62,7 @@ def a_node(
 
 
 class ProfileCluster:
-    """What the API server has; commands are performed at once, and told as it tells them."""
+    """API server state. Commands run immediately and come back as informer events."""
 
     def __init__(self) -> None:
         self.nodes: dict[str, Node] = {}
@@ -72,7 +72,7 @@ class ProfileCluster:
         self.machine = self.another()
 
     def another(self) -> ProfileVerifier:
-        """Return a machine that has seen all there is, and leads."""
+        """Return a new leading verifier, synced with the current objects."""
         machine = ProfileVerifier(build_families(None, PlacementPolicies()))
         for each in self.profiles.values():
             machine.roster.profile_seen(as_stored(each, generation=self._generation(each)))
@@ -82,18 +82,18 @@ class ProfileCluster:
         return machine
 
     def put(self, *nodes: Node) -> None:
-        """Let nodes be so."""
+        """Add or update nodes."""
         for each in nodes:
             self.nodes[each.name] = each
             self.machine.roster.node_seen(each)
 
     def drop(self, name: str) -> None:
-        """Let a node be gone."""
+        """Delete a node."""
         del self.nodes[name]
         self.machine.roster.node_gone(name)
 
     def promise(self, name: str = "a10", **spec: Any) -> None:
-        """Let a profile say this."""
+        """Create or update a profile."""
         made = document(name, **spec)
         before = self.profiles.get(name)
         if before is not None and "status" in before:
@@ -103,12 +103,12 @@ class ProfileCluster:
         self.show(name)
 
     def withdraw(self, name: str = "a10") -> None:
-        """Let a profile be gone."""
+        """Delete a profile."""
         del self.profiles[name]
         self.machine.roster.profile_gone(name)
 
     def settle(self, *, now_s: float = NOW_S) -> ProfileCommands:
-        """Let time pass until nothing is wanted any more, and return all that was."""
+        """Advance time until the verifier is idle, and return its commands."""
         asked: list[ProfileCommand] = []
         for turn in range(TURNS_MAX):
             commands = self.machine.tick(now_s=now_s + turn * 10)
@@ -120,7 +120,6 @@ class ProfileCluster:
         raise AssertionError(f"it never comes to rest: {asked}")
 
     def status(self, name: str = "a10") -> ProfileStatus:
-        """Return what is said on a profile."""
         return as_stored(self.profiles[name], generation=self.generations[name]).status
 
     def said(self, name: str = "a10") -> dict[str, tuple[str, str]]:
@@ -132,11 +131,10 @@ class ProfileCluster:
         return sorted(name for name, each in self.nodes.items() if each.taints)
 
     def events(self) -> list[tuple[str, str]]:
-        """Return what was told of nodes so far: names and reasons."""
+        """Return the node and reason of each event."""
         return [(each.node, each.reason.value) for each in self.told]
 
     def perform(self, command: ProfileCommand) -> None:
-        """Let a command be performed."""
         match command:
             case Quarantine(node=name, taint=taint):
                 self.put(replace(self.nodes[name], taints=(*self.nodes[name].taints, taint)))
@@ -151,7 +149,7 @@ class ProfileCluster:
                 self.show(name)
 
     def show(self, name: str) -> None:
-        """Let a profile be told as it stands."""
+        """Deliver an informer event for a profile."""
         made = self.profiles[name]
         self.machine.roster.profile_seen(as_stored(made, generation=self._generation(made)))
 

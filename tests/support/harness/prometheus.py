@@ -1,4 +1,4 @@
-"""A real Prometheus that scrapes what a test shows, and what it answers."""
+"""Runs a real Prometheus that scrapes a fixed metrics page."""
 
 import asyncio
 import json
@@ -58,8 +58,6 @@ def has_scraped(url: str) -> bool:
 
 
 def run_query(url: str, query: str) -> InstantVector:
-    """Return what a query comes to."""
-
     async def work() -> InstantVector:
         async with PrometheusClient(PrometheusConfig(url=url)) as client:
             return await client.query(query)

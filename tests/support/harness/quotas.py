@@ -1,4 +1,4 @@
-"""A cluster whose namespaces have quotas of devices, asked through classes and tables."""
+"""A cluster with namespace device quotas, evaluated through class tables."""
 
 from collections.abc import Mapping, Sequence
 
@@ -70,5 +70,5 @@ class QuotaCluster:
         return self.ledger.names[placement.row]
 
     def used(self, namespace: str = TEAM) -> dict[str, int]:
-        """Return what a namespace uses, without what it uses nothing of."""
+        """Return a namespace's nonzero usage."""
         return dict(self.ledger.quotas.counts().get(namespace, {}))

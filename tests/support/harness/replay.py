@@ -1,4 +1,4 @@
-"""Replaying in tests: pods that run where they are said to, and their input."""
+"""Builders and accessors for replay tests."""
 
 from collections.abc import Sequence
 
@@ -22,7 +22,7 @@ def created(at: int, like: Pod) -> Pod:
 
 
 def running(on: str, like: Pod, *, gpu: str = "", memory: int = 0) -> Pod:
-    """Return the pod as it runs on a node, with so much of one card."""
+    """Return the pod bound to a node, with memory allocated on one card."""
     notes = {VGPU_NODE: on, ALLOCATED: f"{gpu},NVIDIA,{memory},0:;"} if gpu else {}
     annotations = {**like.annotations, **notes}
     return replace(like, node_name=on, phase="Running", annotations=annotations)

@@ -1,4 +1,4 @@
-"""The guide for rolling replicas out, as tests read it: its blocks of commands, and a shell that runs them."""
+"""Extracts and runs the command blocks of the replica rollout guide."""
 
 import re
 import shutil
@@ -20,7 +20,6 @@ COMMAND_S_MAX: Final = 60
 
 
 def guide() -> str:
-    """Return the text of the guide."""
     return GUIDE.read_text(encoding="utf-8")
 
 
@@ -30,7 +29,7 @@ def blocks(text: str) -> list[tuple[bool, list[str]]]:
 
 
 class Shell:
-    """A shell in a folder with the files of the guide, that finds both programs."""
+    """A shell with the guide's files, and springtide and kubectl on PATH."""
 
     def __init__(self, folder: Path, **environment: str) -> None:
         kubectl = fetching.find_kubectl()
@@ -51,7 +50,7 @@ class Shell:
         }
 
     def run(self, command: str) -> str:
-        """Return what a command prints that must not fail."""
+        """Run a command, assert success and return its output."""
         done = subprocess.run(
             ["/bin/sh", "-e", "-c", command],
             cwd=self.folder,

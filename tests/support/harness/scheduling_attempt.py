@@ -1,4 +1,4 @@
-"""Attempts at a pod on a few nodes, for tests."""
+"""Helpers for running a scheduling attempt on a few nodes."""
 
 from collections.abc import Sequence
 
@@ -34,7 +34,6 @@ def pod(
     started: str = "",
     is_preempted: bool = False,
 ) -> Pod:
-    """Return a pod that asks for so many cores."""
     container = Container(
         name="main",
         requests=resources({"cpu": cpu, "memory": memory}),
@@ -68,7 +67,7 @@ def setting(
     config: FrameworkConfig | None = None,
     storage: StorageObjects | None = None,
 ) -> AttemptContext:
-    """Return what an attempt is made on."""
+    """Return the cluster state for an attempt."""
     ledger = Ledger()
     for node in nodes:
         ledger.add_node(node)
@@ -93,6 +92,5 @@ def setting(
 def run_attempt(
     pending: Pod, there: AttemptContext, *, deallocation: str = "", offset: int = 0
 ) -> SchedulingAttempt:
-    """Return what becomes of the pod."""
     ask = build_pod_info(pending, with_identity=True)
     return try_schedule(pending, ask, there, deallocation=deallocation, offset=offset)

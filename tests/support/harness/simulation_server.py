@@ -1,4 +1,4 @@
-"""A simulation's server on loopback with certificates of its own, and callers that are known or not."""
+"""Runs a simulation server on loopback with mTLS."""
 
 import asyncio
 import ssl
@@ -32,7 +32,7 @@ SETTINGS = SimulationSettings(access=AccessPolicy(identities=frozenset({CLIENT, 
 
 
 class SimulationPki:
-    """An authority, the server's certificate from it, and those of clients."""
+    """A CA with server and client certificates."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -48,7 +48,7 @@ class SimulationPki:
         self.authority.cert_pem.write_to_path(self.files.client_authorities)
 
     def anonymous(self) -> ssl.SSLContext:
-        """Return what somebody calls with who shows nothing."""
+        """Return a TLS context without a client certificate."""
         context = ssl.create_default_context()
         self.authority.configure_trust(context)
         return context
@@ -60,7 +60,7 @@ class SimulationPki:
         authority: trustme.CA | None = None,
         expired: bool = False,
     ) -> ssl.SSLContext:
-        """Return what somebody calls with who has this common name."""
+        """Return a TLS context for this common name."""
         context = self.anonymous()
         issuer = authority or self.authority
         ends = datetime(2001, 1, 1, tzinfo=UTC) if expired else None
@@ -70,7 +70,7 @@ class SimulationPki:
         return context
 
     def written(self, name: str) -> tuple[str, str, str]:
-        """Write a client's certificate; return its path, that of its key, and of the authority."""
+        """Write a client certificate and return the certificate, key and CA paths."""
         made = self.authority.issue_cert(f"{name}.example", common_name=name)
         paths = tuple(str(self.folder / f"{name}.{end}") for end in ("crt", "key"))
         made.cert_chain_pems[0].write_to_path(paths[0])
@@ -79,8 +79,6 @@ class SimulationPki:
 
 
 class RunningSimulator:
-    """A server that runs, and calls to it."""
-
     def __init__(
         self,
         process: simulation.SimulationServer,
@@ -97,12 +95,10 @@ class RunningSimulator:
 
     @property
     def listener(self) -> Listener:
-        """Return where it listens."""
         return self.where.calls
 
     @property
     def url(self) -> str:
-        """Return its address."""
         return f"https://localhost:{self.listener.port}"
 
     async def ask(
@@ -114,12 +110,12 @@ class RunningSimulator:
         tls: ssl.SSLContext | None = None,
         extra: str = "",
     ) -> RawResponse:
-        """Make one call, as the usual client unless another is given."""
+        """Send a request, by default as `CLIENT`."""
         data = body if isinstance(body, bytes | None) else msgspec.json.encode(body)
         return await call(self.listener, method, path, data, extra=extra, tls=tls or self.client)
 
     async def say(self, method: str, path: str, body: object = None, **options: Any) -> Json:
-        """Return what a call is answered, which must be a success."""
+        """Send a request, assert success and return the decoded body."""
         answer = await self.ask(method, path, body, **options)
         assert answer.status < 300, answer
         found: Json = msgspec.json.decode(answer.body)
@@ -134,11 +130,10 @@ class RunningSimulator:
         return name
 
     def operation(self) -> str:
-        """Return an id that was not used yet."""
+        """Return a new operation ID."""
         return f"operation-{next(self._operations)}"
 
     async def metrics(self) -> str:
-        """Return the metrics."""
         return (await self.ask("GET", "/metrics")).body.decode()
 
 
@@ -154,7 +149,6 @@ async def simulator(
     pages: bool = False,
     cluster: Watcher | None = None,
 ) -> AsyncIterator[RunningSimulator]:
-    """Run a server while the block is entered."""
     papers = papers or SimulationPki(folder)
     log, stop, numbers = CapturedLog(), asyncio.Event(), count()
     where = Listeners(

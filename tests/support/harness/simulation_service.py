@@ -1,4 +1,4 @@
-"""Calls of the simulation service: small bodies, and a service that is told what time it is."""
+"""Request builders and an in-process client for the simulation service."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -42,7 +42,7 @@ def node(
     labels: Mapping[str, str] | None = None,
     notes: Mapping[str, str] | None = None,
 ) -> Json:
-    """A template as it is sent; `standing` are the pods on it, `notes` further annotations."""
+    """Return a template node; `standing` are its pods and `notes` extra annotations."""
     notes = dict(notes or {})
     if cards:
         notes[REGISTRATION] = register.encode(cards)
@@ -56,14 +56,14 @@ def node(
 
 
 def pod(name: str = "p", *, annotations: Mapping[str, str] | None = None, **limits: int) -> Json:
-    """A pod as it is sent, with so much of NVIDIA's resources."""
+    """Return a pod with these NVIDIA limits."""
     made = pod_object(name, **(limits or {"gpu": 1, "gpumem": 1000}))
     made["metadata"]["annotations"] = dict(annotations or {})
     return made
 
 
 def short(name: str, **limits: int) -> Json:
-    """A pod as a node carries it."""
+    """Return a pod in the format of the simulated-pods annotation."""
     resources = {f"nvidia.com/{key}": str(amount) for key, amount in limits.items()}
     return {"namespace": "n", "name": name, "containers": [{"resources": {"limits": resources}}]}
 
@@ -90,13 +90,12 @@ def body(asked: Json, *nodes: Json) -> bytes:
 def simulated(
     asked: Json, *nodes: Json, given: SimulationContext | None = None, keeps: bool = False
 ) -> Json:
-    """The answer to a filter call."""
+    """Return the response to a filter simulation."""
     answer = filter_simulation(body(asked, *nodes), given or build_context(), keeps_dynamic=keeps)
     return read(answer.body)
 
 
 def read(data: bytes) -> Json:
-    """A body as plain data."""
     found: Json = json.loads(data)
     return found
 
@@ -107,13 +106,13 @@ def fitting(answer: Json) -> list[str]:
 
 
 def reasons(answer: Json) -> dict[str, str]:
-    """Why nodes do not fit, whichever way it is told."""
+    """Return resolvable and unresolvable rejection reasons by node."""
     found: dict[str, str] = {**answer["FailedNodes"], **answer["FailedAndUnresolvableNodes"]}
     return found
 
 
 class SessionCaller:
-    """Calls a service as one client at a time that the test sets."""
+    """Calls the service as one client, with a manual clock."""
 
     def __init__(
         self,
@@ -131,11 +130,10 @@ class SessionCaller:
 
     @property
     def at(self) -> RequestTime:
-        """What time it is."""
         return RequestTime(elapsed_s=self.now_s, unix_s=1_800_000_000 + self.now_s)
 
     def operation(self) -> str:
-        """An id that was not used yet."""
+        """Return a new operation ID."""
         self._count += 1
         return f"operation-{self._count}"
 
@@ -150,7 +148,7 @@ class SessionCaller:
         return self.service.call(self.client, name, verb, msgspec.json.encode(call), self.at)
 
     def place(self, asked: Json, on: str, **fields: Any) -> Json:
-        """Place one pod, and return what became of it."""
+        """Place one pod and return its result."""
         reply = self.call("place", pods=[{"pod": asked, "node": on}], **fields)
         assert reply.status == 200, reply.body
         (result,) = read(reply.body)["results"]
@@ -166,7 +164,7 @@ class SessionCaller:
         return found
 
     def content(self, name: str = NAME) -> Json:
-        """What is placed where."""
+        """Return the session's placements."""
         reply = self.service.content(self.client, name, self.at)
         assert reply.status == 200, reply.body
         return read(reply.body)

@@ -1,7 +1,6 @@
-"""What the contract of stores is tried with: a site where stores meet, and a hand that breaks it.
+"""The backend interface and helpers of the store contract tests.
 
-A `World` says where a site comes from and in which time its scenes play: in virtual time for what lives in
-memory, in real time for real servers. `Heard` keeps what one follower was told, in order.
+In-memory backends run in virtual time, and real servers in real time.
 """
 
 import asyncio
@@ -36,10 +35,10 @@ LABELS: Final = {"tier": "gold", "zone": "b"}
 
 
 class BackendTraits(msgspec.Struct, frozen=True, kw_only=True):
-    """How fast a site is, and what it is.
+    """A backend's timing and capabilities.
 
-    `has_leases`: a member that is not heard for `member_ttl_s` is gone for all others. `lock_ttl_ms` is the
-    shortest lock that it grants, `confirm_s` how often it confirms, `patience_s` how long anything may take.
+    With `has_leases`, a silent member expires after `member_ttl_s`. `lock_ttl_ms` is the minimum
+    lock TTL, `confirm_s` the confirmation interval and `patience_s` the test timeout.
     """
 
     patience_s: float
@@ -50,21 +49,21 @@ class BackendTraits(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StoreBackend(Protocol):
-    """Where the stores of the members of one workload meet, and what may happen there."""
+    """The backend shared by a workload's stores, with fault injection."""
 
     @property
     def traits(self) -> BackendTraits: ...
 
     async def store(self, name: str) -> Store:
-        """Return a store for the member of this name; one that was made before stays as it is."""
+        """Return a new store for a member; earlier ones stay valid."""
         ...
 
     async def kill(self, name: str) -> None:
-        """Let the place of a member end, whose store nobody follows any more; it says nothing."""
+        """Simulate the crash of a member whose watch has stopped."""
         ...
 
     async def cut(self, name: str) -> None:
-        """Let all stores of this name reach nothing until healed."""
+        """Partition all stores of a member."""
         ...
 
     async def heal(self, name: str) -> None:
@@ -76,19 +75,19 @@ class StoreBackend(Protocol):
         ...
 
     async def start(self) -> None:
-        """Start the server again, with all that it had."""
+        """Restart the server with its data."""
         ...
 
     async def wipe(self) -> None:
-        """Lose all that is stored; the server is there again afterwards."""
+        """Delete all data and leave the server running."""
         ...
 
     async def compact(self) -> bool:
-        """Forget how things came about, and return whether there is such a thing here."""
+        """Compact the history; return False if unsupported."""
         ...
 
     async def damage(self, text: bytes) -> None:
-        """Write this in the place of the status, as somebody who knows nothing of locks."""
+        """Overwrite the status, bypassing the lock."""
         ...
 
     async def erase(self) -> None:
@@ -96,7 +95,7 @@ class StoreBackend(Protocol):
         ...
 
     async def writes(self) -> int:
-        """Return a number that grows with every write of anything."""
+        """Return a counter that increases with every write."""
         ...
 
 
@@ -105,7 +104,7 @@ ScenarioRunner: TypeAlias = Callable[[StoreScenario], None]
 
 
 class BackendFactory(msgspec.Struct, frozen=True, kw_only=True):
-    """One kind of store; `missing` says what it lacks on this machine, if anything."""
+    """Creates one type of backend. `missing` is the reason to skip it, if any."""
 
     name: str
     site: Callable[[Path], AbstractAsyncContextManager[StoreBackend]]
@@ -113,7 +112,7 @@ class BackendFactory(msgspec.Struct, frozen=True, kw_only=True):
     missing: str = ""
 
     def play(self, scene: StoreScenario, folder: Path) -> None:
-        """Play a scene at a new site."""
+        """Run a scenario on a new backend."""
 
         async def played() -> None:
             async with self.site(folder) as site:
@@ -123,7 +122,7 @@ class BackendFactory(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StoreEvents:
-    """What one follower was told."""
+    """The events received by one watcher, in order."""
 
     def __init__(self, patience_s: float) -> None:
         self.told: list[StoreEvent] = []
@@ -131,23 +130,21 @@ class StoreEvents:
         self._more = asyncio.Event()
 
     def __call__(self, told: StoreEvent) -> None:
-        """Keep it."""
         self.told.append(told)
         self._more.set()
 
     @property
     def mark(self) -> int:
-        """How much was told so far."""
+        """The current position, for use as `since`."""
         return len(self.told)
 
     def all(self, kind: type[T], *, since: int = 0) -> list[T]:
-        """Return all of a kind."""
         return [each for each in self.told[since:] if isinstance(each, kind)]
 
     async def hears(
         self, kind: type[T], is_so: Callable[[T], bool] = lambda _: True, *, since: int = 0
     ) -> T:
-        """Return the first one after a mark, as soon as there is one."""
+        """Wait for the first matching event after a mark."""
 
         def found() -> T | None:
             return next(filter(is_so, self.all(kind, since=since)), None)
@@ -158,7 +155,7 @@ class StoreEvents:
         return first
 
     async def settles(self, kind: type[T], is_so: Callable[[T], bool]) -> T:
-        """Return the last one as soon as it is as wanted."""
+        """Wait until the latest event of a kind matches."""
 
         def fits() -> bool:
             return any(is_so(each) for each in self.all(kind)[-1:])
@@ -179,7 +176,7 @@ class StoreEvents:
 
 @asynccontextmanager
 async def watching(site: StoreBackend, store: Store) -> AsyncIterator[StoreEvents]:
-    """Follow a store as long as the block."""
+    """Watch a store and yield its events."""
     heard = StoreEvents(site.traits.patience_s)
     task = asyncio.create_task(store.follow(heard))
     try:
@@ -192,7 +189,7 @@ async def watching(site: StoreBackend, store: Store) -> AsyncIterator[StoreEvent
 
 
 async def eventually(is_so: Callable[[], Awaitable[bool]], *, patience_s: float) -> None:
-    """Wait until something holds that nobody tells."""
+    """Poll until a condition holds."""
     for _ in range(POLLS):
         if await is_so():
             return
@@ -207,18 +204,17 @@ def member(name: str, **facts: Any) -> Member:
 
 
 def status(expect: int, generation: int = 1, **facts: Any) -> ScalingStatus:
-    """Return a status that wants so many."""
+    """Return a status with this expected replica count."""
     made = {"current": 1, "expect": expect, "start_ms": 1_000, "end_ms": 2_000, "scaling_ms": 3_000}
     return ScalingStatus(**{**made, "generation": generation, **facts})
 
 
 def record(name: str, boot: str = "") -> ProtectionRecord:
-    """Return the record of a member."""
     return ProtectionRecord(member=name, boot=boot or f"{name}/1", at_ms=1_700_000_000_000)
 
 
 async def acquire_lock(site: StoreBackend, store: Store, holder: str = "chat-0") -> LockGrant:
-    """Return the lock, which is free or soon will be."""
+    """Retry until the lock is acquired."""
     taken: list[LockGrant] = []
 
     async def is_taken() -> bool:
@@ -239,12 +235,11 @@ async def overwrite_status(store: Store, token: int, document: ScalingStatus) ->
 
 
 def names(read: MembersRead) -> list[str]:
-    """Return who is there."""
     return [each.name for each in read.members]
 
 
 def repeats(heard: StoreEvents) -> list[StoreEvent]:
-    """Return what was told though nothing had changed since it was told before."""
+    """Return the events that repeat an unchanged value."""
     found: list[StoreEvent] = []
     for kinds in ((StatusRead, StatusDamaged), (MembersRead,), (RecordsRead,), (LockRead,)):
         told = [each for each in heard.told if isinstance(each, kinds)]

@@ -1,4 +1,4 @@
-"""Jobs for sweeps and what is performed on them, which a worker imports by name; and a Dask cluster."""
+"""Importable job functions and a Dask cluster for sweep tests."""
 
 import contextlib
 import os
@@ -15,46 +15,42 @@ from tests.support.harness.ports import free_port
 STARTING_S: Final = 30
 ROOT: Final = Path(__file__).resolve().parents[3]
 PATH: Final = os.pathsep.join([str(ROOT), str(ROOT / "src"), os.environ.get("PYTHONPATH", "")])
-"""Where a process of its own finds this tree."""
+"""PYTHONPATH for worker processes."""
 
 
 class Sum(msgspec.Struct, frozen=True, kw_only=True):
-    """Two numbers to add, or a thing to do instead."""
-
     one: int = 0
     other: int = 0
     mark: str = ""
 
     @property
     def name(self) -> str:
-        """The job, as a fault names it."""
+        """The job's name in error messages."""
         return f"{self.one} + {self.other}"
 
 
 def added(job: Sum) -> int:
-    """The sum."""
     return job.one + job.other
 
 
 def place(job: Sum) -> int:
-    """The number of the process."""
+    """Return the worker's PID."""
     return os.getpid()
 
 
 def fatal(job: Sum) -> int:
-    """The sum, or the end of the process that has the job without numbers."""
+    """Kill the worker if the first operand is zero."""
     if not job.one:
         os._exit(9)
     return added(job)
 
 
 def refused(job: Sum) -> int:
-    """A fault of the job itself."""
     raise ValueError(job.name)
 
 
 def endless(job: Sum) -> int:
-    """Nothing, ever; the mark is a pipe that ends when this process does."""
+    """Loop forever. `mark` is a FIFO that closes when the worker exits."""
     with Path(job.mark).open("w", encoding="utf-8") as pipe:
         pipe.write("begun\n")
         pipe.flush()
@@ -64,8 +60,8 @@ def endless(job: Sum) -> int:
 
 @contextlib.contextmanager
 def dask_cluster(folder: Path) -> Iterator[str]:
-    """The address of a Dask scheduler with one worker, each a process that keeps to the folder."""
-    # Workers of other sweeps import this module too, and need not wait for it.
+    """Run a Dask scheduler and one worker in `folder`, and yield the address."""
+    # Lazy, because other workers import this module too.
     from distributed import Client  # noqa: PLC0415
 
     port = free_port()

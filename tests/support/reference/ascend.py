@@ -1,8 +1,4 @@
-"""A naive reference of HAMi's Ascend fit, written straight from its description, chip by chip.
-
-Slow and plain on purpose: one list of dictionaries a node, walked from its last element. It knows
-nothing of columns, codes or caches.
-"""
+"""A naive reference for HAMi's Ascend fit: one chip at a time, last chip first, no caches."""
 
 from collections import Counter
 from copy import deepcopy
@@ -20,7 +16,7 @@ F = np.float32
 
 
 def verdict(ask: AscendPodRequest, view: DeviceView) -> str | list[Picks]:
-    """Return each container's picks (chip id, MiB, cores), or the reason why the node is refused."""
+    """Return each container's (chip ID, MiB, cores) picks, or the rejection reason."""
     found: list[Picks] = []
     running = cards_of(view)
     for index, wanted in enumerate(ask.requests):
@@ -38,7 +34,7 @@ def verdict(ask: AscendPodRequest, view: DeviceView) -> str | list[Picks]:
 
 
 def cards_of(view: DeviceView) -> list[Card]:
-    """Return the node's chips with what is in use of them."""
+    """Return the node's chips with their usage."""
     return [
         {"device": device, "used": use.slots, "memory": use.memory_mib, "cores": use.cores}
         for device, use in zip(view.inventory.devices, view.uses, strict=True)
@@ -46,7 +42,7 @@ def cards_of(view: DeviceView) -> list[Card]:
 
 
 def fit(ask: AscendPodRequest, request: ChipRequest, ordered: list[Card]) -> str | Picks:
-    """Serve one request and charge it, or say why it does not fit."""
+    """Allocate and charge one request, or return the rejection reason."""
     word, count = request.chip.word, request.count
     candidates = [card for card in ordered if word.lower() in card["device"].type.lower()]
     if count > len(candidates):

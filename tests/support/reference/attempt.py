@@ -1,7 +1,4 @@
-"""A whole scheduling attempt, one node at a time, from lists of pods: as slow and as plain as the rules read.
-
-Every question is put to the plain filters anew, with exactly the pods that are there at that moment.
-"""
+"""A naive reference for a scheduling attempt that reruns all filters at every step."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -33,7 +30,7 @@ class AttemptInput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
-    """Whom a node would lose, and how many of them break a budget."""
+    """A node's victims and the number of disruption budget violations."""
 
     node: str
     victims: list[Pod]
@@ -41,12 +38,12 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def statuses(pod: Pod, cluster: AttemptInput) -> dict[str, Status | None]:
-    """Return what each node says, nominated pods considered."""
+    """Return each node's status, taking nominated pods into account."""
     return {node.name: _status(pod, node, cluster, cluster.running) for node in cluster.nodes}
 
 
 def preemption(pod: Pod, cluster: AttemptInput) -> tuple[str, Candidate | None]:
-    """Return what preemption says of a pod that fits nowhere, all nodes tried."""
+    """Return the preemption result for an unschedulable pod, trying all nodes."""
     if not pod.spec.may_preempt:
         return "not eligible due to preemptionPolicy=Never.", None
     if _waits(pod, cluster):
@@ -101,7 +98,7 @@ def _waits(pod: Pod, cluster: AttemptInput) -> bool:
 
 
 def _dry_run(pod: Pod, node: Node, cluster: AttemptInput) -> Candidate | tuple[str, ...]:
-    """Return the candidate that the node is, or the reasons why it is none."""
+    """Return the node as a candidate, or the rejection reasons."""
     lower = [
         each
         for each in cluster.running

@@ -1,8 +1,4 @@
-"""Devices for claims by trying everything, as slow and as plain as the rules read.
-
-This is what the search is compared with. Requests are met one after the other by devices in order,
-each of them in every order; whether a choice is allowed is judged anew from all that is chosen.
-"""
+"""An exhaustive reference for DRA allocation that rechecks all constraints at each step."""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -22,7 +18,7 @@ Slot = tuple[int, ExactRequest | FirstAvailableRequest]
 
 
 class UnsatisfiableError(Exception):
-    """A request for all devices that a constraint parts."""
+    """A request for all devices violates a constraint."""
 
 
 def first_solution(
@@ -53,7 +49,7 @@ class ExhaustiveSearch:
         self.shared = shared
 
     def solutions(self, slots: Sequence[Slot], chosen: list[Choice]) -> Iterator[list[Choice]]:
-        """Yield the ways to meet what is left, beside what is chosen."""
+        """Yield the allocations that complete `chosen`."""
         if not slots:
             yield chosen
             return
@@ -70,7 +66,7 @@ class ExhaustiveSearch:
     def form(
         self, claim: int, name: str, request: ClaimDeviceRequest, chosen: list[Choice]
     ) -> Iterator[list[Choice]]:
-        """Yield the ways to meet one form of a request."""
+        """Yield the allocations of one request or alternative."""
         if request.mode != ALL:
             yield from self.picks(claim, name, request, chosen, request.count)
             return
@@ -87,7 +83,7 @@ class ExhaustiveSearch:
     def picks(
         self, claim: int, name: str, request: ClaimDeviceRequest, chosen: list[Choice], count: int
     ) -> Iterator[list[Choice]]:
-        """Yield the ways to pick so many more devices."""
+        """Yield the ways to pick `count` more devices."""
         if not count:
             yield chosen
             return
@@ -101,14 +97,14 @@ class ExhaustiveSearch:
     def is_free(
         self, claim: int, request: ClaimDeviceRequest, device: SliceDevice, chosen: Sequence[Choice]
     ) -> bool:
-        """Return whether nobody has the device, or it does not matter."""
+        """Return whether the device is available, allowing for admin access."""
         users = [index for index, _, _, other in chosen if other is device]
         if request.admin_access:
             return claim not in users
         return not users and device.name not in self.used
 
     def counts(self, device: SliceDevice, chosen: Sequence[Choice]) -> bool:
-        """Return whether the counters last for one more device."""
+        """Return whether the counters allow one more device."""
         left = dict(self.shared)
         for each in self.devices:
             if each.name in self.used:
@@ -127,7 +123,7 @@ class ExhaustiveSearch:
 
 
 def selects(request: ClaimDeviceRequest, device: SliceDevice) -> bool:
-    """Return whether the device has the attribute values that selectors of tests ask for."""
+    """Return whether the device matches the request's attribute selectors."""
     values = {name.partition("/")[2]: str(value) for name, value in device.attributes}
     return all(
         values[each.partition("=")[0]] == each.partition("=")[2] for each in request.selectors

@@ -1,7 +1,4 @@
-"""The policy `fragmentation` from its definition: one node, one device and one shape at a time.
-
-This is what the policy is compared with. Nothing is remembered but which pods came.
-"""
+"""A naive reference for the `fragmentation` policy: one node, device and shape at a time."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -20,12 +17,12 @@ PARTS = 16
 
 Kind = tuple[tuple[PodDeviceRequest, ...], int]
 Shape = tuple[Kind, int]
-"""What is asked of devices and of CPU, and how many pods ask it."""
+"""A device and CPU request, with its pod count."""
 Placed = list[tuple[Device, DeviceUsage]]
 
 
 def shapes_of(seen: Sequence[PodClass]) -> list[Shape]:
-    """Return the commonest kinds among the pods seen, as of the last time that they were picked."""
+    """Return the most common shapes as of the last refresh."""
     asking = [each for each in seen if each.asks]
     picked_at, due = 0, 64
     while due <= len(asking):
@@ -54,7 +51,7 @@ class ReferencePolicy:
         self.shapes = shapes
 
     def score(self, pod_class: PodClass, ledger: Ledger, row: int) -> float:
-        """Return how little the shapes lose if a pod of this class goes to the row."""
+        """Return the node's score: higher when the placement strands less capacity."""
         amounts = dict(pod_class.amounts)
         cpu = ledger.resources.free(row).get("cpu", 0)
         gain = 0
@@ -71,7 +68,7 @@ class ReferencePolicy:
         return float(gain // max(step, 1))
 
     def lost(self, family: str, devices: Placed, *, cpu: int) -> int:
-        """Return what shapes cannot use of a node's devices, in parts and weighted."""
+        """Return the weighted device capacity that the shapes cannot use."""
         lost = 0
         for (asks, cpu_asked), weight in self.shapes:
             ask = next((each for each in asks if each.family == family), None)
@@ -91,7 +88,7 @@ class ReferencePolicy:
         return lost
 
     def bounds(self, ask: PodDeviceRequest | None, devices: Placed) -> tuple[int, int]:
-        """Return how many of a node's devices a pod takes, and what these amount to."""
+        """Return the device count and total amount that a pod needs on this node."""
         portions = [
             (device, portion) for device, _ in devices if (portion := self.portion(ask, device))
         ]
@@ -104,7 +101,7 @@ class ReferencePolicy:
         return max(counts, default=1), max(needs, default=0)
 
     def served(self, devices: Placed, ask: PodDeviceRequest) -> Placed:
-        """Return the devices once those that are spoilt least have served the ask."""
+        """Return the devices after allocating on those that fragment least."""
         count, _ = self.bounds(ask, devices)
         ranked = [(rank, position) for position, rank in enumerate(self.spoilt(devices, ask))]
         picked = {position for rank, position in sorted(ranked)[:count] if rank < (float("inf"),)}
@@ -114,7 +111,7 @@ class ReferencePolicy:
         ]
 
     def spoilt(self, devices: Placed, ask: PodDeviceRequest) -> list[tuple[float, ...]]:
-        """Return per device how much of it is lost to the shapes if it serves, and what it has free."""
+        """Return each device's added fragmentation and free capacity."""
         found: list[tuple[float, ...]] = []
         for device, use in devices:
             portion = self.portion(ask, device)
@@ -128,7 +125,7 @@ class ReferencePolicy:
         return found
 
     def alone(self, family: str, device: Device, use: DeviceUsage) -> int:
-        """Return what of this device no shape takes, weighted."""
+        """Return the weighted free capacity of one device that shapes cannot use."""
         free = self.free(family, device, use)
         return sum(
             weight * free
@@ -157,7 +154,7 @@ class ReferencePolicy:
         return self.milli(family, device, left)
 
     def milli(self, family: str, device: Device, portion: DevicePortion) -> int:
-        """Return a portion of a device in thousandths: the mean of memory and of cores, if asked for."""
+        """Return a portion in thousandths: the mean of memory and, if requested, cores."""
         memory = 1000 * max(portion.memory_mib, 0) // max(device.memory_mib, 1)
         portions = [
             self.portion(each, device)

@@ -1,7 +1,6 @@
-"""The filter rules of the framework, one node at a time, as slow and as plain as the rules read.
+"""A naive per-node reference for the filter plugins.
 
-This is what the columnar rules are compared with. It shares no code with them: sums are fractions,
-labels are compared as they are, and everything is worked out anew for every node.
+It shares no code with the vectorized plugins, uses exact fractions and caches nothing.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,7 +20,7 @@ from springtide.model.storage import StorageObjects
 from tests.support.reference import inter_pod, volumes
 
 Status = tuple[str, bool, tuple[str, ...]]
-"""Plugin, whether eviction could not help, reasons."""
+"""Plugin, whether the rejection is unresolvable, and reasons."""
 
 NO_NODE = "node(s) didn't satisfy plugin(s)"
 NATIVE = ("cpu", "memory", "ephemeral-storage")
@@ -36,7 +35,7 @@ def verdicts(
     namespaces: inter_pod.Namespaces | None = None,
     storage: StorageObjects | None = None,
 ) -> dict[str, Status | None]:
-    """Return for each node the first refusal in official order, None if it takes the pod."""
+    """Return each node's first rejection in plugin order, or None."""
     allowed, outside = _allowed(pod)
     if allowed is not None and not allowed:
         return {node.name: outside for node in nodes}
@@ -61,7 +60,7 @@ def alone(
     namespaces: inter_pod.Namespaces | None = None,
     storage: StorageObjects | None = None,
 ) -> dict[str, list[Status | None]]:
-    """Return for each rule what it says alone, node by node; the pod must not be rejected."""
+    """Return each plugin's status per node. The pod must pass PreFilter."""
     world = _world(nodes, running, namespaces)
     found: dict[str, list[Status | None]] = {}
     for node in nodes:
@@ -83,7 +82,7 @@ def _world(
 
 
 def _allowed(pod: Pod) -> tuple[set[str] | None, Status]:
-    """Return the nodes that PreFilter leaves, and what the others are told."""
+    """Return the nodes that PreFilter allows, and the status of the others."""
     sets: dict[str, set[str]] = {}
     if pod.node_name:
         sets["NodeName"] = {pod.node_name}
@@ -121,7 +120,7 @@ def each_rule(
     config: FrameworkConfig,
     storage: StorageObjects | None,
 ) -> dict[str, Status | None]:
-    """Return what each rule says of one node, in official order."""
+    """Return each plugin's status for one node, in plugin order."""
     running = world.on(node)
     return {
         "NodeName": _node_name(pod, node),
@@ -182,12 +181,10 @@ def _taint_toleration(spec: PodSpec, node: Node) -> Status | None:
 
 
 def is_tolerated(pod: Pod, node: Node) -> bool:
-    """Return whether no taint of the node keeps the pod away."""
     return _taint_toleration(pod.spec, node) is None
 
 
 def tolerates(toleration: Toleration, taint: Taint) -> bool:
-    """Return whether a toleration covers a taint."""
     if toleration.effect not in {"", taint.effect} or toleration.key not in {"", taint.key}:
         return False
     if toleration.operator == "Exists":
@@ -211,7 +208,7 @@ def meets_affinity(pod: Pod, node: Node) -> bool:
 
 
 def meets_term(term: NodeSelectorTerm, node: Node) -> bool:
-    """Return whether a node meets a term that makes sense."""
+    """Return whether a node matches a term; invalid terms match nothing."""
     if term_errors(term, path="") or not (term.expressions or term.fields):
         return False
     fields = {"metadata.name": node.name}
@@ -294,7 +291,7 @@ def _counts(name: str, config: FrameworkConfig) -> bool:
 
 
 def requests(spec: PodSpec) -> dict[str, Fraction]:
-    """Return exactly what an incoming pod asks."""
+    """Return a pod's exact effective requests."""
     total = _sum(each.requests for each in (*spec.containers, *_sidecars(spec.init_containers)))
     for index, each in enumerate(spec.init_containers):
         started = _sidecars(spec.init_containers[:index])

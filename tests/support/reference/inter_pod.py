@@ -1,7 +1,4 @@
-"""The rules between pods, one node at a time, as slow and as plain as the rules read.
-
-Everything is worked out anew for every node from lists of pods, with dictionaries of counts.
-"""
+"""A naive per-node reference for topology spread and inter-pod affinity."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
@@ -20,10 +17,7 @@ MadeT = TypeVar("MadeT")
 
 
 class InterPodInput:
-    """The cluster as one pod finds it; what is asked of single nodes is given as functions.
-
-    What does not depend on the node that is judged is worked out once (`once`).
-    """
+    """The cluster for one incoming pod. `once` memoizes node-independent values."""
 
     def __init__(
         self,
@@ -49,14 +43,12 @@ class InterPodInput:
         return self._on.get(node.name, [])
 
     def once(self, key: object, make: Callable[[], MadeT]) -> MadeT:
-        """Return what was made under this key, now if it is the first time."""
         if key not in self._made:
             self._made[key] = make()
         return self._made[key]  # type: ignore[return-value]  # made under the same key
 
 
 def spread(pod: Pod, node: Node, world: InterPodInput) -> Status | None:
-    """Return why PodTopologySpread refuses the node."""
     hard = [each for each in pod.spec.neighbours.spread if each.is_hard]
     uneven = "node(s) didn't match pod topology spread constraints"
     for constraint in hard:
@@ -90,7 +82,6 @@ def _counts(
 
 
 def count_matching(constraint: SpreadConstraint, pod: Pod, others: Iterable[Pod]) -> int:
-    """Return how many of the pods a constraint of the pod counts."""
     return sum(
         other.namespace == pod.namespace
         and not other.is_terminating
@@ -101,7 +92,7 @@ def count_matching(constraint: SpreadConstraint, pod: Pod, others: Iterable[Pod]
 
 
 def _is_empty(constraint: SpreadConstraint, pod: Pod) -> bool:
-    """Return whether nothing is asked of counted pods, which counts none instead of all."""
+    """Return whether the selector is empty, in which case no pod is counted."""
     has_keys = any(key in pod.labels for key in constraint.match_label_keys)
     return constraint.selector == LabelSelector() and not has_keys
 
@@ -118,7 +109,6 @@ def _selects(constraint: SpreadConstraint, other: Pod, pod: Pod) -> bool:
 
 
 def affinity(pod: Pod, node: Node, world: InterPodInput) -> Status | None:
-    """Return why InterPodAffinity refuses the node."""
     if not _has_all(pod, node, world):
         return "InterPodAffinity", True, ("node(s) didn't match pod affinity rules",)
     for term in pod.spec.neighbours.anti_affinity:
@@ -132,7 +122,7 @@ def affinity(pod: Pod, node: Node, world: InterPodInput) -> Status | None:
 
 
 def _repelled(pod: Pod, world: InterPodInput) -> set[Place]:
-    """Return where pods are that keep this one away."""
+    """Return the domains with pods whose anti-affinity matches this pod."""
     return {
         place
         for other, where in _standing(world)
@@ -156,13 +146,13 @@ def _has_all(pod: Pod, node: Node, world: InterPodInput) -> bool:
 def _places_of(
     term: AffinityTerm, terms: Sequence[AffinityTerm], pod: Pod, world: InterPodInput
 ) -> set[Place]:
-    """Return where pods are that all terms are about, by one term's key."""
+    """Return the domains, by one term's key, of pods that match all terms."""
     found = world.once((term, *terms), lambda: _with_all(terms, pod, world))
     return {place for node in found if (place := _place(term, node)) is not None}
 
 
 def _with_all(terms: Iterable[AffinityTerm], pod: Pod, world: InterPodInput) -> list[Node]:
-    """Return the nodes with pods that all terms are about."""
+    """Return the nodes with pods that match all terms."""
     return [
         node
         for node in world.nodes
@@ -183,7 +173,6 @@ def _place(term: AffinityTerm, node: Node) -> Place | None:
 
 
 def term_matches(term: AffinityTerm, owner: Pod, other: Pod, namespaces: Namespaces) -> bool:
-    """Return whether a term of the owner means the other pod."""
     named = set(term.namespaces)
     if not named and term.namespace_selector is None:
         named = {owner.namespace}
@@ -196,7 +185,6 @@ def term_matches(term: AffinityTerm, owner: Pod, other: Pod, namespaces: Namespa
 
 
 def matches(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
-    """Return whether labels meet a selector that is there."""
     for key, value in selector.match_labels:
         if labels.get(key) != value:
             return False

@@ -1,7 +1,6 @@
-"""A naive reference of HAMi's NVIDIA fit, written straight from its description, device by device.
+"""A naive reference for HAMi's NVIDIA fit: one card at a time, last card first.
 
-Slow and plain on purpose: one list of dictionaries a node, walked from its last element. It knows
-nothing of columns, codes or caches. The policy `topology-aware` is left to its own tests.
+The `topology-aware` policy is not covered.
 """
 
 from collections import Counter
@@ -21,7 +20,7 @@ F = np.float32
 
 
 def verdict(ask: NvidiaPodRequest, view: DeviceView) -> str | list[Picks]:
-    """Return each container's picks (card id, MiB, cores), or the reason why the node is refused."""
+    """Return each container's (card ID, MiB, cores) picks, or the rejection reason."""
     found: list[Picks] = []
     running = cards_of(view)
     for index, request in enumerate(ask.requests):
@@ -38,7 +37,7 @@ def verdict(ask: NvidiaPodRequest, view: DeviceView) -> str | list[Picks]:
 
 
 def cards_of(view: DeviceView) -> list[Card]:
-    """Return the node's cards with what is in use of them."""
+    """Return the node's cards with their usage."""
     return [
         {
             "device": device,
@@ -55,7 +54,7 @@ def cards_of(view: DeviceView) -> list[Card]:
 def container(
     ask: NvidiaPodRequest, request: GpuRequest, trial: list[Card], before: list[Picks]
 ) -> str | Picks:
-    """Place one container on the trial usage and charge it, or say why it does not fit."""
+    """Allocate and charge one container, or return the rejection reason."""
     ordered = sorted_cards(ask, request, trial)
     candidates = [card for card in ordered if "nvidia" in card["device"].type.lower()]
     has_mig = any(card["device"].mode == "mig" for card in candidates)
@@ -72,7 +71,7 @@ def container(
 def walk(
     ask: NvidiaPodRequest, request: GpuRequest, candidates: list[Card], before: list[Picks]
 ) -> tuple[list[tuple[Card, int, int]] | None, Counter[str]]:
-    """Walk the candidates from the last one; return the picks, or None and what refused."""
+    """Try candidates from the last; return the picks, or None and the reasons."""
     why: Counter[str] = Counter()
     picked: list[tuple[Card, int, int]] = []
     last_numa = -1
@@ -108,7 +107,7 @@ def walk(
 
 
 def early_refusal(ask: NvidiaPodRequest, card: Card) -> str:
-    """Return why the card is none for this pod, before its NUMA node is looked at."""
+    """Run the checks that precede the NUMA check."""
     device = card["device"]
     if not card["healthy"]:
         return "CardNotHealth"
@@ -133,7 +132,7 @@ def late_refusal(  # noqa: C901, PLR0911, PLR0912 - one line a rule, in their or
     *,
     is_beyond: bool,
 ) -> str:
-    """Return why the card does not take this container."""
+    """Run the checks that follow the NUMA check."""
     device = card["device"]
     if ask.use_ids and device.id not in ask.use_ids:
         return "CardUuidMismatch"

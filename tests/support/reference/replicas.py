@@ -1,4 +1,4 @@
-"""How many replicas metrics ask for, computed naively: by counting up, not by dividing."""
+"""A naive reference for replica recommendations, by counting instead of dividing."""
 
 from collections.abc import Sequence
 from decimal import Decimal
@@ -8,7 +8,7 @@ MOST = 2**31 - 1
 
 
 class Metric(NamedTuple):
-    """One metric: totals for both ways, None where unknown, and thresholds, zero where unused."""
+    """Scale-up and scale-down totals (None if unknown) and thresholds (zero if unused)."""
 
     up_total: Decimal | None
     down_total: Decimal | None
@@ -18,7 +18,7 @@ class Metric(NamedTuple):
 
 
 def replicas_for(total: Decimal, per_replica: int) -> int:
-    """Return the first count, from one on, whose replicas carry the total together."""
+    """Return the smallest positive count that covers the total."""
     count = 1
     while count * per_replica < total:
         count += 1
@@ -26,7 +26,7 @@ def replicas_for(total: Decimal, per_replica: int) -> int:
 
 
 def wanted(metrics: Sequence[Metric], expect: int) -> int:
-    """Return what is asked for, before steps, bounds and windows."""
+    """Return the recommendation before step limits, bounds and stabilization."""
     ups = [
         replicas_for(each.up_total, each.up_per_replica)
         for each in metrics
@@ -47,7 +47,7 @@ def wanted(metrics: Sequence[Metric], expect: int) -> int:
 
 
 def stabilize(asked: Sequence[tuple[int, int]], expect: int, up_ms: int, down_ms: int) -> int:
-    """Return what the windows let through of numbers by their times, of which the last is now."""
+    """Apply stabilization windows to (time, count) pairs; the last pair is current."""
     now_ms, raw = asked[-1]
     in_up = [number for at_ms, number in asked if now_ms - at_ms < up_ms] or [raw]
     in_down = [number for at_ms, number in asked if now_ms - at_ms < down_ms] or [raw]

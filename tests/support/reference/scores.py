@@ -1,8 +1,4 @@
-"""The score plugins, one node at a time, as slow and as plain as the rules read.
-
-This is what the columnar scores are compared with. Everything is worked out anew for every node
-from lists of pods; whole numbers are Python's, and floats are used where kube-scheduler uses them.
-"""
+"""A naive per-node reference for the score plugins, with floats only where Go uses them."""
 
 import itertools
 import math
@@ -34,7 +30,7 @@ HOSTNAME = "kubernetes.io/hostname"
 
 
 class ScoreInput(msgspec.Struct, frozen=True, kw_only=True):
-    """The cluster, the pod that comes, and the nodes that it fits."""
+    """The cluster, the incoming pod and its feasible nodes."""
 
     pod: Pod
     nodes: Sequence[Node]
@@ -48,7 +44,7 @@ class ScoreInput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def scores(world: ScoreInput, config: ScoringConfig) -> dict[str, Answer]:
-    """Return what each plugin says that has something to say, by its name."""
+    """Return the scores of each plugin that does not skip."""
     found = {
         "TaintToleration": taints(world),
         "NodeAffinity": node_affinity(world, config),
@@ -93,7 +89,7 @@ def node_affinity(world: ScoreInput, config: ScoringConfig) -> Answer | None:
 
 
 def images(world: ScoreInput) -> Answer:
-    """More of the pod's images is better, as far as other nodes have them too."""
+    """Prefer nodes with the pod's images, scaled by image spread."""
     names = [
         name if ":" in name.rpartition("/")[2] else f"{name}:latest"
         for name in world.pod.preferences.images
@@ -120,7 +116,7 @@ def _size(name: str, node: Node) -> int | None:
 
 
 def fit(world: ScoreInput, config: ScoringConfig) -> Answer:
-    """Emptier or fuller is better, with something assumed for containers that say nothing."""
+    """Score by allocation strategy, with default requests for containers that have none."""
     found = {}
     strategy = config.strategy
     for node in world.fitting:
@@ -173,7 +169,7 @@ def _line(utilization: int, shape: Sequence[ShapePoint]) -> int:
 
 
 def balanced(world: ScoreInput, config: ScoringConfig) -> Answer | None:
-    """Resources that are used more alike with the pod than without it are better."""
+    """Prefer nodes whose resource balance the pod improves."""
     names = [each.name for each in config.balanced]
     asked = {name: _asked(world.pod, name, assumes=False, whole=True) for name in names}
     if not any(asked.values()):
@@ -209,7 +205,7 @@ def _used(node: Node, name: str, world: ScoreInput, *, assumes: bool) -> int:
 
 
 def _asked(pod: Pod, name: str, *, assumes: bool, whole: bool) -> int:
-    """Return what a pod asks, rounded up; `whole` includes what is stated for the pod itself."""
+    """Return a request, rounded up; `whole` includes pod-level resources."""
     spec = pod.spec if whole else replace(pod.spec, requests=())
     if assumes:
         stated = filters.requests(spec) if spec.requests else {}
@@ -238,7 +234,7 @@ def _units(resources: Resources, name: str) -> int:
 
 
 def spread(world: ScoreInput) -> Answer | None:
-    """Fewer equal pods in a node's domains are better."""
+    """Prefer domains with fewer matching pods."""
     soft = [each for each in world.pod.spec.neighbours.spread if not each.is_hard]
     if not soft:
         return None
@@ -282,7 +278,7 @@ def _alike(constraint: SpreadConstraint, node: Node, world: ScoreInput) -> int:
 
 
 def affinity(world: ScoreInput, config: ScoringConfig) -> Answer | None:
-    """More weight of attractive pods in a node's domains is better."""
+    """Prefer domains with a higher total affinity weight."""
     own = world.pod.preferences
     if config.ignores_preferences_of_others and not (own.near or own.away):
         return None
@@ -309,7 +305,7 @@ def affinity(world: ScoreInput, config: ScoringConfig) -> Answer | None:
 def _drawing(
     pod: Pod, other: Pod, world: ScoreInput, config: ScoringConfig
 ) -> Iterable[tuple[int, AffinityTerm]]:
-    """Yield the weights of the terms that hold between two pods, one of which is there."""
+    """Yield the weights of the matching terms between an incoming and a scheduled pod."""
     for owner, met in ((pod, other), (other, pod)):
         for weight, preferred in _preferred(owner):
             if inter_pod.term_matches(preferred.term, owner, met, world.namespaces):

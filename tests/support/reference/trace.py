@@ -1,7 +1,7 @@
-"""Replays of a trace as plain as the published rules read: every node is asked anew for every pod.
+"""A naive reference for trace replay that evaluates every node for every pod.
 
-This is what the incremental replay is compared with. Sums run label by label over the typical pods, as
-the rules demand, because last digits decide some ties; shares of HAMi are exact fractions.
+Sums follow the published order, because rounding decides some ties. HAMi's shares are exact
+fractions.
 """
 
 import math
@@ -16,7 +16,7 @@ LABELS = ("q1", "q2", "q3", "q4", "xl", "xr", "no_access")
 
 
 class Machine:
-    """A node and what runs on it: pods with the GPUs that they have."""
+    """A node, its pods and their GPUs."""
 
     def __init__(self, node: TraceNode) -> None:
         self.node = node
@@ -51,7 +51,7 @@ class Machine:
 
 
 class ReferenceReplay:
-    """Machines by rank, what is typical, and chance."""
+    """Machines by rank, the typical pods and the RNG."""
 
     def __init__(self, nodes: Sequence[TraceNode], typical: Sequence[TypicalPod], rng: Rng) -> None:
         self.machines = [Machine(node) for node in nodes]
@@ -95,7 +95,7 @@ class ReferenceReplay:
         return (min(fitting, key=lambda index: (machine.gpus[index], index)),)
 
     def worth(self, machine: Machine, pod: TracePod, devices: Sequence[int]) -> int:
-        """Return what placing the pod on these GPUs does to fragmentation, from 0 to 100."""
+        """Return the fragmentation score, from 0 to 100, of using these GPUs."""
         before = self.fragment(machine.node.model, machine.cpu, machine.gpus)
         gpus = list(machine.gpus)
         for index in devices:
@@ -129,7 +129,7 @@ class ReferenceReplay:
         return labels
 
     def cluster_labels(self) -> dict[str, float]:
-        """Return what the idle GPUs of all machines are."""
+        """Return the cluster's idle GPU capacity by fragmentation label."""
         each = [self.labels(m.node.model, m.cpu, m.gpus) for m in self.machines]
         return {label: math.fsum(labels[label] for labels in each) for label in LABELS}
 

@@ -1,8 +1,6 @@
-"""The volume rules of the framework, one node at a time, as slow and as plain as the rules read.
+"""A naive per-node reference for the volume plugins, sharing no code with them.
 
-This is what the columnar rules are compared with. It shares no code with them. Each rule answers
-with the reasons why one node does not take the pod, none if it does; a rejection of the pod before
-any node is looked at is the same answer on every node.
+Each plugin function returns rejection reasons. A PreFilter rejection is repeated on every node.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -15,7 +13,7 @@ from springtide.model.volumes import ClaimVolume, DiskKind, DiskVolume, Ephemera
 
 Reasons = tuple[str, ...]
 Status = tuple[str, bool, Reasons]
-"""Rule, whether eviction could not help, reasons."""
+"""Plugin, whether the rejection is unresolvable, and reasons."""
 
 CLAIM_IN_USE = (
     "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode "
@@ -24,7 +22,7 @@ CLAIM_IN_USE = (
 
 
 def claim_keys(pod: Pod) -> Iterator[tuple[str, bool]]:
-    """Yield the claims of a pod by key, and whether they are made for it."""
+    """Yield each claim's key and whether it is ephemeral."""
     for volume in pod.spec.volumes:
         if isinstance(volume, ClaimVolume):
             yield f"{pod.namespace}/{volume.claim}", False
@@ -38,7 +36,7 @@ def using_any(keys: Collection[str], running: Sequence[Pod]) -> list[Pod]:
 
 
 def rejection(pod: Pod, storage: StorageObjects) -> Status | None:
-    """Return why the pod is rejected whatever the nodes are, by the first rule that does it."""
+    """Return the first PreFilter rejection, or None."""
     faults = (
         ("VolumeRestrictions", _missing_claim(pod, storage)),
         ("VolumeBinding", _binding_fault(pod, storage)),
@@ -55,7 +53,7 @@ def _missing_claim(pod: Pod, storage: StorageObjects) -> Reasons:
 
 
 def restrictions(pod: Pod, node: Node, running: Sequence[Pod], storage: StorageObjects) -> Reasons:
-    """Return why VolumeRestrictions refuses the node."""
+    """Evaluate VolumeRestrictions."""
     fault = _missing_claim(pod, storage)
     if fault:
         return fault
@@ -96,7 +94,7 @@ def _meet(mine: DiskVolume, theirs: DiskVolume) -> bool:
 
 
 def limits(pod: Pod, node: Node, running: Sequence[Pod], storage: StorageObjects) -> Reasons:
-    """Return why NodeVolumeLimits refuses the node."""
+    """Evaluate NodeVolumeLimits."""
     mine: set[tuple[str, str]] = set()
     for key, _ in claim_keys(pod):
         if key not in storage.claims:
@@ -151,7 +149,7 @@ def _attachables(claim: VolumeClaim, storage: StorageObjects) -> set[tuple[str, 
 
 
 def binding(pod: Pod, node: Node, storage: StorageObjects) -> Reasons:
-    """Return why VolumeBinding refuses the node."""
+    """Evaluate VolumeBinding."""
     fault = _binding_fault(pod, storage)
     if fault:
         return fault
@@ -280,7 +278,7 @@ def _cannot_make(claim: VolumeClaim, node: Node, storage: StorageObjects) -> str
 
 
 def zone(pod: Pod, node: Node, storage: StorageObjects) -> Reasons:
-    """Return why VolumeZone refuses the node."""
+    """Evaluate VolumeZone."""
     fault = _zone_fault(pod, storage)
     if fault:
         return fault

@@ -1,4 +1,4 @@
-"""Node selector terms: the vectors of the specification, and the lenient and strict readings."""
+"""Node selector terms, in lenient and strict mode."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Quantities: the vectors of the specification, constructors, rounding and arithmetic."""
+"""Quantity parsing, constructors, rounding and arithmetic."""
 
 import pytest
 

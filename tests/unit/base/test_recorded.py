@@ -1,4 +1,4 @@
-"""Every recorded answer of Kubernetes 1.37 about quantities, selectors and tolerations, replayed."""
+"""Recorded Kubernetes 1.37 results for quantities, selectors and tolerations."""
 
 import gzip
 import json

@@ -1,4 +1,4 @@
-"""Label selectors: text, objects and what they match. The recorded cases cover the fault texts."""
+"""Label selector parsing and matching. Recorded cases cover the error messages."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The nearest known word."""
+"""Spelling suggestions."""
 
 import pytest
 

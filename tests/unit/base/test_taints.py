@@ -1,4 +1,4 @@
-"""Tolerations: the vectors of the specification, down at the matcher."""
+"""Toleration matching."""
 
 import pytest
 

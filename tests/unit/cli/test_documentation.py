@@ -1,4 +1,4 @@
-"""docs/ has a page for each command that says what it takes and prints, all of it."""
+"""The documentation covers every command's options and output."""
 
 import json
 import re

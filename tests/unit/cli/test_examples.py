@@ -1,4 +1,4 @@
-"""The stories of the examples: what each must come to, whatever the rest of the answer says."""
+"""The key result of each example."""
 
 from pathlib import Path
 

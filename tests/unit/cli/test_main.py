@@ -1,4 +1,4 @@
-"""Command lines and their endings: exit codes, and which stream says what."""
+"""Exit codes and output streams."""
 
 from pathlib import Path
 

@@ -1,6 +1,7 @@
-"""Input that is wrong in one place: `springtide plan` names the file, the object, the field and a remedy.
+"""Input errors name the file, object, field and remedy.
 
-One broken object is told and the plan stands; a document of ours or a configuration ends it.
+An invalid API object is reported and skipped; an invalid Springtide document or configuration is
+fatal.
 """
 
 import json

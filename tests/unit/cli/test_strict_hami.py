@@ -1,4 +1,4 @@
-"""`--strict-hami`: answers that turn on a peculiarity of HAMi's scheduler."""
+"""Results that `--strict-hami` changes."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The machine's clock and seeded chance."""
+"""The system clock and the seeded RNG."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""The most memory that this process had."""
+"""Peak memory measurement."""
 
 from pathlib import Path
 

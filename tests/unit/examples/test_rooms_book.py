@@ -1,4 +1,4 @@
-"""What a member of the example service holds, line by line."""
+"""The rooms example's state and journal."""
 
 from pathlib import Path
 

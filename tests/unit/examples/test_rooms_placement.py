@@ -1,4 +1,4 @@
-"""Where rooms of the example service belong: five members, of which four are wanted."""
+"""Room ownership while scaling from five members to four."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Leanings: how much the pods of each row like a newcomer."""
+"""Per-node affinity weights for an incoming pod."""
 
 from springtide.base.selectors import LabelSelectorRequirement, label_selector
 from springtide.model.affinity_scores import INCOMING_PODS_MAX, IncomingPod

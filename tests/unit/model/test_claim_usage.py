@@ -1,4 +1,4 @@
-"""What is taken of devices."""
+"""Device usage by DRA claims."""
 
 from springtide.base.quantity import NANO
 from springtide.model.claim_usage import (

@@ -1,4 +1,4 @@
-"""The ledger: who holds what, and columns that agree."""
+"""Ledger accounting and column consistency."""
 
 from collections.abc import Callable
 

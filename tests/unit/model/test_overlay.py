@@ -1,4 +1,4 @@
-"""The overlay: hypothetical changes that can be taken back."""
+"""Overlay changes and rollback."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Presences: who is where, and questions that are answered by keeping count."""
+"""The pod label index and its incremental counts."""
 
 from springtide.base.selectors import EVERYTHING, Selector, compile_selector, label_selector
 from springtide.model.ledger import Holding, Ledger

@@ -1,4 +1,4 @@
-"""What namespaces may hold, and what they do."""
+"""Namespace quota limits and usage."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What records of pods, nodes, problems and refusals answer about themselves."""
+"""Derived properties of pods, nodes, problems and rejections."""
 
 import pytest
 from msgspec.structs import replace

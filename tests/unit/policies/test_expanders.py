@@ -1,4 +1,4 @@
-"""Expanders beside the published cases (`test_expander_rows`): devices, chains, what they say."""
+"""Expanders beyond the upstream cases: devices, chains and explanations."""
 
 from collections.abc import Sequence
 

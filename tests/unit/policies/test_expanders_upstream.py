@@ -1,8 +1,7 @@
-"""The published cases of the expanders (rows X1 to X12 of the peer's own tests), as data.
+"""Cluster Autoscaler's expander cases X1 to X12.
 
-Not here: X9 is about groups that do not exist yet, which a plan does not make up; X11 is about an
-expander that another program answers over gRPC, which is not built; of X10, that a broken new text
-leaves the old priorities in force concerns a process that watches them, while a plan reads one text.
+Omitted: X9 (node group auto-provisioning), X11 (the gRPC expander) and the part of X10 that keeps
+old priorities after an invalid reload.
 """
 
 from collections.abc import Sequence

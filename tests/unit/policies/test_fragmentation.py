@@ -1,4 +1,4 @@
-"""The policy `fragmentation`: what it prefers, and what it knows of the pods that come."""
+"""The `fragmentation` policy's preferences and workload statistics."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The pages about replicas: every field of the configuration stands in a table, with its default."""
+"""Every replica configuration field is documented with its default."""
 
 import re
 from pathlib import Path

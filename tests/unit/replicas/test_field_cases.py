@@ -1,4 +1,4 @@
-"""Situations from the field about numbers of replicas: the members that decide, and the autoscaler that follows."""
+"""Reported production problems with replica counts and HPAs."""
 
 import asyncio
 from decimal import Decimal

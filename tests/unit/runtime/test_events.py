@@ -1,4 +1,4 @@
-"""Events on pods are told once a minute at most, and counted."""
+"""Pod events are aggregated and sent at most once a minute."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""From what was read to what the engine works on: nothing is lost, and nothing takes others down."""
+"""Building a cluster snapshot drops nothing silently and isolates invalid objects."""
 
 import json
 from typing import Any

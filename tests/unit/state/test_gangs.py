@@ -1,4 +1,4 @@
-"""Gangs: which pods belong together, by what the input says."""
+"""Gang membership from input objects."""
 
 from collections.abc import Sequence
 

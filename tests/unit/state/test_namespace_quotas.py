@@ -1,4 +1,4 @@
-"""Quotas of namespaces in answers: what a plan adds no nodes for, and what would change that."""
+"""Namespace quotas block scale-up and appear in remedies."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""What policies are told of a cluster before anything is decided."""
+"""Policies observe the cluster's pods before the first decision."""
 
 import json
 from typing import Any

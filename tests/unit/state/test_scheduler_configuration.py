@@ -1,4 +1,4 @@
-"""The scheduler configuration by the table of its cases, read and set up as a plan does it."""
+"""Table-driven scheduler configuration cases."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Pods are judged by the profile of the scheduler that they name."""
+"""Pods are evaluated with the profile of their schedulerName."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""What is odd in the input beyond single fields; single fields have their table under `cli`."""
+"""Input validation across fields and objects."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""What a stand-in autoscaler decides, by the rows that the real one is held against, too."""
+"""The fake HPA, on the cases that also run against the real controller."""
 
 import pytest
 

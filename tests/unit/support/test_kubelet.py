@@ -1,4 +1,4 @@
-"""What a stand-in kubelet decides, one event after the other."""
+"""The fake kubelet's state machine."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""A fleet of stand-in nodes on a cluster in memory, in virtual time."""
+"""Fake nodes on an in-memory cluster, in virtual time."""
 
 import asyncio
 from collections.abc import Awaitable, Callable

@@ -1,4 +1,4 @@
-"""What a stand-in StatefulSet does about its pods, one event after the other."""
+"""The fake StatefulSet controller."""
 
 from collections.abc import Sequence
 

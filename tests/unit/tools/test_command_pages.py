@@ -1,4 +1,4 @@
-"""Parts of pages that are made from commands."""
+"""Generation of the command reference."""
 
 from pathlib import Path
 

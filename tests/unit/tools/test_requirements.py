@@ -1,4 +1,4 @@
-"""The page of requirements, made from tests that claim them."""
+"""Generation of the requirements page."""
 
 from pathlib import Path
 

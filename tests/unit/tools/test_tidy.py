@@ -1,4 +1,4 @@
-"""The rules of tools/tidy.py, each on a tree that breaks it and on one that keeps it."""
+"""Each rule of tools/tidy.py, on a passing and a failing tree."""
 
 from pathlib import Path
 

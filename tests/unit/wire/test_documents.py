@@ -1,4 +1,4 @@
-"""Whole sources: what is found, what is left out, and what is refused."""
+"""Decoding of input sources: accepted, ignored and rejected documents."""
 
 import json
 from typing import Any

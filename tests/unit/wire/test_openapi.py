@@ -1,4 +1,4 @@
-"""The document of an API says what its endpoints and the types of their bodies say."""
+"""OpenAPI generation from endpoints and body types."""
 
 import msgspec
 

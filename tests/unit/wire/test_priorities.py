@@ -1,4 +1,4 @@
-"""Priorities of groups as the ConfigMap of the priority expander has them."""
+"""The priority expander's ConfigMap format."""
 
 import json
 from typing import Any

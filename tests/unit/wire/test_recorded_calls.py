@@ -1,4 +1,4 @@
-"""What an unmodified kube-scheduler and kube-apiserver ask is understood, byte for byte as they sent it."""
+"""Decoding of recorded kube-scheduler and kube-apiserver requests."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Curves over several orders: the mean and the standard deviation at each percent of arrival."""
+"""Mean and standard deviation of the arrival curves across arrival orders."""
 
 from collections.abc import Sequence
 
@@ -10,14 +10,14 @@ from springtide.model.columns import Float64, Int64
 
 
 class Band(msgspec.Struct, frozen=True, kw_only=True):
-    """Values at 0, 1, 2, ... % of arrival, NaN where there is none; `sd` is 0 where there is one."""
+    """Values at 0, 1, 2, ... % arrival. `mean` is NaN without samples; `sd` is 0 with one."""
 
     mean: Float64
     sd: Float64
 
 
 class PolicyBands(msgspec.Struct, frozen=True, kw_only=True):
-    """What one policy comes to on one trace, in % of the GPU capacity."""
+    """The bands of one policy on one trace, in % of GPU capacity."""
 
     trace: str
     policy: str
@@ -42,7 +42,7 @@ def bands(answers: Sequence[BenchJobResult]) -> tuple[PolicyBands, ...]:
 
 
 def band(curves: Sequence[Float64]) -> Band:
-    """Return the band of some curves: at each percent of those that have a value there."""
+    """Aggregate the curves, ignoring missing values."""
     rows = np.full((len(curves), max(map(len, curves))), np.nan)
     for row, curve in zip(rows, curves, strict=True):
         row[: len(curve)] = curve

@@ -1,7 +1,7 @@
-"""Whether the answer holds: its invariants, the published means, and that ours packs as well as any.
+"""Checks for `--check`: invariants, published means and the first-fit baseline.
 
-Whether recorded placements are met is `parity`'s. What does not apply is skipped and says why: a check
-that silently does nothing is taken for one that passed.
+A check that does not apply is reported as skipped, with the reason, so that it is not mistaken for
+a pass.
 """
 
 from collections.abc import Iterable, Iterator
@@ -15,12 +15,12 @@ from springtide.apps.bench.report import CheckReport, Spread, SpreadReport, Stat
 
 PRODUCTION_POLICY: Final = "prod"
 BASELINE_POLICY: Final = "first-fit"
-"""The simplest policy there is, and on this trace a better one than most."""
+"""The simplest policy, which on this trace beats most others."""
 LAST_PCT: Final = max(MEANS)
 
 
 class RunConditions(msgspec.Struct, frozen=True, kw_only=True):
-    """On what terms the runs were made; published means hold on terms of their own."""
+    """The run parameters that determine whether the published means are comparable."""
 
     seeds: range
     tune: float
@@ -28,7 +28,7 @@ class RunConditions(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def obstacle(self) -> str | None:
-        """Return why published means say nothing about these runs, None if they do."""
+        """Return why the published means do not apply, or None if they do."""
         if self.gpus != GPUS:
             return f"it is published for a cluster of {GPUS:,} GPUs, these nodes have {self.gpus:,}"
         if self.tune != TUNE:
@@ -39,18 +39,16 @@ class RunConditions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def check_result(name: str, text: str, *, holds: bool) -> CheckReport:
-    """Return a check that passed or failed."""
     state: State = "passed" if holds else "failed"
     return CheckReport(name=name, state=state, text=text)
 
 
 def skipped_check(name: str, why: str) -> CheckReport:
-    """Return a check that does not apply."""
     return CheckReport(name=name, state="skipped", text=why)
 
 
 def check_invariants(answers: Iterable[BenchJobResult]) -> Iterator[CheckReport]:
-    """Yield for each trace whether everything that must hold of a run held at every step."""
+    """Check per trace that the invariants held at every step."""
     by_trace: dict[str, list[BenchJobResult]] = {}
     for each in answers:
         by_trace.setdefault(each.report.trace, []).append(each)
@@ -62,12 +60,12 @@ def check_invariants(answers: Iterable[BenchJobResult]) -> Iterator[CheckReport]
         arrivals = sum(each.report.pods for each in done)
         runs = "1 run" if len(done) == 1 else f"{len(done):,} runs"
         fine = f"{runs}, {arrivals:,} arrivals: nothing out of bounds, all sums right"
-        told = f"{len(broken):,} of {runs} break one, first {broken[0]}" if broken else fine
-        yield check_result(name, told, holds=not broken)
+        text = f"{len(broken):,} of {runs} break one, first {broken[0]}" if broken else fine
+        yield check_result(name, text, holds=not broken)
 
 
 def check_means(spreads: Iterable[SpreadReport], *, terms: RunConditions) -> Iterator[CheckReport]:
-    """Yield whether means over seeds are as published, where something is published."""
+    """Compare the means across seeds with the published ones, where they exist."""
     for each in spreads:
         name = f"mean allocation of {each.policy} on {each.trace}"
         known = {at: published_mean(each.trace, each.policy, at) for at in MEANS}
@@ -82,7 +80,7 @@ def check_means(spreads: Iterable[SpreadReport], *, terms: RunConditions) -> Ite
             if bound
         ]
         yield check_result(
-            name, "; ".join(told for told, _ in parts), holds=all(ok for _, ok in parts)
+            name, "; ".join(text for text, _ in parts), holds=all(ok for _, ok in parts)
         )
 
 
@@ -95,7 +93,7 @@ def _compare_mean(found: Spread | None, at: int, bound: PublishedMean) -> tuple[
 
 
 def check_baseline(spreads: Iterable[SpreadReport]) -> Iterator[CheckReport]:
-    """Yield for each trace whether what the live scheduler ships packs as well as the bar."""
+    """Check per trace that the production policy packs at least as well as the baseline."""
     by_trace: dict[str, dict[str, SpreadReport]] = {}
     for each in spreads:
         by_trace.setdefault(each.trace, {})[each.policy] = each
@@ -106,16 +104,16 @@ def check_baseline(spreads: Iterable[SpreadReport]) -> Iterator[CheckReport]:
                 name, f"both have to run: --policy {PRODUCTION_POLICY},{BASELINE_POLICY}"
             )
             continue
-        (mine, at), (bar, _) = (
+        (actual, at), (bar, _) = (
             _final_allocation(found[PRODUCTION_POLICY]),
             _final_allocation(found[BASELINE_POLICY]),
         )
-        told = f"{mine:.2f} {at}, {BASELINE_POLICY} {bar:.2f}"
-        yield check_result(name, told, holds=mine >= bar)
+        text = f"{actual:.2f} {at}, {BASELINE_POLICY} {bar:.2f}"
+        yield check_result(name, text, holds=actual >= bar)
 
 
 def _final_allocation(each: SpreadReport) -> tuple[float, str]:
-    """Return the allocation at the arrivals of the published runs, else at the end."""
+    """Return the allocation at the last published arrival level, or else at the end."""
     last = each.alloc_pct[str(LAST_PCT)]
     if last is None:
         return each.gpu_pct.mean, "at the end"

@@ -1,6 +1,6 @@
-"""Runs as CSV: what every arrival changed, and where every pod went.
+"""CSV export of per-arrival curves and placements.
 
-Placements have the form of the recorded ones (`wire.trace`), so that the two can be compared as files.
+Placements use the format of the recordings (`wire.trace`), so the files can be diffed.
 """
 
 import csv
@@ -14,7 +14,7 @@ STEPS = ("trace", "policy", "order", "seq", "arrived_milli", "used_milli", "frag
 
 
 def step_lines(answers: Iterable[BenchJobResult]) -> Iterator[str]:
-    """Yield a header, and a line an arrival of every run."""
+    """Yield a header and one line per arrival of each run."""
     yield _line(STEPS)
     for each in answers:
         if each.steps is None:
@@ -29,14 +29,14 @@ def step_lines(answers: Iterable[BenchJobResult]) -> Iterator[str]:
 
 
 def placement_lines(placements: Mapping[str, Iterable[str]]) -> Iterator[str]:
-    """Yield a header, and a line an arrival with a column a policy."""
+    """Yield a header and one line per arrival, with one column per policy."""
     yield _line(["seq", *map(column, placements)])
     for number, row in enumerate(zip(*placements.values(), strict=True)):
         yield _line([str(number), *row])
 
 
 def column(policy: str) -> str:
-    """Return what a policy's column is called."""
+    """Return a policy's column name."""
     return policy.replace("-", "_")
 
 

@@ -1,4 +1,4 @@
-"""Curves over arrival, in whole percent: what is in use and what is fragment, by how much was asked for."""
+"""Allocation and fragmentation as functions of arrival (cumulative GPU demand)."""
 
 from typing import Final
 
@@ -10,17 +10,17 @@ from springtide.engine.trace.metrics import allocation_pct, frag_pct
 from springtide.model.columns import Float64
 
 REPORTED: Final = (90, 95, 100, 105, 110, 120, 130)
-"""The arrivals at which the report has the allocation."""
+"""The arrival levels, in % of capacity, at which allocation is reported."""
 
 
 class ArrivalCurve(msgspec.Struct, frozen=True, kw_only=True):
-    """Values at 0, 1, 2, ... % of arrival, in % of the GPU capacity; NaN where no pod came near."""
+    """Values at 0, 1, 2, ... % arrival, in % of GPU capacity; NaN without a sample."""
 
     alloc_pct: Float64
     frag_pct: Float64
 
     def alloc_at(self, arrival_pct: int) -> float | None:
-        """Return the allocation at an arrival, if some pod came near it."""
+        """Return the allocation at an arrival level, or None without a sample."""
         if arrival_pct >= len(self.alloc_pct):
             return None
         found = float(self.alloc_pct[arrival_pct])

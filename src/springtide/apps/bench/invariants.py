@@ -1,7 +1,7 @@
-"""What has to hold of every run, found out from the placements alone: whoever made them is not asked.
+"""Verifies a run from its placements alone, independently of the engine.
 
-The cluster is filled once more, pod by pod. Nothing may go below zero or above what is there, a pod gets
-what it asks for, and one that was refused must not have fit; the sums that the run tells must come out.
+The placements are reapplied pod by pod. No resource may be overcommitted, each placed pod gets what
+it requested, no rejected pod may fit, and the reported totals must match.
 """
 
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ from springtide.model.columns import Int64
 from springtide.model.trace import GPU_MILLI, TracePod
 
 SLOTS = 1001
-"""Pods that a node takes."""
+"""Maximum pods per node."""
 UNLIMITED = 1 << 30
 ROUNDING = 1e-6
 
@@ -21,10 +21,7 @@ ROUNDING = 1e-6
 def first_violation(
     workload: TraceWorkload, run: TraceRun, *, pods_a_gpu: int = UNLIMITED
 ) -> str | None:
-    """Return the first thing that does not hold, None if all does.
-
-    A GPU may be given to so many pods at most.
-    """
+    """Return the first violated invariant, or None. `pods_a_gpu` limits pods per GPU."""
     return next(_violations(workload, run, pods_a_gpu), None)
 
 
@@ -33,25 +30,25 @@ def _violations(workload: TraceWorkload, run: TraceRun, pods_a_gpu: int) -> Iter
     if len(pods) != run.arrived:
         yield f"{len(pods):,} pods came, {run.arrived:,} were placed or failed"
         return
-    room = _FreeCapacity(workload, pods_a_gpu)
+    free = _FreeCapacity(workload, pods_a_gpu)
     arrived_milli = used_milli = 0
     for number, (pod, row) in enumerate(zip(pods, run.nodes.tolist(), strict=True)):
         arrived_milli += pod.gpus * pod.gpu_milli
         if row >= 0:
             used_milli += pod.gpus * pod.gpu_milli
-            told = room.taken(pod, row, run.devices[number])
+            text = free.taken(pod, row, run.devices[number])
         else:
-            told = room.refused(pod)
-        if told:
-            yield f"arrival {number:,}, pod {pod.name}: {told}"
+            text = free.refused(pod)
+        if text:
+            yield f"arrival {number:,}, pod {pod.name}: {text}"
         if (run.arrived_milli[number], run.used_milli[number]) != (arrived_milli, used_milli):
             yield f"arrival {number:,}: the GPU milli that arrived or are used are miscounted"
     yield from _check_fragmentation(run)
-    yield from _check_totals(run, room, used_milli)
+    yield from _check_totals(run, free, used_milli)
 
 
 def _check_fragmentation(run: TraceRun) -> Iterator[str]:
-    """Yield where more is a fragment than is idle; labels that add up to what is idle prevent it."""
+    """Check that fragmentation never exceeds idle capacity."""
     slack = ROUNDING * run.capacity.gpu_milli
     idle_milli = run.capacity.gpu_milli - run.used_milli
     is_wrong = (run.frag_milli < -slack) | (run.frag_milli > idle_milli + slack)
@@ -60,20 +57,20 @@ def _check_fragmentation(run: TraceRun) -> Iterator[str]:
         yield f"arrival {number:,}: of {idle:,} idle milli {frag:,.1f} are a fragment"
 
 
-def _check_totals(run: TraceRun, room: "_FreeCapacity", used_milli: int) -> Iterator[str]:
+def _check_totals(run: TraceRun, free: "_FreeCapacity", used_milli: int) -> Iterator[str]:
     idle_milli = run.capacity.gpu_milli - used_milli
     if abs(sum(run.labels.values()) - idle_milli) > ROUNDING * run.capacity.gpu_milli:
         yield f"the labels add up to {sum(run.labels.values()):,.1f}, {idle_milli:,} milli are idle"
     if sum(run.failed_by_class.values()) != run.failed:
         yield f"{run.failed:,} pods failed, the classes add up to another number"
-    if (run.cpu_used_milli, run.memory_used_mib) != room.used():
+    if (run.cpu_used_milli, run.memory_used_mib) != free.used():
         yield "the CPU or memory in use is miscounted"
-    if run.gpus_touched != room.touched():
-        yield f"{room.touched():,} GPUs hold something, {run.gpus_touched:,} are told"
+    if run.gpus_touched != free.touched():
+        yield f"{free.touched():,} GPUs hold something, {run.gpus_touched:,} are told"
 
 
 class _FreeCapacity:
-    """What is left on every node, in plain columns."""
+    """Free resources per node, as arrays."""
 
     def __init__(self, workload: TraceWorkload, pods_a_gpu: int) -> None:
         nodes = workload.nodes
@@ -89,7 +86,7 @@ class _FreeCapacity:
         self._whole = (int(self.cpu_milli.sum()), int(self.memory_mib.sum()))
 
     def taken(self, pod: TracePod, row: int, devices: tuple[int, ...]) -> str:
-        """Place the pod there, and return what is wrong with that."""
+        """Apply a placement; return the violation, or an empty string."""
         if len(set(devices)) != pod.gpus:
             return f"it asks for {pod.gpus} GPUs and has {list(devices)}"
         if any(not self.has[row, device] for device in devices):
@@ -107,7 +104,7 @@ class _FreeCapacity:
         return "" if least >= 0 else "its GPU holds more than a whole one, or too many pods"
 
     def refused(self, pod: TracePod) -> str:
-        """Return where a pod would have fit that was refused."""
+        """Return a violation if the rejected pod fits a node, or an empty string."""
         fits = (self.cpu_milli >= pod.cpu_milli) & (self.memory_mib >= pod.memory_mib)
         fits &= self.slots > 0
         if pod.gpus:
@@ -124,5 +121,5 @@ class _FreeCapacity:
         return cpu_milli - int(self.cpu_milli.sum()), memory_mib - int(self.memory_mib.sum())
 
     def touched(self) -> int:
-        """Return how many GPUs hold something."""
+        """Return the number of GPUs in use."""
         return int((self.has & (self.gpu_milli < GPU_MILLI)).sum())

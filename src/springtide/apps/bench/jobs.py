@@ -1,4 +1,4 @@
-"""Jobs: one replay each, with all that it needs, so that a worker that shares no files can do it."""
+"""Benchmark jobs. Each embeds its input, so workers need no shared file system."""
 
 from typing import Final
 
@@ -10,11 +10,11 @@ from springtide.apps.bench.run_details import ArrivalSteps
 from springtide.wire.source import InputSource
 
 REPLAY_SEED: Final = 42
-"""What a policy that draws draws from where order and ranks are recorded."""
+"""Seed for randomized policies when the arrival order is recorded."""
 
 
 class RecordedOrder(msgspec.Struct, frozen=True, kw_only=True):
-    """An order of arrival and ranks of nodes that were recorded."""
+    """A recorded arrival order and node ranking."""
 
     name: str
     arrivals: InputSource
@@ -22,7 +22,7 @@ class RecordedOrder(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ArrivalOrder(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the order comes from: a seed and the share of GPUs to tune to, or a recording."""
+    """The source of an arrival order: a seed with a demand ratio, or a recording."""
 
     seed: int = REPLAY_SEED
     tune: float = 0.0
@@ -30,12 +30,11 @@ class ArrivalOrder(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def name(self) -> str:
-        """Return what the order is called."""
         return f"seed {self.seed}" if self.recording is None else self.recording.name
 
 
 class JobOutputs(msgspec.Struct, frozen=True, kw_only=True):
-    """What is to come back beside the report."""
+    """The optional outputs of a job."""
 
     has_steps: bool = False
     has_cells: bool = False
@@ -43,7 +42,7 @@ class JobOutputs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BenchJob(msgspec.Struct, frozen=True, kw_only=True):
-    """One policy on one trace in one order; of the repetitions the fastest counts."""
+    """One policy, trace and arrival order. The fastest repetition is reported."""
 
     trace: str
     policy: str
@@ -55,12 +54,11 @@ class BenchJob(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def name(self) -> str:
-        """Return what the job is called."""
         return f"{self.policy} on {self.trace}, {self.order.name}"
 
 
 class BenchJobResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What a job came to; `violation` is the first thing that does not hold, None if all does."""
+    """The result of a job. `violation` is the first violated invariant, if any."""
 
     report: RunReport
     curve: ArrivalCurve

@@ -1,7 +1,7 @@
-"""Replays through the path of the live scheduler: pods as the API server shows them, all rules, the ledger.
+"""Replays a trace through the production placement path.
 
-Nothing here is made for traces but the records that go in: each pod is classified, judged by the tables,
-placed exactly by its device family and held by the ledger, as a pod of a live cluster is.
+Only the input records are specific to traces. Each pod is classified, filtered, placed by its
+device family and recorded in the ledger, as in a live cluster.
 """
 
 from msgspec.structs import replace
@@ -18,7 +18,7 @@ from springtide.wire.documents import DecodedInput
 
 
 class LivePath:
-    """The live scheduler's path over the empty cluster of a workload, under these policies."""
+    """The production placement path, starting from a workload's empty cluster."""
 
     def __init__(self, workload: TraceWorkload, policies: PlacementPolicies) -> None:
         state = build_cluster_state(
@@ -32,7 +32,7 @@ class LivePath:
         self._kinds = [pod_template(pod) for pod in workload.pods]
 
     def schedule(self, pod: Pod) -> Placement | None:
-        """Return where a pod goes, and hold it there."""
+        """Place a pod and record it in the ledger."""
         pod_class = self._classifier.classify(pod)
         self._policies.see(pod_class)
         placement = best_fit(pod_class, self._tables)
@@ -41,16 +41,16 @@ class LivePath:
         return placement
 
     def place(self, pod: int, uid: int) -> bool:
-        """Place the pod with this index in the workload's list, under this number."""
+        """Place the workload's pod at index `pod` under this UID."""
         return self.schedule(numbered_pod(self._kinds[pod], uid)) is not None
 
     def leave(self, uid: int) -> None:
-        """Take the pod with this number off its node."""
+        """Release the pod's resources."""
         self.ledger.release(f"{uid}")
 
 
 class LiveReplay:
-    """One workload through the live path under these policies, from the empty cluster on."""
+    """A replay of one workload through `LivePath`."""
 
     def __init__(self, workload: TraceWorkload, policies: PlacementPolicies) -> None:
         self._workload = workload
@@ -59,7 +59,7 @@ class LiveReplay:
         self.placed: list[TraceAssignment] = []
 
     def place(self) -> TraceAssignment:
-        """Place the next pod that comes."""
+        """Place the next arrival."""
         placement = self.path.schedule(next(self._waiting))
         found = (
             TraceAssignment(NOWHERE, ())
@@ -70,12 +70,12 @@ class LiveReplay:
         return found
 
     def run(self) -> TraceRun:
-        """Return what the replay has come to."""
+        """Return the result so far."""
         return measure_run(self._workload, self.placed)
 
 
 def start_production_replay(workload: TraceWorkload, rng: Rng) -> LiveReplay:
-    """Start a replay under the policies that are recommended, which leave nothing to chance."""
+    """Start a replay with the recommended policies, which are deterministic."""
     del rng
     return LiveReplay(workload, RECOMMENDED_POLICIES)
 

@@ -1,7 +1,7 @@
-"""Whether a replay does what was recorded: every node and GPU index, and every printed number.
+"""Compares a replay with the published simulator's placements and printed figures.
 
-Recorded placements are those of the published simulator; to meet them all but for one per cent would be
-another order of summation, and is told as a difference too.
+Every node and GPU index must match. Even the roughly 1% of differences that another summation order
+causes fail the check.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -15,7 +15,7 @@ from springtide.apps.bench.run_details import FAILED, format_placement
 from springtide.wire.trace import TracePlacement
 
 RecordedPlacements = Mapping[str, Sequence[TracePlacement | None]]
-"""By the names of columns where every arrival went."""
+"""The placement of every arrival, by column name."""
 HALF_A_DIGIT = 0.005
 ROUNDING = 1e-9
 
@@ -23,7 +23,7 @@ ROUNDING = 1e-9
 def check_placements(
     answers: Iterable[BenchJobResult], recorded: Mapping[str, RecordedPlacements]
 ) -> Iterator[CheckReport]:
-    """Yield for each replay whether it met the recorded placements of its trace."""
+    """Compare each replay with the recorded placements of its trace."""
     for each in answers:
         policy, trace = each.report.policy, each.report.trace
         there = recorded.get(trace, {}).get(column(policy))
@@ -37,25 +37,25 @@ def _compare_placements(
     name: str, cells: Sequence[str], recorded: Sequence[TracePlacement | None]
 ) -> CheckReport:
     if len(cells) != len(recorded):
-        told = f"{len(cells):,} pods came, {len(recorded):,} placements are recorded"
-        return check_result(name, told, holds=False)
+        text = f"{len(cells):,} pods came, {len(recorded):,} placements are recorded"
+        return check_result(name, text, holds=False)
     expected = [
         FAILED if each is None else format_placement(each.node, each.gpus) for each in recorded
     ]
     unequal = [number for number, cell in enumerate(cells) if cell != expected[number]]
     if not unequal:
-        told = f"{len(cells):,} of {len(cells):,} nodes and GPU indices are equal"
-        return check_result(name, told, holds=True)
+        text = f"{len(cells):,} of {len(cells):,} nodes and GPU indices are equal"
+        return check_result(name, text, holds=True)
     first = unequal[0]
-    told = (
+    text = (
         f"{len(unequal):,} of {len(cells):,} differ, first arrival {first:,}: "
         f"{cells[first]} for {expected[first]}"
     )
-    return check_result(name, told, holds=False)
+    return check_result(name, text, holds=False)
 
 
 def check_numbers(runs: Iterable[RunReport]) -> Iterator[CheckReport]:
-    """Yield for each replay whether its numbers are those that are printed, to two decimals."""
+    """Compare each replay with the published figures, to two decimals."""
     for run in runs:
         printed = PRINTED.get((run.trace, run.policy))
         if printed is not None:

@@ -1,6 +1,6 @@
-"""The table of policies: the names people type, and what starts a replay under each.
+"""Registry of benchmark policies.
 
-A new one is one line here and its name in `cli.bench_words`; a test holds the two together.
+Add a new policy here and to `cli.bench.options`; a test keeps the two lists equal.
 """
 
 from collections.abc import Callable, Mapping
@@ -20,14 +20,12 @@ from springtide.policies.published.hami import SLOTS
 
 
 class RunningReplay(Protocol):
-    """A replay that is under way."""
-
     def place(self) -> TraceAssignment:
-        """Place the next pod that comes."""
+        """Place the next arrival."""
         ...
 
     def run(self) -> TraceRun:
-        """Return what the replay has come to."""
+        """Return the result so far."""
         ...
 
 
@@ -48,8 +46,8 @@ POLICIES: Final[Mapping[str, ReplayFactory]] = {
 }
 
 LIVE: Final = frozenset({"prod"})
-"""Policies that run through the path of the live scheduler, and not on the engine for traces."""
+"""Policies that use the production placement path instead of the trace engine."""
 PODS_PER_GPU: Final[Mapping[str, int]] = {
     name: SLOTS for name in POLICIES if name.startswith("hami-")
 }
-"""Policies that give a GPU to so many pods at most: they refuse what would fit by amounts."""
+"""Pods per GPU under policies that limit sharing even when resources are left."""

@@ -1,9 +1,9 @@
-"""What is published of the openb trace, and what its simulator does: facts to be held against.
+"""Published results for the openb trace.
 
-Means are over seeds 42 to 51, in % of the GPU capacity of the 1,213 GPU nodes, of arrivals that ask for
-130 % of it (Weng et al., USENIX ATC 2023, and the results in the simulator's repository). The replay
-of seed 42 is repeated by the recorded arrivals, ranks and placements, to every printed digit. Rates are
-those of the simulator on two cores; it carries a whole API server along.
+Means cover seeds 42 to 51, in % of the GPU capacity of the 1,213 GPU nodes, with demand tuned to
+130% (Weng et al., USENIX ATC 2023, and the simulator's repository). The recorded arrivals, ranks
+and placements reproduce seed 42 to every printed digit. Throughput is that of the simulator on two
+cores, including its embedded API server.
 """
 
 from typing import Final
@@ -15,21 +15,18 @@ TUNE: Final = 1.3
 DEFAULT: Final = "default"
 """The trace on which the simulator was timed."""
 GPUS: Final = 6212
-"""The GPUs of the cluster that everything here is about."""
+"""The number of GPUs in the published cluster."""
 
 
 class PublishedMean(msgspec.Struct, frozen=True, kw_only=True):
-    """A published mean, and how far a mean over other seeds may be from it."""
+    """A published mean, and the tolerance for a mean over other seeds."""
 
     mean_pct: float
     tolerance_pct: float
 
 
 class PublishedReplay(msgspec.Struct, frozen=True, kw_only=True):
-    """What is printed of the replay of seed 42, to two decimals.
-
-    `alloc_pct` stands at `PRINTED_AT`.
-    """
+    """The figures for seed 42, to two decimals. `alloc_pct` is aligned with `PRINTED_AT`."""
 
     alloc_pct: tuple[float, ...]
     failed: int
@@ -37,7 +34,7 @@ class PublishedReplay(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReferenceThroughput(msgspec.Struct, frozen=True, kw_only=True):
-    """Pods a second of the published simulator: as it is shipped, and without its report a pod."""
+    """Pods per second of the published simulator, with and without its per-pod report."""
 
     as_shipped: float
     report_off: float
@@ -56,7 +53,7 @@ REFERENCE: Final = REFERENCES["fgd"]
 
 
 def published_mean(trace: str, policy: str, arrival_pct: int) -> PublishedMean | None:
-    """Return what is published of a policy's mean allocation at this arrival, if anything is."""
+    """Return a policy's published mean allocation at an arrival level, if any."""
     table = MEANS.get(arrival_pct, {}).get(trace)
     if table is None or policy not in POLICIES:
         return None

@@ -1,8 +1,7 @@
-"""The report of a benchmark: a documented, versioned type that every output is rendered from.
+"""The benchmark report, from which every output format is rendered.
 
-`BenchReport` is public: its JSON form is `apiVersion: springtide.io/v1alpha1, kind: Bench`, described
-in `docs/bench.md` and by the generated schema. The fields of a run are spelled as whoever compares
-simulators on this trace spells them.
+Its JSON form (`springtide.io/v1alpha1`, kind `Bench`) is public. Field names follow those of other
+simulators for this trace.
 """
 
 from typing import Literal
@@ -13,7 +12,7 @@ State = Literal["passed", "failed", "skipped"]
 
 
 class Decisions(msgspec.Struct, frozen=True, kw_only=True):
-    """How long single decisions took, in microseconds."""
+    """Decision latency in microseconds."""
 
     p50: float
     p99: float
@@ -21,13 +20,13 @@ class Decisions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RunReport(msgspec.Struct, frozen=True, kw_only=True):
-    """One policy on one trace in one order of arrival.
+    """One policy on one trace in one arrival order.
 
-    `seed` or `replay` says where the order comes from. `alloc_pct` is the GPU allocation by how much
-    was asked for so far, both in % of the capacity; without a value where no arrival came near. What
-    has no such key is the state at the end. `frag_labels` say what idle GPUs are, in milli. `schedule_s`
-    is decisions and their bookkeeping alone, the best of the repetitions, and `cpu_s` the same in
-    time of the processor, which other work on the machine does not lengthen; no compiler warms up. `peak_rss_mib` is that of the process meanwhile.
+    `seed` or `replay` identifies the order. `alloc_pct` maps cumulative demand to GPU allocation,
+    both in % of capacity, or to null without a sample. Other figures describe the final state.
+    `frag_labels` classifies idle capacity, in milli-GPUs. `schedule_s` is the wall time of
+    decisions and bookkeeping in the fastest repetition, and `cpu_s` its CPU time; there is no JIT
+    warm-up. `peak_rss_mib` is the process's peak during the run.
     """
 
     trace: str
@@ -67,7 +66,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Spread(msgspec.Struct, frozen=True, kw_only=True):
-    """A mean, and the standard deviation of what it was taken of if that was more than one."""
+    """A mean and its standard deviation, which is null for a single sample."""
 
     mean: float
     sd: float | None
@@ -99,7 +98,7 @@ class SpreadReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CheckReport(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that has to hold; `text` has the numbers, or why it was skipped."""
+    """The result of one check. `text` gives the figures, or why it was skipped."""
 
     name: str
     state: State
@@ -107,7 +106,7 @@ class CheckReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BenchReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The whole answer. `reference` says what the ratios of the spreads leave out of account."""
+    """The result of `springtide bench`. `reference` is the caveat on the speed ratios."""
 
     api_version: Literal["springtide.io/v1alpha1"] = msgspec.field(
         default="springtide.io/v1alpha1", name="apiVersion"
@@ -122,5 +121,5 @@ class BenchReport(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def fails(self) -> bool:
-        """Return whether something does not hold."""
+        """Return whether any check failed."""
         return any(check.state == "failed" for check in self.checks)

@@ -1,4 +1,4 @@
-"""The benchmark: makes a job of every trace, policy and order, has them done, and composes the report."""
+"""Runs a job per trace, policy and arrival order, and aggregates the results."""
 
 import math
 from collections.abc import Callable, Iterator, Sequence
@@ -35,11 +35,11 @@ BAR_WIDTH: Final = 20
 
 
 class TooManyRunsError(SpringtideError):
-    """More runs are asked for than one sweep may have."""
+    """The request exceeds `JOBS_MAX` runs."""
 
 
 class BenchTrace(msgspec.Struct, frozen=True, kw_only=True):
-    """A list of pods, and placements of it that were recorded, if there are any."""
+    """A pod list and its recorded placements, if any."""
 
     name: str
     pods: InputSource
@@ -47,10 +47,7 @@ class BenchTrace(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BenchRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What to measure: every policy on every trace, in the orders of the seeds or as recorded.
-
-    `done_by` says who does it, as people are told.
-    """
+    """The policies, traces and arrival orders to measure. `done_by` describes the workers."""
 
     nodes: InputSource
     traces: tuple[BenchTrace, ...]
@@ -64,24 +61,24 @@ class BenchRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BenchResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The report, and what every run came to, in its order."""
+    """The report and the job results, in the same order."""
 
     report: BenchReport
     answers: tuple[BenchJobResult, ...]
 
 
 def run(request: BenchRequest, sweep: Sweep, *, onlooker: Reporter = NULL_REPORTER) -> BenchResult:
-    """Return what was measured.
+    """Run the benchmark.
 
-    Raises what reading a trace raises, UnusableTrace, TooMany and SweepFault.
+    Raises `TooManyRunsError`, `SweepError` and the errors of an invalid trace.
     """
     onlooker.progress.begin("Reading the traces")
     jobs = _jobs(request)
     _validate_input(request)
-    answers = _run_jobs(jobs, sweep, onlooker)
-    runs = tuple(each.report for each in answers)
+    results = _run_jobs(jobs, sweep, onlooker)
+    runs = tuple(each.report for each in results)
     means = aggregate_runs(runs)
-    checked = tuple(_checks(request, answers, means)) if request.wanted.is_checked else ()
+    checked = tuple(_checks(request, results, means)) if request.wanted.is_checked else ()
     report = BenchReport(
         summary=summarize(runs, means, checked),
         reference=REFERENCE_CAVEAT,
@@ -90,15 +87,15 @@ def run(request: BenchRequest, sweep: Sweep, *, onlooker: Reporter = NULL_REPORT
         spreads=means,
         checks=checked,
     )
-    return BenchResult(report=report, answers=answers)
+    return BenchResult(report=report, answers=results)
 
 
 def _jobs(request: BenchRequest) -> list[BenchJob]:
     orders = _orders(request)
-    asked = len(request.traces) * len(request.policies) * len(orders)
-    if asked > JOBS_MAX:
+    count = len(request.traces) * len(request.policies) * len(orders)
+    if count > JOBS_MAX:
         raise TooManyRunsError(
-            f"These are {asked:,} runs, and {JOBS_MAX:,} is the most. Give fewer seeds."
+            f"These are {count:,} runs, and {JOBS_MAX:,} is the most. Give fewer seeds."
         )
     return [
         BenchJob(
@@ -123,7 +120,7 @@ def _orders(request: BenchRequest) -> list[ArrivalOrder]:
 
 
 def _validate_input(request: BenchRequest) -> None:
-    """Read everything once, so that what is wrong with it is told before anybody is put to work."""
+    """Decode every file once, so that invalid input fails before any worker starts."""
     first = _orders(request)[0]
     for trace in request.traces:
         build_workload(first, *read_trace(request.nodes, trace.pods))
@@ -151,7 +148,7 @@ def _run_jobs(
 
 
 def progress_bar(done: int, total: int) -> str:
-    """Return how far the runs are, as a bar of plain characters that every terminal has."""
+    """Return an ASCII progress bar."""
     drawn = ("#" * (BAR_WIDTH * done // total)).ljust(BAR_WIDTH, ".")
     return f"Replaying [{drawn}] {done:,} of {total:,} runs"
 
@@ -196,7 +193,7 @@ def _conditions(request: BenchRequest, runs: Sequence[RunReport]) -> checks.RunC
 def summarize(
     runs: Sequence[RunReport], spreads: Sequence[SpreadReport], checks: Sequence[CheckReport]
 ) -> str:
-    """Return what the report comes to."""
+    """Return the report's summary: the best policy and the number of passed checks."""
     sentences = [_describe_run(runs[0])] if len(runs) == 1 else list(_describe_best(spreads))
     if checks:
         held = sum(check.state == "passed" for check in checks)
@@ -218,15 +215,15 @@ def _describe_best(spreads: Sequence[SpreadReport]) -> Iterator[str]:
         by_trace.setdefault(each.trace, []).append(each)
     for trace, found in by_trace.items():
         best, *rest = sorted(found, key=lambda each: -each.gpu_pct.mean)
-        told = f"{best.policy} allocates {best.gpu_pct.mean:.2f}% of the GPUs of {trace}"
+        text = f"{best.policy} allocates {best.gpu_pct.mean:.2f}% of the GPUs of {trace}"
         if rest:
             lead = best.gpu_pct.mean - rest[0].gpu_pct.mean
-            told += f", {lead:.2f} points more than {rest[0].policy}, the next"
-        yield f"{told}."
+            text += f", {lead:.2f} points more than {rest[0].policy}, the next"
+        yield f"{text}."
 
 
 def aggregate_runs(runs: Sequence[RunReport]) -> tuple[SpreadReport, ...]:
-    """Return what the runs come to."""
+    """Aggregate across seeds: one entry per trace and policy, in run order."""
     together: dict[tuple[str, str], list[RunReport]] = {}
     for run in runs:
         together.setdefault((run.trace, run.policy), []).append(run)
@@ -234,7 +231,6 @@ def aggregate_runs(runs: Sequence[RunReport]) -> tuple[SpreadReport, ...]:
 
 
 def mean_and_sd(values: Sequence[float]) -> Spread:
-    """Return the mean and the standard deviation of a sample."""
     mean = math.fsum(values) / len(values)
     if len(values) == 1:
         return Spread(mean=mean, sd=None)

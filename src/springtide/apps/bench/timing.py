@@ -1,7 +1,4 @@
-"""How long decisions take: the engine reads no clock, so it is read here, between one and the next.
-
-Nothing else is done in between, and no garbage is looked for meanwhile.
-"""
+"""Measures decision latency outside the engine, with garbage collection disabled."""
 
 import gc
 from collections.abc import Iterator
@@ -18,7 +15,7 @@ from springtide.model.columns import Float64
 
 
 class TimedRun(msgspec.Struct, frozen=True, kw_only=True):
-    """A run, and what it took: to start it, to place all pods, and to place each."""
+    """A run with its start-up time, total time and per-decision times."""
 
     run: TraceRun
     start_s: float
@@ -28,7 +25,6 @@ class TimedRun(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def time_replay(start: ReplayFactory, workload: TraceWorkload, rng: Rng) -> TimedRun:
-    """Return a replay of the workload, timed."""
     clock = MachineClock()
     with _gc_disabled():
         before_s = clock.monotonic_s()

@@ -1,8 +1,8 @@
-"""A recorded cluster as a live one would show it: nodes with registered cards, pods that ask for them.
+"""Converts a trace to nodes with HAMi registrations and pods with GPU requests.
 
-A GPU of the trace is a card of 1,000 MiB and 100 cores, so that a thousandth of it is one MiB; a share that
-is no whole percent is held by its memory, and its cores are rounded down. Slots never bind. Types are
-written so that no model's name is part of another's.
+Each GPU becomes a card with 1,000 MiB and 100 cores, so one milli-GPU is one MiB. Memory represents
+a share exactly; cores are rounded down. Slots are never the limit. No type name is a substring of
+another.
 """
 
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ from springtide.model.trace import GPU_MILLI, TraceNode, TracePod
 REGISTER: Final = "hami.io/node-nvidia-register"
 USE_TYPES: Final = "nvidia.com/use-gputype"
 PODS_MAX: Final = 1001
-"""Of a node, as in the published experiments."""
+"""Per node, as in the published experiments."""
 MIB: Final = 2**20
 
 
@@ -54,13 +54,13 @@ def node_of(recorded: TraceNode) -> Node:
 
 
 def pods_of(recorded: Sequence[TracePod], arrivals: Sequence[int]) -> list[Pod]:
-    """Return one pod an arrival, their numbers as uids; those of one list entry have the same spec."""
+    """Return one pod per arrival, with its index as UID. Clones share one spec."""
     kinds = [pod_template(each) for each in recorded]
     return [numbered_pod(kinds[index], number) for number, index in enumerate(arrivals)]
 
 
 def pod_template(recorded: TracePod) -> Pod:
-    """Return what all pods of a list entry have in common."""
+    """Return the template for the pods of one trace entry."""
     return Pod(
         namespace="trace",
         name=recorded.name,
@@ -71,7 +71,7 @@ def pod_template(recorded: TracePod) -> Pod:
 
 
 def numbered_pod(kind: Pod, number: int) -> Pod:
-    """Return a pod of this kind, with its number as uid."""
+    """Instantiate a template, with the number as UID."""
     return replace(kind, name=f"{kind.name}-{number}", uid=f"{number}")
 
 

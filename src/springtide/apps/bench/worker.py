@@ -1,4 +1,4 @@
-"""A job done: from the bytes of its files to its report, in whatever process."""
+"""Runs one benchmark job, from file contents to its report, in any process."""
 
 import platform
 from collections.abc import Sequence
@@ -30,14 +30,14 @@ from springtide.wire.source import InputSource
 from springtide.wire.trace import read_arrivals, read_nodes, read_pods, read_ranks
 
 TABLES: Final = "tables"
-"""The engine that keeps what a policy thinks of each node for each class of pods."""
+"""The trace engine, which caches node scores per pod class."""
 LIVE_PATH: Final = "live"
-"""What schedules a live cluster."""
+"""The production placement path."""
 _US_PER_S: Final = 1_000_000
 
 
 class SetupTimes(msgspec.Struct, frozen=True, kw_only=True):
-    """What came before the first decision."""
+    """Time spent before the first decision."""
 
     load_s: float
     prepare_s: float
@@ -51,7 +51,6 @@ def run_report(
     curve: ArrivalCurve,
     times: SetupTimes,
 ) -> RunReport:
-    """Return the report of a run."""
     run, capacity = timed.run, workload.capacity
     recording = job.order.recording
     used_milli, frag_milli = _last(run.used_milli), _last(run.frag_milli)
@@ -111,7 +110,7 @@ def _decisions(decisions_s: Float64) -> Decisions:
 
 
 def run_job(job: BenchJob) -> BenchJobResult:
-    """Return what the job comes to; what cannot be read or replayed raises as everywhere."""
+    """Run the job. Decoding and replay errors propagate."""
     reset_peak()
     clock = MachineClock()
     started_s = clock.monotonic_s()
@@ -134,7 +133,7 @@ def run_job(job: BenchJob) -> BenchJobResult:
 def read_trace(
     nodes: InputSource, pods: InputSource
 ) -> tuple[tuple[TraceNode, ...], tuple[TracePod, ...]]:
-    """Return the nodes and pods of two files, or raise a DocumentFault."""
+    """Decode the node and pod files of a trace."""
     return (
         read_nodes(nodes.data, source=nodes.name),
         read_pods(pods.data, source=pods.name),
@@ -144,7 +143,7 @@ def read_trace(
 def build_workload(
     order: ArrivalOrder, nodes: Sequence[TraceNode], pods: Sequence[TracePod]
 ) -> TraceWorkload:
-    """Return the workload of an order, or raise an UnusableTrace or a DocumentFault."""
+    """Build the workload for a seeded or recorded arrival order."""
     recording = order.recording
     if recording is None:
         return seeded_workload(nodes, pods, seed=order.seed, tune=order.tune)

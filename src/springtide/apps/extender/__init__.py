@@ -1,10 +1,8 @@
-"""The process around the live scheduler: a scheduler extender and admission webhook, in HAMi's place.
+"""The scheduler extender and admission webhook that replace HAMi's scheduler.
 
-`process` composes it. `scheduling` owns the live scheduler; `following` tells it what the cluster is like,
-`performing` does what it wants done and `announcing` tells people of it, `leading` and `roles` say who
-decides. `endpoints` is the API that callers see, `surface` what is behind it. `figures`, `standing` and
-`device_metrics` are its metrics.
-`explaining` answers why a pod has no node, by a process beside this one that is told its `knowledge`.
+`server` wires the parts together. `driver` owns the `DeviceScheduler`, `informers` feed it cluster
+events, and `api_writer` executes its commands. `endpoints` declares the HTTP API and `handlers`
+implements it.
 """
 
 from springtide.apps.extender.server import ExtenderClocks, ExtenderServer

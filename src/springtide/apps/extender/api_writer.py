@@ -1,9 +1,8 @@
-"""Performs what the live scheduler wants done in the cluster, and tells it what came of it.
+"""Executes the scheduler's commands against the API server and reports the outcomes.
 
-Commands about one pod or node are performed in the order in which they were asked for, but those about the
-node of a bind, which has one command under way at a time, beside others. There are only so many at once,
-and each has a deadline. Events are for people, and wait a little while anything else is to be done. A fault
-is an outcome; nothing that goes wrong here ends the process.
+Commands for one pod or node run in order. A bind has one command in flight at a time, so its node
+commands use a queue of their own. Concurrency is bounded, every request has a timeout, and events
+have low priority. Errors become outcomes and never stop the process.
 """
 
 import asyncio
@@ -59,12 +58,12 @@ RETRY_AFTER_S: Final = 1.0
 _TERMINAL_PHASES: Final = ("Succeeded", "Failed")
 
 OutcomeCallback = Callable[[str, CommandResult], None]
-"""Takes the outcome of a command of a bind."""
+"""Receives the outcome of a command that belongs to a bind."""
 BindCallback = Callable[[AnswerBind], None]
 
 
 class WriterLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """How long one request may take, how many are under way, and how many commands may wait."""
+    """Request timeout, request concurrency and queue size."""
 
     request_s: float
     requests_max: int
@@ -97,7 +96,7 @@ _POD: Final = TypedResource(PODS, _DECODER.decode)
 
 
 class ApiWriter:
-    """Performs commands while its block is entered."""
+    """Executes commands. Use it as an async context manager."""
 
     def __init__(
         self, cluster: Cluster, calendar: WallClock, *, pace: WriterLimits, component: str, log: Log
@@ -132,16 +131,16 @@ class ApiWriter:
 
     @property
     def waiting(self) -> int:
-        """Return how many commands are not done yet."""
+        """Return the number of unfinished commands."""
         return self._waiting
 
     async def idle(self) -> None:
-        """Wait until everything that was asked for is done."""
+        """Wait until all queued commands have finished."""
         while self._tasks:
             await asyncio.wait(set(self._tasks.values()))
 
     def ask(self, commands: Commands) -> None:
-        """Have commands performed."""
+        """Queue commands."""
         for command in commands:
             if isinstance(command, AnswerBind):
                 self.answer(command)
@@ -151,7 +150,7 @@ class ApiWriter:
                 self._drop(command)
 
     async def patch(self, command: PatchPod) -> None:
-        """Perform one patch after those already queued for the pod, or raise ClusterFault."""
+        """Apply a patch after those already queued for the pod. Raises `ClusterError`."""
         earlier = self._tasks.get(_queue_key(command))
         if earlier is not None:
             await asyncio.wait({earlier})
@@ -165,9 +164,9 @@ class ApiWriter:
     def _queue(self, command: Command) -> None:
         self._wait(command, 1)
         key = _queue_key(command)
-        lane = self._lanes.get(key)
-        if lane is not None:
-            lane.append(command)
+        queue = self._lanes.get(key)
+        if queue is not None:
+            queue.append(command)
             return
         self._lanes[key] = deque([command])
         self._tasks[key] = asyncio.get_running_loop().create_task(self._drive(key))
@@ -180,19 +179,19 @@ class ApiWriter:
             self.tell(bind, CommandFailed(fault=FailureKind.OTHER, message=message))
 
     async def _drive(self, key: str) -> None:
-        lane = self._lanes[key]
+        queue = self._lanes[key]
         try:
-            while lane:
-                command = lane[0]
+            while queue:
+                command = queue[0]
                 await self._perform(command)
-                self._wait(lane.popleft(), -1)
+                self._wait(queue.popleft(), -1)
         finally:
-            for command in lane:
+            for command in queue:
                 self._wait(command, -1)
             del self._lanes[key], self._tasks[key]
 
     def _wait(self, command: Command, count: int) -> None:
-        """Count what waits, and what events wait for."""
+        """Adjust the pending counts, and hold events back while other writes are pending."""
         self._waiting += count
         if isinstance(command, RecordEvent):
             return
@@ -220,12 +219,12 @@ class ApiWriter:
     async def _outcome(self, command: Command) -> CommandResult:
         try:
             return await self._with_retries(command)
-        except NotFoundError as fault:
-            return CommandFailed(fault=FailureKind.NOT_FOUND, message=str(fault))
-        except ConflictError as fault:
-            return CommandFailed(fault=FailureKind.CONFLICT, message=str(fault))
-        except (ClusterError, msgspec.MsgspecError) as fault:
-            return CommandFailed(fault=FailureKind.OTHER, message=str(fault))
+        except NotFoundError as error:
+            return CommandFailed(fault=FailureKind.NOT_FOUND, message=str(error))
+        except ConflictError as error:
+            return CommandFailed(fault=FailureKind.CONFLICT, message=str(error))
+        except (ClusterError, msgspec.MsgspecError) as error:
+            return CommandFailed(fault=FailureKind.OTHER, message=str(error))
         except Exception as bug:  # noqa: BLE001 - the top of a command's task
             log_exception(self._log, type(command).__name__, bug)
             return CommandFailed(fault=FailureKind.OTHER, message="an internal error; see the log")
@@ -301,22 +300,22 @@ class ApiWriter:
             try:
                 async with asyncio.timeout(self._pace.request_s):
                     return await work
-            except TimeoutError as fault:
+            except TimeoutError as error:
                 raise ClusterTimeoutError(
                     f"The API server gave no answer within {self._pace.request_s:g} s. "
                     "Check that it is up and can be reached from here."
-                ) from fault
+                ) from error
 
 
 def _queue_key(command: Command) -> str:
-    """Return what must be done one after the other."""
+    """Return the queue key; commands with the same key run in order."""
     match command:
         case RecordEvent(uid=uid):
             return f"event/{uid}"
         case AnswerBind(uid=uid):
             return f"answer/{uid}"
         case PatchPod(namespace=namespace, name=name):
-            # Also those of binds: what takes a reservation off a pod must not come after a new one.
+            # Also within a bind: removing an old reservation must not overtake a new one.
             return f"pod/{namespace}/{name}"
         case _ if command.bind:
             return f"bind/{command.bind}"
@@ -336,5 +335,5 @@ def _unexpected_outcome(bind: str, outcome: CommandResult) -> None:
     raise AssertionError(f"nobody asked for the outcome of {bind}: {outcome}")
 
 
-def _unexpected_bind(answer: AnswerBind) -> None:
-    raise AssertionError(f"nobody asked for a bind of {answer.uid}")
+def _unexpected_bind(result: AnswerBind) -> None:
+    raise AssertionError(f"nobody asked for a bind of {result.uid}")

@@ -1,7 +1,7 @@
-"""HAMi's metrics, under its names and labels, so that its dashboards and alerts stay as they are.
+"""HAMi's metrics, with its names and labels, so that dashboards and alerts keep working.
 
-A cluster has hundreds of thousands of these numbers. They are written as text directly, some nodes at a
-time, and others have their turn in between.
+A cluster can have hundreds of thousands of samples, so the text format is written directly, in
+batches that yield to the event loop. `--legacy-metrics` adds the names used before HAMi 2.9.
 """
 
 import asyncio
@@ -77,20 +77,18 @@ _HELP: Final = {
 
 
 class _Exposition:
-    """Lines by metric, for the format wants those of one together."""
+    """Samples grouped by metric, as the exposition format requires."""
 
     def __init__(self, *, with_legacy: bool) -> None:
         self._with_legacy = with_legacy
         self._lines: dict[str, list[str]] = {name: [] for name in _HELP}
 
     def add(self, name: str, labels: str, value: float) -> None:
-        """Add one number."""
         self._lines[name].append(f"{name}{{{labels}}} {value}\n")
         if self._with_legacy and name in LEGACY:
             self.add(*to_legacy(name, labels), value)
 
     def bytes(self) -> bytes:
-        """Return all of them."""
         parts = []
         for name, lines in self._lines.items():
             if lines:
@@ -101,7 +99,7 @@ class _Exposition:
 async def render_device_metrics(
     live: DeviceScheduler, pods: Mapping[str, Pod], *, with_legacy: bool = False
 ) -> bytes:
-    """Return the metrics as text; `pods` are those that are known, by uid."""
+    """Render the metrics. `pods` is the pod cache, by UID."""
     text = _Exposition(with_legacy=with_legacy)
     for family in live.families:
         for first in range(0, live.ledger.count, ROWS_PER_BATCH):
@@ -118,7 +116,7 @@ async def render_device_metrics(
 
 def _add_nodes(text: _Exposition, live: DeviceScheduler, family: str, rows: Iterable[int]) -> None:
     for row in rows:
-        # Rows may have come and gone since.
+        # Nodes may have been removed since the previous batch.
         view = live.ledger.view(row, family) if row < live.ledger.count else None
         if view is None:
             continue
@@ -166,25 +164,25 @@ def _add_pods(
 
 
 def _add_instances(text: _Exposition, live: DeviceScheduler, node: str, pod: Pod) -> None:
-    """Add the MIG instances of a pod that its device plugin has made."""
+    """Add the MIG instances that the device plugin has created for a pod."""
     row = live.ledger.rows.get(node)
     view = None if row is None else live.ledger.view(row, FAMILY_NAME)
     if view is None:
         return
     cards = {each.id: each for each in view.inventory.devices if each.mode == MODE}
-    for made in created_mig_instances(pod):
-        card = cards.get(made.device_id)
+    for instance in created_mig_instances(pod):
+        card = cards.get(instance.device_id)
         if card is not None:
-            text.add("hami_node_gpu_mig_instance_info", _instance(node, card, made), 1)
+            text.add("hami_node_gpu_mig_instance_info", _instance(node, card, instance), 1)
 
 
-def _instance(node: str, card: Device, made: MigReservation) -> str:
+def _instance(node: str, card: Device, instance: MigReservation) -> str:
     return (
         f'node="{node}",device_uuid="{_escape_label(card.id)}",device_index="{card.index}",'
-        f'mig_uuid="{_escape_label(made.mig_id)}",profile="{_escape_label(made.profile)}",'
-        f'gpu_instance_id="{made.gpu_instance_id}",'
-        f'compute_instance_id="{made.compute_instance_id}",'
-        f'placement_start="{made.placement.start}",placement_size="{made.placement.size}",{_ZONE}'
+        f'mig_uuid="{_escape_label(instance.mig_id)}",profile="{_escape_label(instance.profile)}",'
+        f'gpu_instance_id="{instance.gpu_instance_id}",'
+        f'compute_instance_id="{instance.compute_instance_id}",'
+        f'placement_start="{instance.placement.start}",placement_size="{instance.placement.size}",{_ZONE}'
     )
 
 
@@ -204,7 +202,7 @@ def _add_quotas(text: _Exposition, live: DeviceScheduler) -> None:
 
 
 def _limits(live: DeviceScheduler) -> dict[tuple[str, str], int]:
-    """Return the limits as they are written, by namespace and resource."""
+    """Return the limits in the units of the ResourceQuota, by namespace and resource."""
     factors = {
         name: factor
         for family in live.families.values()
@@ -224,7 +222,7 @@ def _build() -> str:
 
 
 def _escape_label(text: str) -> str:
-    """Return a text as a label's value: devices name themselves as they like."""
+    """Escape a label value; device IDs and types are arbitrary text."""
     return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
 
 

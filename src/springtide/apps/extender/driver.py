@@ -1,7 +1,7 @@
-"""Owns the live scheduler: callers' questions and the cluster's news come to it here, one at a time.
+"""Drives the `DeviceScheduler` with HTTP requests and cluster events.
 
-The event loop is the queue: every step is synchronous, so no step sees another one half done. What steps
-ask for is performed beside them, and comes back as a step.
+Every step is synchronous on the event loop, so no step sees another half done. The commands of a
+step run concurrently, and their outcomes come back as further steps.
 """
 
 import asyncio
@@ -49,19 +49,19 @@ BIND_TIMED_OUT: Final = (
 
 
 class NodesPassed(msgspec.Struct, frozen=True):
-    """These of the candidates are left, by name."""
+    """The names of the nodes that passed the filter."""
 
     names: tuple[str, ...]
 
 
 class NodesRejected(msgspec.Struct, frozen=True):
-    """No candidate is left, and why."""
+    """No node passed; `reasons` are by node name."""
 
     reasons: Mapping[str, str]
 
 
 class RequestFailed(msgspec.Struct, frozen=True):
-    """The question could not be answered."""
+    """The request could not be processed."""
 
     why: str
 
@@ -70,14 +70,14 @@ FilterOutcome = NodesPassed | NodesRejected | RequestFailed
 
 
 class DriverTimeouts(msgspec.Struct, frozen=True, kw_only=True):
-    """How long callers are kept waiting."""
+    """How long requests wait for cache sync and for a bind."""
 
     ready_s: float
     bind_s: float
 
 
 class SchedulerDriver:
-    """The live scheduler of this process, and who waits for it; `onlookers` are told who leads."""
+    """Owns the scheduler and in-flight binds. `onlookers` are called on leader changes."""
 
     def __init__(
         self,
@@ -109,15 +109,15 @@ class SchedulerDriver:
 
     @property
     def binds(self) -> int:
-        """Return how many binds are under way."""
+        """Return the number of in-flight binds."""
         return len(self._binding)
 
     def now_s(self) -> float:
-        """Return what time it is."""
+        """Return the Unix time."""
         return self._calendar.unix_s()
 
     def ask(self, commands: Commands) -> None:
-        """Have commands performed that a step asks for."""
+        """Queue the commands of a step."""
         self._performer.ask(commands)
 
     def tick(self) -> None:
@@ -126,7 +126,7 @@ class SchedulerDriver:
         self.ask(self.live.tick(now_s=self.now_s()))
 
     def lead(self, *, is_leading: bool) -> None:
-        """Begin or stop to decide."""
+        """Handle a change of leadership."""
         if is_leading == self.is_leading:
             return
         self.is_leading = is_leading
@@ -135,22 +135,20 @@ class SchedulerDriver:
         for each in self.onlookers:
             each()
 
-    # ------------------------------------------------------------------------ filter
-
     async def filter(self, candidates: FilterArguments) -> FilterOutcome:
-        """Return which node a pod gets, once its devices are held and written on it."""
-        begun_s = self._clock.monotonic_s()
+        """Choose a node for a pod, reserve its devices and annotate the pod."""
+        started_s = self._clock.monotonic_s()
         if not candidates.has_nodes:
             return RequestFailed(NO_NODES)
-        hindrance = await self._hindrance()
-        if hindrance:
-            return RequestFailed(hindrance)
-        verdict = await self._filtered(candidates, begun_s)
-        self.figures.filter_s.observe(self._clock.monotonic_s() - begun_s)
+        unavailable = await self._hindrance()
+        if unavailable:
+            return RequestFailed(unavailable)
+        verdict = await self._filtered(candidates, started_s)
+        self.figures.filter_s.observe(self._clock.monotonic_s() - started_s)
         return verdict
 
     async def _hindrance(self) -> str:
-        """Return why no question can be answered, empty once they can."""
+        """Wait for cache sync; return why requests cannot be served, or an empty string."""
         if self.is_stopping:
             return STOPPING
         try:
@@ -158,14 +156,14 @@ class SchedulerDriver:
                 await self.ready.wait()
         except TimeoutError:
             return NOT_READY
-        # Whoever was held up may have lost the lease before it was told.
+        # After a stall, the lease may have expired before the elector has reported it.
         return "" if self.is_leading and self.holds() else NOT_LEADER
 
     async def prioritize(self, candidates: FilterArguments) -> Mapping[str, int] | RequestFailed:
-        """Return how well nodes suit a pod."""
-        hindrance = await self._hindrance()
-        if hindrance:
-            return RequestFailed(hindrance)
+        """Score the candidate nodes."""
+        unavailable = await self._hindrance()
+        if unavailable:
+            return RequestFailed(unavailable)
         scores = self.live.prioritize(candidates.pod, candidates.names, most=SCORE_MAX)
         best = max(scores, key=scores.__getitem__, default="")
         pod = candidates.pod
@@ -174,9 +172,9 @@ class SchedulerDriver:
 
     async def preempt(self, arguments: PreemptionArguments) -> list[str] | RequestFailed:
         """Return the nodes on which kube-scheduler may evict its victims."""
-        hindrance = await self._hindrance()
-        if hindrance:
-            return RequestFailed(hindrance)
+        unavailable = await self._hindrance()
+        if unavailable:
+            return RequestFailed(unavailable)
         pod = arguments.pod
         victims = {
             node: {victim.uid for victim in each.pods} for node, each in arguments.victims.items()
@@ -185,9 +183,9 @@ class SchedulerDriver:
         self._log("preempt", pod=pod.key, uid=pod.uid, candidates=len(victims), kept=len(nodes))
         return nodes
 
-    async def _filtered(self, candidates: FilterArguments, begun_s: float) -> FilterOutcome:
+    async def _filtered(self, candidates: FilterArguments, started_s: float) -> FilterOutcome:
         pod = candidates.pod
-        # A caller that gave up may ask again while its first patch is still under way.
+        # A client that timed out may retry while its first patch is still in flight.
         async with self._turns.turn(pod.uid):
             before_s = self._clock.monotonic_s()
             filtered = self.live.filter(pod, candidates.names, now_s=self.now_s())
@@ -195,23 +193,23 @@ class SchedulerDriver:
             self.ask(filtered.commands)
             why = await self._written(filtered)
         verdict = _verdict(candidates, filtered, why)
-        took_s = self._clock.monotonic_s() - begun_s
+        took_s = self._clock.monotonic_s() - started_s
         self._tell_filter(candidates, filtered, verdict, took_s=took_s)
         return verdict
 
     async def _written(self, filtered: FilterDecision) -> str:
-        """Write a reservation on its pod; return why it could not be, and then it is taken back."""
+        """Write the reservation to its pod. On failure, roll it back and return the error."""
         patch = filtered.patch
         if patch is None:
             self.ask(filtered.events)
             return filtered.error
         try:
             await self._performer.patch(patch)
-        except ClusterError as fault:
+        except ClusterError as error:
             self.ask(self.live.take_back(patch.uid))
             self.figures.patch_failures.inc()
-            self.ask((_failure_event(patch, str(fault)),))
-            return str(fault)
+            self.ask((_failure_event(patch, str(error)),))
+            return str(error)
         self.ask(filtered.events)
         return ""
 
@@ -238,14 +236,12 @@ class SchedulerDriver:
             took_ms=round(took_s * 1e3, 3),
         )
 
-    # ------------------------------------------------------------------------ bind
-
     async def bind(self, arguments: BindingArguments) -> str:
-        """Bind a pod to its node; return why it could not be, empty if it is bound."""
-        begun_s = self._clock.monotonic_s()
-        hindrance = await self._hindrance()
-        error = hindrance or await self._bound(arguments)
-        took_s = self._clock.monotonic_s() - begun_s
+        """Bind a pod; return the error, or an empty string on success."""
+        started_s = self._clock.monotonic_s()
+        unavailable = await self._hindrance()
+        error = unavailable or await self._bound(arguments)
+        took_s = self._clock.monotonic_s() - started_s
         self.figures.bound(took_s, is_bound=not error)
         self._log(
             "bind",
@@ -261,7 +257,7 @@ class SchedulerDriver:
     async def _bound(self, arguments: BindingArguments) -> str:
         known = self._binding.get(arguments.uid)
         if known is not None:
-            # The same call once more, as after a broken connection: both get the one answer.
+            # A retried call, for example after a broken connection, shares the first one's result.
             return await self._awaited(known)
         self.live.is_entitled = self.holds()
         commands = self.live.bind(
@@ -271,28 +267,26 @@ class SchedulerDriver:
             node=arguments.node,
             now_s=self.now_s(),
         )
-        answer: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        self._binding[arguments.uid] = answer
+        result: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self._binding[arguments.uid] = result
         self.ask(commands)
-        return await self._awaited(answer)
+        return await self._awaited(result)
 
-    async def _awaited(self, answer: asyncio.Future[str]) -> str:
-        done, _ = await asyncio.wait({answer}, timeout=self._waits.bind_s)
-        return answer.result() if done else BIND_TIMED_OUT
+    async def _awaited(self, result: asyncio.Future[str]) -> str:
+        done, _ = await asyncio.wait({result}, timeout=self._waits.bind_s)
+        return result.result() if done else BIND_TIMED_OUT
 
-    def _answer(self, answer: AnswerBind) -> None:
-        waiting = self._binding.pop(answer.uid, None)
+    def _answer(self, result: AnswerBind) -> None:
+        waiting = self._binding.pop(result.uid, None)
         if waiting is not None and not waiting.done():
-            waiting.set_result(answer.error)
+            waiting.set_result(result.error)
 
     def _tell(self, bind: str, outcome: CommandResult) -> None:
         self.live.is_entitled = self.holds()
         self.ask(self.live.outcome(bind, outcome, now_s=self.now_s()))
 
-    # ------------------------------------------------------------------------ admission
-
     def admit(self, submitted: SubmittedPod) -> AdmissionDecision:
-        """Return what admission makes of a pod; every replica may be asked, at any time."""
+        """Run admission for a pod. Any replica can do this, at any time."""
         admitted = self.live.admit(submitted)
         self.figures.admitted(admitted.code if not admitted.is_allowed else 0)
         self._log(

@@ -1,7 +1,6 @@
-"""The API of the extender: every endpoint, what it takes and what it answers.
+"""The extender's HTTP API.
 
-`surface` puts an answer behind each of them. kube-scheduler looks at nothing but the body of an answer of
-status 200, so that is where faults of its calls are told.
+kube-scheduler reads the body only of a 200 response, so errors in its calls are reported there.
 """
 
 from typing import Any, Final
@@ -158,5 +157,5 @@ ENDPOINTS: Final = (FILTER, PRIORITIZE, PREEMPT, BIND, WEBHOOK, WHY, OPENAPI, *S
 
 
 def openapi() -> dict[str, Any]:
-    """Return the document of the API."""
+    """Return the OpenAPI document."""
     return build_openapi(ABOUT, ENDPOINTS)

@@ -1,4 +1,4 @@
-"""What is behind each path: bytes to questions, verdicts to bytes."""
+"""HTTP handlers of the extender: decode requests, call the driver, encode responses."""
 
 import asyncio
 from collections.abc import Iterable, Iterator
@@ -48,8 +48,6 @@ TEMPLATE_HINT: Final = (
 
 
 class ExtenderHandlers:
-    """Answers the calls of one process."""
-
     def __init__(
         self,
         scheduling: SchedulerDriver,
@@ -71,7 +69,7 @@ class ExtenderHandlers:
         self._parts = DecodeCache()
 
     def calls(self) -> tuple[Route, ...]:
-        """Return the routes of schedulers and API servers, beside the probes."""
+        """Return the routes of the main listener, including probes and metrics."""
         sizes = self._settings.sizes
         return (
             Route(
@@ -125,7 +123,7 @@ class ExtenderHandlers:
                 name=f"{informer.name}-synced", why="" if informer.is_whole else reason
             )
 
-    async def _metrics(self, _asked: HttpRequest) -> HttpResponse:
+    async def _metrics(self, _request: HttpRequest) -> HttpResponse:
         devices = await render_device_metrics(
             self._scheduling.live, self._following.pods, with_legacy=self._settings.legacy_metrics
         )
@@ -133,9 +131,9 @@ class ExtenderHandlers:
             body=devices + generate_latest(self._registry), content_type=CONTENT_TYPE
         )
 
-    async def _candidates(self, asked: HttpRequest) -> extender.FilterArguments:
-        """Read a call, and let others have their turn meanwhile; or raise MalformedArguments."""
-        steps = extender.read_filter_incrementally(asked.body, self._parts)
+    async def _candidates(self, request: HttpRequest) -> extender.FilterArguments:
+        """Decode filter arguments incrementally, yielding to the event loop."""
+        steps = extender.read_filter_incrementally(request.body, self._parts)
         try:
             while True:
                 try:
@@ -145,14 +143,14 @@ class ExtenderHandlers:
                     return found
                 await asyncio.sleep(0)
         except extender.MalformedArgumentsError:
-            self._misunderstood(asked)
+            self._misunderstood(request)
             raise
 
-    async def _filter(self, asked: HttpRequest) -> HttpResponse:
+    async def _filter(self, request: HttpRequest) -> HttpResponse:
         try:
-            candidates = await self._candidates(asked)
-        except extender.MalformedArgumentsError as fault:
-            return HttpResponse(body=extender.filter_error(str(fault)))
+            candidates = await self._candidates(request)
+        except extender.MalformedArgumentsError as error:
+            return HttpResponse(body=extender.filter_error(str(error)))
         verdict = await self._scheduling.filter(candidates)
         if candidates.objects is not None and not isinstance(verdict, RequestFailed):
             self._warn_of_templates(candidates.names)
@@ -167,21 +165,21 @@ class ExtenderHandlers:
             self._has_warned_of_templates = True
             self._log("unknown_node", level="warning", node=unknown, message=TEMPLATE_HINT)
 
-    async def _prioritize(self, asked: HttpRequest) -> HttpResponse:
+    async def _prioritize(self, request: HttpRequest) -> HttpResponse:
         try:
-            candidates = await self._candidates(asked)
-        except extender.MalformedArgumentsError as fault:
-            return text_response(str(fault), 400)
+            candidates = await self._candidates(request)
+        except extender.MalformedArgumentsError as error:
+            return text_response(str(error), 400)
         scores = await self._scheduling.prioritize(candidates)
         if isinstance(scores, RequestFailed):
             return text_response(scores.why, 503)
         return HttpResponse(body=extender.encode_priorities(scores))
 
-    async def _preempt(self, asked: HttpRequest) -> HttpResponse:
+    async def _preempt(self, request: HttpRequest) -> HttpResponse:
         try:
-            arguments = extender.read_preemption(asked.body, self._parts)
+            arguments = extender.read_preemption(request.body, self._parts)
         except extender.MalformedArgumentsError as error:
-            self._misunderstood(asked)
+            self._misunderstood(request)
             return text_response(str(error), 400)
         nodes = await self._scheduling.preempt(arguments)
         if isinstance(nodes, RequestFailed):
@@ -189,43 +187,43 @@ class ExtenderHandlers:
         victims = {node: arguments.victims[node] for node in nodes}
         return HttpResponse(body=extender.preemption_result(victims))
 
-    async def _bind(self, asked: HttpRequest) -> HttpResponse:
+    async def _bind(self, request: HttpRequest) -> HttpResponse:
         try:
-            arguments = extender.read_binding(bytes(asked.body))
-        except extender.MalformedArgumentsError as fault:
-            self._misunderstood(asked)
-            return HttpResponse(body=extender.binding_result(str(fault)))
+            arguments = extender.read_binding(bytes(request.body))
+        except extender.MalformedArgumentsError as error:
+            self._misunderstood(request)
+            return HttpResponse(body=extender.binding_result(str(error)))
         return HttpResponse(body=extender.binding_result(await self._scheduling.bind(arguments)))
 
-    async def _review(self, asked: HttpRequest) -> HttpResponse:
+    async def _review(self, request: HttpRequest) -> HttpResponse:
         try:
-            review = admission.read_review(bytes(asked.body))
-        except admission.MalformedReviewError as fault:
-            self._misunderstood(asked)
-            return _review_error(str(fault), 400)
-        wrong = _content_type_error(asked)
+            review = admission.read_review(bytes(request.body))
+        except admission.MalformedReviewError as error:
+            self._misunderstood(request)
+            return _review_error(str(error), 400)
+        wrong = _content_type_error(request)
         if wrong:
             return HttpResponse(body=admission.deny_response(review, wrong, code=400))
         if not review.is_creation:
             return HttpResponse(body=admission.allow_response(review))
         try:
-            made = admission.read_creation(review, self._parts)
-        except (MalformedObjectError, msgspec.MsgspecError, UnicodeDecodeError) as fault:
-            self._misunderstood(asked)
-            return HttpResponse(body=admission.deny_response(review, str(fault), code=400))
-        return HttpResponse(body=_encode_review(review, made, self._admitted(made)))
+            creation = admission.read_creation(review, self._parts)
+        except (MalformedObjectError, msgspec.MsgspecError, UnicodeDecodeError) as error:
+            self._misunderstood(request)
+            return HttpResponse(body=admission.deny_response(review, str(error), code=400))
+        return HttpResponse(body=_encode_review(review, creation, self._admitted(creation)))
 
-    def _admitted(self, made: admission.PodCreation) -> AdmissionDecision:
+    def _admitted(self, creation: admission.PodCreation) -> AdmissionDecision:
         submitted = SubmittedPod(
-            pod=made.pod,
-            scheduler_name=made.scheduler_name,
-            privileged=made.privileged,
-            has_runtime_class=made.has_runtime_class,
+            pod=creation.pod,
+            scheduler_name=creation.scheduler_name,
+            privileged=creation.privileged,
+            has_runtime_class=creation.has_runtime_class,
         )
         return self._scheduling.admit(submitted)
 
-    def _misunderstood(self, asked: HttpRequest) -> None:
-        self._scheduling.figures.misunderstood(asked.path)
+    def _misunderstood(self, request: HttpRequest) -> None:
+        self._scheduling.figures.misunderstood(request.path)
 
 
 def _encode_filter_result(candidates: extender.FilterArguments, verdict: FilterOutcome) -> bytes:
@@ -253,15 +251,15 @@ def _objects(candidates: extender.FilterArguments, names: tuple[str, ...]) -> It
 
 
 def _encode_review(
-    review: admission.PodReview, made: admission.PodCreation, admitted: AdmissionDecision
+    review: admission.PodReview, creation: admission.PodCreation, admitted: AdmissionDecision
 ) -> bytes:
     if not admitted.is_allowed:
         return admission.deny_response(review, admitted.message, code=admitted.code)
     patch = admission.JsonPatch(review.raw)
     if admitted.spec is not None:
-        admission.patch_resources(patch, before=made.pod.spec, after=admitted.spec)
+        admission.patch_resources(patch, before=creation.pod.spec, after=admitted.spec)
     if admitted.environment:
-        admission.add_environment(patch, made.pod.spec, admitted.environment)
+        admission.add_environment(patch, creation.pod.spec, admitted.environment)
     if admitted.runtime_class:
         patch.set(("spec", "runtimeClassName"), admitted.runtime_class)
     if admitted.scheduler_name:
@@ -269,9 +267,9 @@ def _encode_review(
     return admission.allow_response(review, patch.operations, message=admitted.message)
 
 
-def _content_type_error(asked: HttpRequest) -> str:
-    """Return what is wrong with the type of a review's content, in controller-runtime's words."""
-    kind = asked.header("content-type")
+def _content_type_error(request: HttpRequest) -> str:
+    """Validate a review's content type; the message matches controller-runtime's."""
+    kind = request.header("content-type")
     if kind.partition(";")[0].strip().lower() == JSON:
         return ""
     return f"contentType={kind}, expected {JSON}"
@@ -295,9 +293,9 @@ def _review_error(why: str, status: int) -> HttpResponse:
     return HttpResponse(body=admission.deny_response(None, why, code=status))
 
 
-async def _version(_asked: HttpRequest) -> HttpResponse:
+async def _version(_request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(endpoints.Version(__version__)))
 
 
-async def _openapi(_asked: HttpRequest) -> HttpResponse:
+async def _openapi(_request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(endpoints.openapi()))

@@ -1,7 +1,7 @@
-"""Follows the cluster: nodes, pods and quotas as they change, told to the live scheduler.
+"""Informers that feed nodes, pods, quotas and disruption budgets to the scheduler.
 
-The process is ready once each kind was told whole. A kind that cannot be heard of for long makes it no
-less ready: what is known still counts, and how old it is can be seen.
+The extender is ready once every kind has synced. A broken watch does not make it unready: it keeps
+using the cache and exports the cache's age.
 """
 
 import asyncio
@@ -49,7 +49,7 @@ _QUOTA: Final = msgspec.json.Decoder(ResourceQuota)
 
 
 class NodeWarnings:
-    """Checks each node after the scheduler has read it."""
+    """Logs unusable device registrations, once per node and problem."""
 
     def __init__(self, live: DeviceScheduler, log: Log) -> None:
         self._stock = live.stock
@@ -78,19 +78,19 @@ class NodeWarnings:
 
 
 class NodeListener(Protocol):
-    """Somebody else who is told of nodes."""
+    """An additional consumer of node events."""
 
     def node_seen(self, node: Node) -> None:
-        """Take in a node as it is now."""
+        """Handle an added or updated node."""
         ...
 
     def node_gone(self, name: str) -> None:
-        """Forget a node that is gone."""
+        """Handle a deleted node."""
         ...
 
 
 class InformerStatus:
-    """How it stands with one kind."""
+    """The status of one informer. `is_whole` means synced; `fault` is the current error."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -101,9 +101,9 @@ class InformerStatus:
 
 
 class ExtenderInformers:
-    """What is followed for one live scheduler; `pods` are all there are, by uid.
+    """The informers of one scheduler. `pods` caches all pods by UID.
 
-    `onlookers` are told of nodes as well, so that they are followed and read only once.
+    The listeners in `onlookers` share the node watch, so each node is decoded once.
     """
 
     def __init__(
@@ -120,7 +120,7 @@ class ExtenderInformers:
         self.onlookers: list[NodeListener] = [NodeWarnings(scheduling.live, log)]
 
     async def run(self) -> Never:
-        """Follow everything, until cancelled."""
+        """Run all informers until cancelled."""
         live, parts = self._scheduling.live, DecodeCache()
         now_s = self._scheduling.now_s
         nodes = TypedResource(NODES, lambda raw: decode_node(raw, parts))
@@ -185,10 +185,10 @@ class ExtenderInformers:
         seen: Callable[[Added[T] | Updated[T]], Commands],
         gone: Callable[[Deleted], Commands],
     ) -> Never:
-        heard = self.heard[name]
+        status = self.heard[name]
 
         async def deliver(change: InformerEvent[T]) -> None:
-            self._hear(heard, change)
+            self._hear(status, change)
             try:
                 match change:
                     case Added() | Updated():
@@ -199,37 +199,37 @@ class ExtenderInformers:
                         pass
                     case _:
                         assert_never(change)
-            except Exception as bug:  # noqa: BLE001 - one object is no reason to stop
-                log_exception(self._log, name, bug, change=repr(change)[:256])
+            except Exception as error:  # noqa: BLE001 - one object is no reason to stop
+                log_exception(self._log, name, error, change=repr(change)[:256])
 
         await self._cluster.follow(kind, deliver)
 
-    def _hear(self, heard: InformerStatus, change: InformerEvent[T]) -> None:
+    def _hear(self, status: InformerStatus, change: InformerEvent[T]) -> None:
         match change:
             case Interrupted(fault=fault, failures=failures):
-                if not heard.fault:
+                if not status.fault:
                     self._log(
                         "interrupted",
                         is_fault=True,
-                        kind=heard.name,
+                        kind=status.name,
                         failures=failures,
                         message=str(fault),
                     )
-                heard.fault = str(fault)
-                # A cluster without quotas for devices has none to keep to.
-                heard.is_whole |= isinstance(fault, NotServedError)
+                status.fault = str(fault)
+                # A kind that the cluster does not serve counts as empty.
+                status.is_whole |= isinstance(fault, NotServedError)
             case Skipped(key=key, why=why):
-                heard.skipped += 1
-                self._log("skipped", is_fault=True, kind=heard.name, object=key, message=why)
+                status.skipped += 1
+                self._log("skipped", is_fault=True, kind=status.name, object=key, message=why)
             case Synced():
-                heard.is_whole, heard.fault = True, ""
+                status.is_whole, status.fault = True, ""
             case Resumed():
-                self._log("resumed", kind=heard.name)
-                heard.fault = ""
+                self._log("resumed", kind=status.name)
+                status.fault = ""
             case _:
                 pass
         if not isinstance(change, Interrupted):
-            heard.last_s = self._clock.monotonic_s()
+            status.last_s = self._clock.monotonic_s()
         if (
             all(each.is_whole for each in self.heard.values())
             and not self._scheduling.ready.is_set()

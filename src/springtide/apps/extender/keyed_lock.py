@@ -1,4 +1,4 @@
-"""Turns: who works on the same thing goes one after the other, in the order in which they came."""
+"""An asyncio lock per key, acquired in FIFO order."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 
 class KeyedLock:
-    """One queue for each thing that somebody works on or waits for."""
+    """Keeps a key's lock only while it is held or awaited."""
 
     def __init__(self) -> None:
         self._locks: dict[str, asyncio.Lock] = {}
@@ -14,7 +14,7 @@ class KeyedLock:
 
     @asynccontextmanager
     async def turn(self, key: str) -> AsyncIterator[None]:
-        """Wait for one's turn, and keep it while the block is entered."""
+        """Hold the lock for `key`."""
         lock = self._locks.setdefault(key, asyncio.Lock())
         self._users[key] = self._users.get(key, 0) + 1
         try:

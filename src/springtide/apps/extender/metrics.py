@@ -1,4 +1,4 @@
-"""Our own metrics: how long decisions take, what they come to, and what waits."""
+"""Request and latency metrics of the extender."""
 
 import re
 from collections.abc import Mapping
@@ -17,8 +17,6 @@ _SLOW_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.
 
 
 class ExtenderMetrics:
-    """Counted and timed while the process runs."""
-
     def __init__(self, registry: CollectorRegistry) -> None:
         def histogram(name: str, text: str, buckets: tuple[float, ...]) -> Histogram:
             return Histogram(f"{PREFIX}_{name}", text, buckets=buckets, registry=registry)
@@ -45,10 +43,10 @@ class ExtenderMetrics:
         self._faults = counter("request_faults", "Calls that could not be understood.", ("path",))
 
     def filtered(self, verdict: str, reasons: Mapping[str, int]) -> None:
-        """Count one filter call, and the nodes that it refused."""
+        """Count a filter call and the nodes that it rejected."""
         self._filters.labels(verdict).inc()
         for reason, count in reasons.items():
-            # Words of our own only: texts of others would be labels without end.
+            # Free-form text would give the label unbounded cardinality.
             name = reason if _REASON.fullmatch(reason) else OTHER
             self._refusals.labels(name).inc(count)
 
@@ -58,9 +56,9 @@ class ExtenderMetrics:
         self._binds.labels("bound" if is_bound else "failed").inc()
 
     def admitted(self, code: int) -> None:
-        """Count one pod that was reviewed; 0 is one that was let in."""
+        """Count an admission review; code 0 means allowed."""
         self._reviews.labels(f"refused_{code}" if code else "allowed").inc()
 
     def misunderstood(self, path: str) -> None:
-        """Count a call that made no sense."""
+        """Count a malformed request."""
         self._faults.labels(path).inc()

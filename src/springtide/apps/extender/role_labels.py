@@ -1,7 +1,7 @@
-"""Labels the replicas by who leads, so that a Service that selects the leader finds it.
+"""Labels replica pods as leader or follower, so that a Service can select the leader.
 
-The leader labels all of them: who stopped leading may be unable to say so. The label is HAMi's, and so is
-what marks the replicas.
+The leader labels all replicas, because a former leader may be unable to relabel itself. The role
+label and the replica selector are HAMi's.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ from springtide.engine.extender import PatchPod
 ROLE: Final = "hami.io/scheduler-role"
 LEADER, FOLLOWER = "leader", "follower"
 RESYNC_S: Final = 30.0
-"""After so long a label that is still wrong is asked for again."""
+"""Interval at which labels that are still wrong are patched again."""
 
 
 class _Metadata(msgspec.Struct, frozen=True):
@@ -46,8 +46,6 @@ _REPLICAS: Final = TypedResource(PODS, msgspec.json.Decoder(_Replica).decode)
 
 
 class RoleLabeler:
-    """The labels of the replicas."""
-
     def __init__(
         self,
         cluster: Cluster,
@@ -68,7 +66,7 @@ class RoleLabeler:
         self._asked: dict[str, str] = {}
 
     async def run(self) -> Never:
-        """Follow the replicas, and label them while leading."""
+        """Watch the replicas, and label them while leading."""
         self._scheduling.onlookers.append(self._label)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cluster.follow(_REPLICAS, self._hear, scope=self._scope))

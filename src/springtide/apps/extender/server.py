@@ -1,7 +1,7 @@
-"""The process: what follows the cluster, who leads, who is answered, and how it all ends.
+"""Wires the extender together: informers, leader election, handlers and shutdown.
 
-It begins to listen at once, and answers once the cluster is known. At the end it takes no new questions,
-finishes those it has, has everything written that was decided, and lets another one lead.
+It listens immediately and schedules once the caches have synced. At shutdown it finishes in-flight
+requests, flushes pending writes and releases leadership.
 """
 
 import asyncio
@@ -31,15 +31,13 @@ from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
 
 
 class ExtenderClocks(msgspec.Struct, frozen=True):
-    """What tells the time."""
+    """The monotonic and wall clocks."""
 
     clock: Clock
     calendar: WallClock
 
 
 class ExtenderServer:
-    """One extender."""
-
     def __init__(
         self,
         cluster: Cluster,
@@ -107,7 +105,7 @@ class ExtenderServer:
         self.profiles = self._profiles(times) if settings.keeps_profiles else None
 
     def _profiles(self, times: ExtenderClocks) -> ProfileController:
-        """Return what holds nodes against their device profiles while this process leads."""
+        """Create the DeviceProfile controller, which writes only while this replica leads."""
         scheduling, settings = self.scheduling, self._settings
         controller = ProfileController(
             self._cluster,
@@ -128,7 +126,7 @@ class ExtenderServer:
         return controller
 
     async def run(self, endpoints: Listeners, stop: asyncio.Event) -> None:
-        """Serve until told to stop."""
+        """Serve until `stop` is set."""
         settings = self._settings
         service = Service(
             routes=self.surface.calls(),

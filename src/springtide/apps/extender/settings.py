@@ -1,4 +1,4 @@
-"""What may be set of the process around the live scheduler; what decides is in `LiveSettings`."""
+"""Settings of the extender server, as opposed to those of the scheduler inside it."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -11,12 +11,14 @@ MIB: Final = 1 << 20
 
 
 class ExtenderDeadlines(msgspec.Struct, frozen=True, kw_only=True):
-    """How long things may take, in seconds.
+    """Timeouts in seconds.
 
-    `request_s` bounds one request to the API server, `bind_s` a bind with its wait for the node,
-    `ready_s` how long a filter call waits for the process to know the cluster, `body_s` how long a caller
-    may take to send a body. At the end everybody is answered for `leave_s` more, while it becomes known that
-    the process is not ready any more, and then answers may take `drain_s` to finish.
+    - `request_s`: one API request
+    - `bind_s`: a bind, including the wait for the node lock
+    - `ready_s`: a request's wait for cache sync
+    - `body_s`: receiving a request body
+    - `leave_s`: continued service at shutdown, while the failed readiness propagates
+    - `drain_s`: finishing in-flight requests after that
     """
 
     request_s: float = 10.0
@@ -28,10 +30,10 @@ class ExtenderDeadlines(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExtenderLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """How much may be at once.
+    """Size and concurrency limits.
 
-    `body_bytes` bounds the body of a filter call, `bodies_bytes` those of all calls together, and
-    `requests` how many requests to the API server are under way.
+    `body_bytes` limits one filter body, `bodies_bytes` all bodies in flight, and `requests`
+    concurrent API requests.
     """
 
     body_bytes: int = 128 * MIB
@@ -42,19 +44,18 @@ class ExtenderLimits(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlacementSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """How devices are chosen, as it is configured; whoever explains choices needs it, too."""
+    """The policies and device configuration, which `/v1/why` also needs."""
 
     policies: PlacementPolicies = PlacementPolicies()
     device_config: Mapping[str, object] | None = None
 
 
 class ExtenderSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings of one process.
+    """Settings of one extender.
 
-    `component` is whose events these are. `pod_name` and `pod_namespace` name our own pod, if we are one:
-    then it and its replicas are labelled by who leads. `needs_client_certificate` says that callers must
-    show one to be answered, but for probes. `keeps_profiles` has the leader hold nodes against their device
-    profiles.
+    `component` is the event source. `pod_name` and `pod_namespace` identify this pod and enable
+    role labels. `needs_client_certificate` requires mTLS except for probes. `keeps_profiles`
+    enables the DeviceProfile controller.
     """
 
     component: str = "springtide"

@@ -1,4 +1,4 @@
-"""From what is configured to what decides: the live scheduler with its families and settings."""
+"""Builds the scheduler and server settings from an `ExtenderConfiguration`."""
 
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
@@ -31,14 +31,11 @@ DEVICE_POLICIES: Final = ("binpack", "spread", "numa", "mutex", "topology-aware"
 
 
 class InvalidSetupError(SpringtideError):
-    """What is configured cannot be; the message names the field and the remedy."""
+    """The configuration is invalid; the message names the field and the remedy."""
 
 
 class HostEnvironment(msgspec.Struct, frozen=True, kw_only=True):
-    """What the machine says of itself: our pod, if it is one, the host, and the local time.
-
-    `run` is a word that no other run of the process has.
-    """
+    """The pod, host name and time zone of this process. `run` is unique to each start."""
 
     pod_name: str = ""
     pod_namespace: str = ""
@@ -48,11 +45,11 @@ class HostEnvironment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse_device_config(data: bytes, source: str) -> Mapping[str, object]:
-    """Return HAMi's device configuration, or raise InvalidSetup."""
+    """Parse HAMi's device configuration. Raises `InvalidSetupError`."""
     try:
         found = yaml.load_documents(data, source)
-    except DocumentError as fault:
-        raise InvalidSetupError(str(fault)) from fault
+    except DocumentError as error:
+        raise InvalidSetupError(str(error)) from error
     value = found[0].value if found else None
     if not isinstance(value, dict) or not value:
         raise InvalidSetupError(
@@ -69,12 +66,12 @@ def build_scheduler(
     config_source: str,
     whereabouts: HostEnvironment,
 ) -> DeviceScheduler:
-    """Return the live scheduler, or raise InvalidSetup or InvalidDocument."""
+    """Build the scheduler. Raises an error for an invalid configuration."""
     times = parse_timeouts(document, origin=origin)
     try:
         known = build_families(config, parse_policies(document, origin=origin))
-    except DeviceConfigError as fault:
-        raise InvalidSetupError(f"{config_source}: {fault}") from fault
+    except DeviceConfigError as error:
+        raise InvalidSetupError(f"{config_source}: {error}") from error
     settings = DeviceSchedulerSettings(
         scheduler_name=document.scheduler_name,
         forces_default_scheduler=document.force_overwrite_default_scheduler,
@@ -93,20 +90,18 @@ def build_scheduler(
 
 
 def parse_policies(document: ExtenderDocument, *, origin: Origin) -> PlacementPolicies:
-    """Return how nodes and devices are chosen, or raise InvalidDocument."""
-    said = PlacementPolicies(
+    """Validate and return the node and device policies."""
+    configured = PlacementPolicies(
         node=document.node_scheduler_policy, device=document.gpu_scheduler_policy
     )
-    if said.node not in NODE_POLICIES:
-        reason = (
-            f'"{said.node}" is no policy for nodes; {suggest_name(said.node, [*NODE_POLICIES])}'
-        )
+    if configured.node not in NODE_POLICIES:
+        reason = f'"{configured.node}" is no policy for nodes; {suggest_name(configured.node, [*NODE_POLICIES])}'
         raise origin.fault(("nodeSchedulerPolicy",), reason)
-    for word in (each.strip() for each in said.device.split(",")):
+    for word in (each.strip() for each in configured.device.split(",")):
         if word not in DEVICE_POLICIES:
             reason = f'"{word}" is no policy for devices; {suggest_name(word, [*DEVICE_POLICIES])}'
             raise origin.fault(("gpuSchedulerPolicy",), reason)
-    return said
+    return configured
 
 
 def build_settings(
@@ -116,7 +111,6 @@ def build_settings(
     origin: Origin,
     whereabouts: HostEnvironment,
 ) -> ExtenderSettings:
-    """Return the settings of the process around it."""
     times = parse_timeouts(document, origin=origin)
     body_bytes = document.limits.body_mib * MIB
     return ExtenderSettings(
@@ -143,7 +137,7 @@ def build_settings(
 def leader_election_config(
     document: ExtenderDocument, *, origin: Origin, whereabouts: HostEnvironment
 ) -> LeaderElectionConfig | None:
-    """Return by which lease it is decided who leads, None if there is only this process."""
+    """Return the lease to use, or None if leader election is disabled."""
     election = document.leader_election
     if not election.enabled:
         return None
@@ -163,7 +157,7 @@ def leader_election_config(
 def startup_warnings(
     document: ExtenderDocument, settings: ExtenderSettings, *, host: str
 ) -> Iterator[tuple[str, str]]:
-    """Yield each field with its warning; `host` is the IP address that the extender listens on."""
+    """Yield (field, warning) for risky settings. `host` is the listening IP address."""
     if document.access.mode == "open" and not ip_address(host).is_loopback:
         risk = "" if document.tls.client_ca_file else "reserve devices, bind pods and "
         yield (

@@ -1,4 +1,4 @@
-"""How the process stands, looked at when somebody asks: what waits, how old its knowledge is, who leads."""
+"""Metrics computed at scrape time: leadership, backlogs, reservations and cache age."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -18,8 +18,6 @@ _BUILD: Final = "springtide_build"
 
 
 class ExtenderStatusCollector(Collector):
-    """Collects it."""
-
     def __init__(
         self,
         scheduling: SchedulerDriver,
@@ -33,7 +31,6 @@ class ExtenderStatusCollector(Collector):
         self._clock = clock
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the metrics."""
         scheduling, performer = self._scheduling, self._performer
         yield _gauge("leading", "Whether this replica decides.", scheduling.is_leading)
         yield _gauge("ready", "Whether the cluster is known.", scheduling.ready.is_set())
@@ -70,9 +67,9 @@ class ExtenderStatusCollector(Collector):
             "How long ago the API server was last heard of objects of a kind.",
             labels=["kind"],
         )
-        for name, heard in self._following.heard.items():
-            if heard.last_s is not None:
-                ages.add_metric([name], now_s - heard.last_s)
+        for name, status in self._following.heard.items():
+            if status.last_s is not None:
+                ages.add_metric([name], now_s - status.last_s)
         return ages
 
     def _skipped(self) -> Metric:
@@ -81,8 +78,8 @@ class ExtenderStatusCollector(Collector):
             "Versions of objects that could not be read.",
             labels=["kind"],
         )
-        for name, heard in self._following.heard.items():
-            skipped.add_metric([name], heard.skipped)
+        for name, status in self._following.heard.items():
+            skipped.add_metric([name], status.skipped)
         return skipped
 
 

@@ -1,7 +1,7 @@
-"""Answers why a pod has no node, from what this process knows, without keeping anybody waiting.
+"""Serves `/v1/why` from the extender's caches.
 
-The search for what would help takes a processor for long, so that it is done in a process beside this one,
-for one question at a time; so many more may wait, and others are told to come back.
+The search is CPU-bound, so it runs in a subprocess, one request at a time. Up to `WAITING_MAX`
+requests queue; further ones get 503.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ from springtide.model.pod import Pod
 TIME_S_MAX: Final = 60.0
 WAITING_MAX: Final = 8
 PODS_MAX: Final = 16
-"""Pods that one question may name."""
+"""Maximum pods per request."""
 POD_REQUIRED: Final = "Name the pod: /v1/why?pod=NAMESPACE/NAME."
 BUSY: Final = "Too many questions are waiting for an answer. Ask again in a while."
 _WORKER_MODULE: Final = "springtide.apps.why.worker"
@@ -38,7 +38,7 @@ _RESULT_DECODER: Final = msgspec.json.Decoder(WhyWorkerResult)
 
 
 class WhyWorkerInput:
-    """All records at the moment at which this is made."""
+    """A point-in-time snapshot of the caches. Records are immutable, so none is copied."""
 
     def __init__(
         self, live: DeviceScheduler, pods: Mapping[str, Pod], question: WhyWorkerRequest
@@ -46,13 +46,13 @@ class WhyWorkerInput:
         self._families = live.families
         self._nodes = live.stock.all()
         self._held = effective_pods(live, apart_from=_uids(live, question.names))
-        # A pod that a caller has asked about a moment ago may not have been heard of yet.
-        unheard = (pod for uid, pod in live.tracking.waiting.items() if uid not in pods)
-        self._pods = (*pods.values(), *unheard)
+        # A pod from a recent filter call may not be in the informer cache yet.
+        uncached = (pod for uid, pod in live.tracking.waiting.items() if uid not in pods)
+        self._pods = (*pods.values(), *uncached)
         self._question = replace(question, quotas=live.quotas())
 
     def pieces(self) -> Iterator[bytes]:
-        """Yield the question and all that is known, in pieces that may be written one at a time."""
+        """Yield the request and the snapshot in chunks."""
         yield encode_chunk(self._question)
         for first in range(0, len(self._nodes), RECORDS_PER_CHUNK):
             nodes = self._nodes[first : first + RECORDS_PER_CHUNK]
@@ -65,20 +65,18 @@ class WhyWorkerInput:
 
 
 def _uids(live: DeviceScheduler, names: PodSelection) -> Iterator[str]:
-    """Yield the uids of waiting pods that the names may mean."""
-    meant = {key for name in names.pods for key in candidate_keys(name, names.namespace)}
-    return (uid for uid, pod in live.tracking.waiting.items() if pod.key in meant)
+    """Yield the UIDs of the pending pods that the names can refer to."""
+    keys = {key for name in names.pods for key in candidate_keys(name, names.namespace)}
+    return (uid for uid, pod in live.tracking.waiting.items() if pod.key in keys)
 
 
 class WhyFault(msgspec.Struct, frozen=True):
-    """Why there is no answer, in a sentence."""
+    """An error response of `/v1/why`."""
 
     error: str
 
 
 class WhyHandler:
-    """The questions that are asked of one process."""
-
     def __init__(
         self,
         scheduling: SchedulerDriver,
@@ -95,7 +93,7 @@ class WhyHandler:
         self._waiting = 0
 
     async def why(self, asked: HttpRequest) -> HttpResponse:
-        """Return the answer, or why there is none."""
+        """Return the report, or an error response."""
         query = asked.query
         pods = tuple(filter(None, query.get("pod", ())))
         if not pods:
@@ -125,19 +123,19 @@ class WhyHandler:
 
     async def _answered(self, question: WhyWorkerRequest) -> HttpResponse:
         pods = list(question.names.pods)
-        known = WhyWorkerInput(self._scheduling.live, self._following.pods, question)
+        snapshot = WhyWorkerInput(self._scheduling.live, self._following.pods, question)
         try:
-            answer = await run_worker(_WORKER_MODULE, known.pieces(), time_s_max=TIME_S_MAX)
-        except WorkerError as fault:
-            self._log("unexplained", is_fault=True, pods=pods, message=str(fault))
+            output = await run_worker(_WORKER_MODULE, snapshot.pieces(), time_s_max=TIME_S_MAX)
+        except WorkerError as error:
+            self._log("unexplained", is_fault=True, pods=pods, message=str(error))
             return _error_response(
-                504, f"{fault} Ask again, or read the cluster with 'springtide why -A'."
+                504, f"{error} Ask again, or read the cluster with 'springtide why -A'."
             )
-        told = _RESULT_DECODER.decode(answer)
-        self._log("explained", pods=pods, unknown=told.unknown)
-        if told.unknown:
-            return _error_response(404, told.unknown)
-        return HttpResponse(body=bytes(told.report))
+        result = _RESULT_DECODER.decode(output)
+        self._log("explained", pods=pods, unknown=result.unknown)
+        if result.unknown:
+            return _error_response(404, result.unknown)
+        return HttpResponse(body=bytes(result.report))
 
 
 def _error_response(status: int, why: str) -> HttpResponse:

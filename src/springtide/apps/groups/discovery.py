@@ -53,7 +53,7 @@ class DiscoveredGroups(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def discover(found: DecodedInput, *, label: str = "") -> DiscoveredGroups:
-    """Discover node groups, grouping by `label` first. Raises `InvalidInput` if no node has it."""
+    """Discover node groups, by `label` first. Raises `InvalidInputError` if no node has it."""
     if label and not any(node.labels.get(label) for node in found.nodes):
         close = closest_match(
             label, sorted({key for node in found.nodes for key in node.labels} - {label})

@@ -1,7 +1,7 @@
-"""What is behind `springtide headroom`: input files in, one report of what still fits out.
+"""`springtide headroom`: how many more pods of each shape fit in a cluster.
 
-`choosing`, `asks`, `written` and `ladder` say what is asked about, `pools` and `occupancy` how nodes are told together and
-what their devices hold, `compose` turns the engine's answers into the versioned `report`.
+`query_selection` picks the pod shapes, `run` evaluates them, and `compose` builds the `report`,
+grouped by `pools`.
 """
 
 from springtide.apps.headroom.query_selection import HeadroomRequest, QueryKind

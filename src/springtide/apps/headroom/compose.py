@@ -1,4 +1,4 @@
-"""From the engine's rooms to the report: per ask and pool, counted, with what limits it."""
+"""Builds the headroom report from the engine's results."""
 
 from collections.abc import Iterable, Sequence
 
@@ -19,7 +19,7 @@ from springtide.state.report import GangPlaces, InputReport, problem_reports
 
 
 class HeadroomResult(msgspec.Struct, frozen=True, kw_only=True):
-    """An ask with the room for it, None if there can be no such pod."""
+    """A query and its headroom; `room` is None if the pod is invalid or denied."""
 
     asked: HeadroomQuery
     room: ClassHeadroom | None
@@ -35,7 +35,7 @@ def compose(
     read: InputReport,
     problems: Iterable[InputProblem],
 ) -> HeadroomReport:
-    """Return the report; `left_out` asks of pods were not answered for."""
+    """Build the report. `left_out` counts the pod shapes that were not evaluated."""
     asks = tuple(_query_report(each, ledger, pools) for each in answers)
     found = occupancy(ledger, pools)
     return HeadroomReport(
@@ -50,19 +50,19 @@ def compose(
     )
 
 
-def _query_report(answered: HeadroomResult, ledger: Ledger, pools: PoolAssignment) -> AskReport:
-    asked, room = answered.asked, answered.room
+def _query_report(result: HeadroomResult, ledger: Ledger, pools: PoolAssignment) -> AskReport:
+    query, room = result.asked, result.room
     report = AskReport(
-        name=asked.name,
-        source=asked.source,
-        text=asked.text,
-        requests=display_names.requests_of(asked.pod.spec),
-        workloads=asked.workloads,
-        running=asked.running,
-        waiting=asked.waiting,
-        denied=asked.denied,
-        device=asked.device,
-        portion=asked.portion,
+        name=query.name,
+        source=query.source,
+        text=query.text,
+        requests=display_names.requests_of(query.pod.spec),
+        workloads=query.workloads,
+        running=query.running,
+        waiting=query.waiting,
+        denied=query.denied,
+        device=query.device,
+        portion=query.portion,
     )
     if room is None or not ledger.count:
         return report
@@ -91,11 +91,7 @@ def _query_report(answered: HeadroomResult, ledger: Ledger, pools: PoolAssignmen
     )
 
 
-# Words
-
-
 def summary(asks: Sequence[AskReport], pools: Sequence[PoolReport]) -> str:
-    """Return the answer in a sentence or two."""
     nodes = sum(pool.nodes for pool in pools)
     if not nodes:
         return "There is no node in the input, so nothing fits."
@@ -103,7 +99,7 @@ def summary(asks: Sequence[AskReport], pools: Sequence[PoolReport]) -> str:
 
 
 def _explicit_summaries(asks: Iterable[AskReport]) -> list[str]:
-    """Return one sentence a given ask."""
+    """Return one sentence per explicit query."""
     return [_sentence(ask) for ask in asks if ask.source == "Given"]
 
 

@@ -1,4 +1,4 @@
-"""How asks and devices are called, in reports and by people: short words for long names."""
+"""Short display names for resources, devices and workloads."""
 
 from typing import Final
 
@@ -12,13 +12,13 @@ _LAST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
 
 def requests_of(spec: PodSpec) -> dict[str, str]:
-    """Return what a pod of this spec asks, devices first, as a manifest would say it."""
-    asked = {name: amount for name, amount in pod_requests(spec).items() if amount}
-    return {name: _quantity(name, asked[name]) for name in sorted(asked, key=_sort_key)}
+    """Return a pod's effective requests as quantities, devices first."""
+    requested = {name: amount for name, amount in pod_requests(spec).items() if amount}
+    return {name: _quantity(name, requested[name]) for name in sorted(requested, key=_sort_key)}
 
 
 def format_requests(requests: dict[str, str]) -> str:
-    """Return the requests in the words that `--ask` takes, with blanks for commas."""
+    """Format requests like `--ask`, with spaces instead of commas."""
     return (
         " ".join(f"{short_name(name)}={amount}" for name, amount in requests.items()) or "nothing"
     )
@@ -30,21 +30,21 @@ def short_name(resource: str) -> str:
 
 
 def model(family: str, type_name: str) -> str:
-    """Return a device type without the family's name that plugins put before it."""
+    """Strip the family prefix that device plugins add to a type."""
     return type_name.removeprefix(f"{family}-") or family
 
 
 def slug(text: str) -> str:
-    """Return the text in small letters, digits and dashes."""
+    """Reduce text to lowercase letters, digits and dashes."""
     words = "".join(sign if sign.isalnum() else " " for sign in text.lower())
     return "-".join(words.split())
 
 
 def workload(pod: Pod) -> str:
-    """Return what the pod is a replica of, as `namespace/name`; a pod without an owner is its own."""
+    """Return `namespace/name` of the pod's workload, or of the pod if it has no owner."""
     if pod.owner is None:
         return pod.key
-    # A Deployment's ReplicaSets are told apart by a hash that people do not type.
+    # Strip the template hash to get from the ReplicaSet to its Deployment.
     template_hash = pod.labels.get("pod-template-hash", "")
     return f"{pod.namespace}/{pod.owner.name.removesuffix(f'-{template_hash}')}"
 

@@ -1,4 +1,4 @@
-"""The standard ladder: parts of a device, whole devices, and without any devices cpu and memory."""
+"""The ladder of standard pod sizes: device fractions, whole devices, or CPU and memory."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
@@ -22,7 +22,7 @@ PLAIN: Final = (("1", "4Gi"), ("2", "8Gi"), ("4", "16Gi"), ("8", "32Gi"), ("16",
 
 
 def ladder(ledger: Ledger, making: SyntheticPodContext) -> list[HeadroomQuery]:
-    """Return the ladder of every device type; more devices than a node has are left out."""
+    """Return the ladder of every device type, up to the largest node's device count."""
     plain_rows = making.plain.rows
     if not making.types and not plain_rows:
         return [_plain(cpu, memory, making) for cpu, memory in PLAIN]
@@ -54,21 +54,21 @@ def _extended_resources(making: SyntheticPodContext) -> Iterator[HeadroomQuery]:
     for (title, resource), by_row in limits.items():
         for count in WHOLE:
             if count <= max(by_row.values()):
-                asked = _ladder_query(
+                query = _ladder_query(
                     f"{count} {title}", PodResources(((resource, parse(str(count))),)), making
                 )
-                yield replace(asked, device=title, portion=str(count), rows=frozenset(by_row))
+                yield replace(query, device=title, portion=str(count), rows=frozenset(by_row))
 
 
 def device_types(ledger: Ledger) -> Mapping[str, tuple[str, ...]]:
-    """Return the types of devices that nodes have, by family."""
+    """Return the device types in the cluster, by family."""
     found = {family: _present(columns) for family, columns in ledger.devices.items()}
     return {family: types for family, types in found.items() if types}
 
 
 def _present(columns: DeviceColumns) -> tuple[str, ...]:
-    is_there = np.arange(columns.width) < columns.count[:, None]
-    codes = np.bincount(columns.model[is_there], minlength=len(columns.types))
+    is_present = np.arange(columns.width) < columns.count[:, None]
+    codes = np.bincount(columns.model[is_present], minlength=len(columns.types))
     return tuple(
         name for name, count in zip(columns.types.values, codes.tolist(), strict=True) if count
     )
@@ -77,22 +77,22 @@ def _present(columns: DeviceColumns) -> tuple[str, ...]:
 def _type_ladder(
     columns: DeviceColumns, name: str, making: SyntheticPodContext
 ) -> Iterator[HeadroomQuery]:
-    is_there = np.arange(columns.width) < columns.count[:, None]
-    mine = is_there & (columns.model == columns.types.code(name))
-    sizes = np.sort(columns.memory_total[mine])
+    is_present = np.arange(columns.width) < columns.count[:, None]
+    matching = is_present & (columns.model == columns.types.code(name))
+    sizes = np.sort(columns.memory_total[matching])
     memory = int(sizes[len(sizes) // 2])
-    most = int(mine.sum(axis=1).max())
+    most = int(matching.sum(axis=1).max())
     title = display_names.model(columns.family, name)
     parts = [(f"1/{part}", memory // part) for part in PARTS if memory // part]
     others = tuple(other for other in making.types[columns.family] if other != name)
-    kept_to = DevicePortion(types=(name,), other_types=others)
+    restricted = DevicePortion(types=(name,), other_types=others)
     steps = [
         *(
-            (label, f"{label} of {title} ({mib} MiB)", replace(kept_to, memory_mib=mib))
+            (label, f"{label} of {title} ({mib} MiB)", replace(restricted, memory_mib=mib))
             for label, mib in parts
         ),
         *(
-            (str(count), f"{count} whole {title}", replace(kept_to, count=count))
+            (str(count), f"{count} whole {title}", replace(restricted, count=count))
             for count in WHOLE
             if count <= most
         ),

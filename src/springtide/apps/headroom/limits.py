@@ -1,4 +1,4 @@
-"""What ends the room: the reasons of the nodes that take no further pod, counted."""
+"""Counts the rejection reasons that limit headroom."""
 
 from collections.abc import Iterable, Sequence
 
@@ -30,31 +30,31 @@ Counts = dict[_Key, _Count]
 def limits_by_pool(
     refusals: Iterable[tuple[Rejection, Rows]], of_row: Rows, *, pools: int
 ) -> tuple[tuple[LimitReport, ...], list[tuple[LimitReport, ...]]]:
-    """Return the reasons of all nodes, and those of each pool's."""
+    """Return the reasons for the whole cluster and for each pool."""
     every: Counts = {}
     each: Sequence[Counts] = [{} for _ in range(pools)]
-    for refusal, rows in refusals:
-        named = list(_reasons(refusal))
+    for rejection, rows in refusals:
+        named = list(_reasons(rejection))
         in_pools = np.bincount(of_row[rows], minlength=pools)
         for pool in np.flatnonzero(in_pools).tolist():
             for counts in (every, each[pool]):
-                _add(counts, named, refusal, nodes=int(in_pools[pool]))
+                _add(counts, named, rejection, nodes=int(in_pools[pool]))
     return _limit_reports(every), [_limit_reports(counts) for counts in each]
 
 
-def _reasons(refusal: Rejection) -> list[tuple[str, int]]:
-    """Return the reasons of a refusal, each with the number of devices that give it."""
-    counted = parse_reasons(refusal.text)
+def _reasons(rejection: Rejection) -> list[tuple[str, int]]:
+    """Return the reasons of a rejection, each with its device count."""
+    counted = parse_reasons(rejection.text)
     if counted:
         return list(counted.items())
-    return [(reason, 0) for reason in refusal.reasons]
+    return [(reason, 0) for reason in rejection.reasons]
 
 
 def _add(
-    counts: Counts, named: Iterable[tuple[str, int]], refusal: Rejection, *, nodes: int
+    counts: Counts, named: Iterable[tuple[str, int]], rejection: Rejection, *, nodes: int
 ) -> None:
     for reason, devices in named:
-        count = counts.setdefault(_Key(reason, refusal.is_unresolvable), _Count())
+        count = counts.setdefault(_Key(reason, rejection.is_unresolvable), _Count())
         count.nodes += nodes
         count.devices += nodes * devices
 
@@ -73,6 +73,6 @@ def _limit_reports(counts: Counts) -> tuple[LimitReport, ...]:
 
 
 def _rank(limit: LimitReport) -> tuple[bool, bool, int, int, str]:
-    # Devices that would do, but are too few, are not what is in the way.
+    # This reason counts the devices that do fit, so it is not the root cause.
     is_rest = limit.reason == DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST
     return limit.is_lasting, is_rest, -limit.nodes, -limit.devices, limit.reason

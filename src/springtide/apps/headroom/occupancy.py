@@ -1,4 +1,4 @@
-"""What the devices of each pool hold, by type: sums, and a histogram of free memory."""
+"""Device usage per pool and type: totals and a histogram of free memory."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -37,10 +37,10 @@ def occupancy(ledger: Ledger, pools: PoolAssignment) -> tuple[PoolReport, ...]:
 def _devices(ledger: Ledger, pools: PoolAssignment, pool: int) -> Iterator[DevicesReport]:
     rows = np.flatnonzero(pools.of_row == pool)
     for columns in ledger.devices.values():
-        is_there = np.arange(columns.width) < columns.count[rows][:, None]
+        is_present = np.arange(columns.width) < columns.count[rows][:, None]
         models = columns.model[rows]
         for code, name in enumerate(columns.types.values):
-            cells = is_there & (models == code)
+            cells = is_present & (models == code)
             if cells.any():
                 yield _type(columns, name, rows, cells)
 
@@ -90,21 +90,21 @@ def _type(
 ) -> DevicesReport:
     memory, memory_used = columns.memory_total[rows][cells], columns.memory_used[rows][cells]
     slots_used, cores_used = columns.slots_used[rows][cells], columns.cores_used[rows][cells]
-    serves = columns.healthy[rows][cells] & ~columns.cordoned[rows][cells]
-    serves &= columns.opaque[rows][cells] == 0
-    is_unused = serves & (slots_used == 0) & (memory_used == 0) & (cores_used == 0)
+    is_usable = columns.healthy[rows][cells] & ~columns.cordoned[rows][cells]
+    is_usable &= columns.opaque[rows][cells] == 0
+    is_unused = is_usable & (slots_used == 0) & (memory_used == 0) & (cores_used == 0)
     bins = _bins(memory.astype(np.int64), memory_used.astype(np.int64))
     return DevicesReport(
         family=columns.family,
         type=name,
         devices=len(memory),
         unused=int(is_unused.sum()),
-        unhealthy=int((~serves).sum()),
+        unhealthy=int((~is_usable).sum()),
         memory_mib=int(memory.sum()),
         memory_used_mib=int(memory_used.sum()),
         cores=int(columns.cores_total[rows][cells].sum()),
         cores_used=int(cores_used.sum()),
         slots=int(columns.slots_total[rows][cells].sum()),
         slots_used=int(slots_used.sum()),
-        free_memory=tuple(np.bincount(bins[serves], minlength=BINS).tolist()),
+        free_memory=tuple(np.bincount(bins[is_usable], minlength=BINS).tolist()),
     )

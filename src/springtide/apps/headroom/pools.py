@@ -1,4 +1,4 @@
-"""Which nodes are told together: node groups, nodes with one value of a label, or equal devices."""
+"""Groups nodes into pools by node group, label value or device type."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -23,17 +23,17 @@ NO_DEVICES: Final = "(no devices)"
 
 
 class UnknownLabelError(SpringtideError):
-    """A label that no node has cannot tell them apart."""
+    """No node has the label to group by."""
 
     def __init__(self, label: str, known: Sequence[str]) -> None:
         longer = (name for name in known if name.endswith(f"/{label}"))
         close = next(longer, None) or closest_match(label, known)
-        offer = f" Did you mean {close}?" if close else " Name a label of the nodes."
-        super().__init__(f"--by {label}: no node has this label.{offer}")
+        hint = f" Did you mean {close}?" if close else " Name a label of the nodes."
+        super().__init__(f"--by {label}: no node has this label.{hint}")
 
 
 class PoolAssignment(msgspec.Struct, frozen=True, kw_only=True):
-    """The pools by name, and each row's; `by` says what tells them apart."""
+    """The pool names and each row's pool index. `by` is the grouping key."""
 
     by: str
     names: tuple[str, ...]
@@ -41,9 +41,9 @@ class PoolAssignment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def assign_pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -> PoolAssignment:
-    """Return the pools: by the label that is asked for, or else by the best that nodes have.
+    """Group by `by`, or else by node group, instance type or device type.
 
-    Raises `UnknownLabel` for one that no node has.
+    Raises `UnknownLabelError` if no node has the label.
     """
     if by == GROUP or (not by and groups):
         return _index(GROUP, _groups(ledger, groups), order=[each.name for each in groups])

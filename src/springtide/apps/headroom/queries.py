@@ -1,7 +1,7 @@
-"""What is asked about: pods of the input, in classes of equal asks, and asks that people write.
+"""Headroom queries derived from existing pods and from manifests.
 
-An ask of pods is what their kind asks, not what is one pod's own: the node that it runs on, its name,
-priority, volumes and gates are left out.
+A query for existing pods ignores what is specific to one of them: node, name, priority, volumes and
+scheduling gates.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -20,9 +20,9 @@ WORKLOADS_MAX: Final = 100
 
 
 class HeadroomQuery(msgspec.Struct, frozen=True, kw_only=True):
-    """One ask: a pod that stands for all like it, what it is called, and who asks so.
+    """A pod shape to evaluate, with the workloads that use it.
 
-    One that `is_nobodys` was written without a namespace, so that no quota bounds it. `rows`
+    `is_nobodys` marks a synthetic pod without a namespace, to which no quota applies. `rows`
     restricts the result to some nodes.
     """
 
@@ -40,11 +40,8 @@ class HeadroomQuery(msgspec.Struct, frozen=True, kw_only=True):
     rows: frozenset[int] | None = None
 
 
-# Asks of pods
-
-
 def from_pods(pods: Iterable[Pod], classifier: PodClassifier) -> list[HeadroomQuery]:
-    """Return the asks of these pods, the most frequent first."""
+    """Return one query per pod class, the most frequent first."""
     alike: dict[PodClass, list[Pod]] = {}
     bare: dict[PodSpec, PodSpec] = {}
     for pod in pods:
@@ -56,12 +53,12 @@ def from_pods(pods: Iterable[Pod], classifier: PodClassifier) -> list[HeadroomQu
 
 
 def is_queryable(pod: Pod) -> bool:
-    """Return whether the pod is there, and could be one more on another node."""
+    """Return whether the pod is active and a copy of it could run on another node."""
     return _is_replicable(pod) and not pod.spec.device_claims
 
 
 def device_claim_notes(pods: Iterable[Pod]) -> tuple[str, ...]:
-    """Return a sentence about pods that claim devices: their claims are their own."""
+    """Return a note on skipped pods with resource claims, which cannot be copied."""
     count = len({pod.uid for pod in pods if _is_replicable(pod) and pod.spec.device_claims})
     if not count:
         return ()
@@ -104,7 +101,7 @@ def _generic_spec(spec: PodSpec) -> PodSpec:
 
 
 def _generic_containers(containers: Sequence[Container]) -> tuple[Container, ...]:
-    # Limits count where device families read them, and they read none of these.
+    # Only device families read limits, and they ignore native resources.
     return tuple(
         replace(
             each,
@@ -115,11 +112,8 @@ def _generic_containers(containers: Sequence[Container]) -> tuple[Container, ...
     )
 
 
-# Asks of manifests
-
-
 def from_manifests(pods: Iterable[Pod], classifier: PodClassifier) -> list[HeadroomQuery]:
-    """Return one ask for all equal pods of manifests."""
+    """Return one query per pod class of the manifests."""
     found: dict[PodClass, HeadroomQuery] = {}
     for pod in pods:
         pod_class = classifier.classify(pod)

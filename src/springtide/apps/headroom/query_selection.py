@@ -1,4 +1,4 @@
-"""Which asks are answered for: those that are given, those of pods, the ladder."""
+"""Selects the headroom queries: explicit ones, existing pod shapes and the ladder."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -23,10 +23,11 @@ DEFAULT_SCHEDULER: Final = "default-scheduler"
 
 
 class HeadroomRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What the caller may choose.
+    """Options of a headroom run.
 
-    `about` says which asks to answer for; without it the given ones, or if there are none, those of
-    pods and the ladder. `asks_max` bounds those of pods. `by` is a label, `group` or `devices`.
+    `about` selects the kinds of query. It defaults to the explicit ones, or without any, to pods
+    and the ladder. `asks_max` limits the queries derived from pods. `by` is a label, `group` or
+    `devices`.
     """
 
     asks: tuple[str, ...] = ()
@@ -37,9 +38,9 @@ class HeadroomRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuerySources(msgspec.Struct, frozen=True, kw_only=True):
-    """Whom asks may come from: pods of the input, and `given` manifests by the uids they have there.
+    """The pods from which queries are derived.
 
-    `claiming` are given ones that claim devices.
+    `given` are the UIDs of pods from `--manifest`; `claiming` are those with resource claims.
     """
 
     picture: ClusterSnapshot
@@ -51,7 +52,7 @@ class QuerySources(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SelectedQueries(msgspec.Struct, frozen=True, kw_only=True):
-    """The asks to answer for, and how many of pods are left out."""
+    """The queries to evaluate, and how many pod shapes were omitted."""
 
     asks: tuple[HeadroomQuery, ...]
     left_out: int
@@ -63,14 +64,14 @@ def select_queries(
     families: Mapping[str, DeviceFamily],
     classifier: PodClassifier,
 ) -> SelectedQueries:
-    """Return the asks in the order in which they are asked about."""
+    """Return the queries in the order of `request.about`."""
     has_given = bool(request.asks or subjects.given or subjects.claiming)
     about = request.about or (("given",) if has_given else ("pods", "ladder"))
     ledger = subjects.picture.ledger
     pods = {pod.key: pod for pod in subjects.pods if queries.is_queryable(pod)}.values()
     # Without a configuration, the name of HAMi's scheduler would only exclude the plain nodes.
     is_configured = subjects.device_models is None or bool(subjects.device_models.profiles)
-    making = SyntheticPodContext(
+    context = SyntheticPodContext(
         families=families,
         types=ladder.device_types(ledger),
         tolerations=synthetic_pods.tolerations(ledger, subjects.plain.rows),
@@ -80,13 +81,13 @@ def select_queries(
     )
     of_pods = queries.from_pods(pods, classifier) if "pods" in about else []
     found: Mapping[QueryKind, Sequence[HeadroomQuery]] = {
-        # Whoever gives an ask that makes no sense is told so, whatever is answered for.
+        # Always parsed, so that an invalid --ask fails even if it is not selected.
         "given": [
-            *(synthetic_pods.parse_query(text, making) for text in request.asks),
+            *(synthetic_pods.parse_query(text, context) for text in request.asks),
             *_manifest_queries(subjects, classifier),
         ],
         "pods": of_pods[: request.asks_max],
-        "ladder": ladder.ladder(ledger, making) if "ladder" in about else (),
+        "ladder": ladder.ladder(ledger, context) if "ladder" in about else (),
     }
     return SelectedQueries(
         asks=tuple(each for name in dict.fromkeys(about) for each in found[name]),
@@ -94,19 +95,19 @@ def select_queries(
     )
 
 
-def _manifest_queries(subjects: QuerySources, classifier: PodClassifier) -> Iterator[HeadroomQuery]:
-    picture, given = subjects.picture, subjects.given
+def _manifest_queries(sources: QuerySources, classifier: PodClassifier) -> Iterator[HeadroomQuery]:
+    snapshot, given = sources.picture, sources.given
     yield from queries.from_manifests(
-        (pod for pod in picture.waiting if pod.uid in given), classifier
+        (pod for pod in snapshot.waiting if pod.uid in given), classifier
     )
-    claiming = [(pod, CLAIMS) for pod in subjects.claiming]
-    denied = [each for each in (*picture.denied, *picture.apart) if each[0].uid in given]
+    claiming = [(pod, CLAIMS) for pod in sources.claiming]
+    denied = [each for each in (*snapshot.denied, *snapshot.apart) if each[0].uid in given]
     for pod, why in (*claiming, *denied):
         yield HeadroomQuery(name=pod.key, source="Given", text=pod.name, pod=pod, denied=why)
 
 
 def _scheduler(pods: Iterable[Pod], families: Mapping[str, DeviceFamily]) -> str:
-    """Return the scheduler that pods with devices name most."""
+    """Return the most common scheduler name among device pods."""
     managed = frozenset(name for each in families.values() for name in each.resource_names())
     counts = Counter(pod.spec for pod in pods)
     names: Counter[str] = Counter()

@@ -1,7 +1,6 @@
-"""The report of headroom: a documented, versioned type that every output format is rendered from.
+"""The headroom report, from which every output format is rendered.
 
-`HeadroomReport` is public: its JSON form is `apiVersion: springtide.io/v1alpha1, kind: Headroom`,
-described in `docs/headroom.md` and by the generated schema.
+Its JSON form (`springtide.io/v1alpha1`, kind `Headroom`) is public.
 """
 
 from typing import Literal
@@ -14,9 +13,9 @@ Source = Literal["Given", "Pods", "Ladder"]
 
 
 class LimitReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One reason for which nodes refuse the next pod, and how many nodes and devices give it.
+    """A reason for rejecting the next pod, with the number of nodes and devices affected.
 
-    `devices` is 0 for reasons of whole nodes. `is_lasting`: they would refuse even if nothing ran there.
+    `devices` is 0 for node-level reasons. `is_lasting` means that it also applies to empty nodes.
     """
 
     reason: str
@@ -26,9 +25,10 @@ class LimitReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class PoolRoom(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """How many more pods of one ask fit in one pool: the largest gang that can start there.
+    """How many more pods of one shape fit in a pool: the largest gang that can start.
 
-    `nodes` take at least one, and one of them `on_one_node`. `limits` say what ends it.
+    `nodes` counts the nodes that fit at least one, and `on_one_node` is the maximum on a single
+    node.
     """
 
     pool: str
@@ -39,12 +39,12 @@ class PoolRoom(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class AskReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One ask, and how many more pods like it fit now.
+    """A pod shape and how many more such pods fit now.
 
-    `workloads` are the pods that ask so, by the names of what they are replicas of; `running` and
-    `waiting` count them. `more` can start together, or more than that if `is_at_least`; the most on
-    one node are `on_one_node`, on `node`. `denied` says why there can be no such pod. A step of the
-    ladder names its `device` type and the `portion` of it: a part such as `1/4`, or how many.
+    `workloads` use this shape; `running` and `waiting` count their pods. `more` pods fit at once,
+    which is a lower bound if `is_at_least`. `node` fits the most, `on_one_node`. `denied` explains
+    why such a pod cannot be created. A ladder entry has a `device` type and a `portion`: a fraction
+    such as `1/4`, or a count.
     """
 
     name: str
@@ -67,11 +67,10 @@ class AskReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class DevicesReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The devices of one type in a pool, and what of them is in use.
+    """The devices of one type in a pool, and their usage.
 
-    `unused` are healthy and hold nothing; `unhealthy` are those that take no pod, cordoned ones
-    included. `free_memory` counts all others by the part of their memory that is free: none, up to a
-    quarter, a half, three quarters, less than all, all.
+    `unused` are healthy and unallocated. `unhealthy` includes cordoned devices. `free_memory` is a
+    histogram of the healthy ones by free memory: none, up to 1/4, 1/2, 3/4, less than all, and all.
     """
 
     family: str
@@ -89,7 +88,7 @@ class DevicesReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class PoolReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Nodes that are told together, and their devices by type."""
+    """A pool of nodes and its devices by type."""
 
     name: str
     nodes: int
@@ -97,10 +96,10 @@ class PoolReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class HeadroomReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The whole answer. `pools_by` is `group`, a label, or `devices`.
+    """The result of `springtide headroom`.
 
-    `asks_left_out` counts asks of pods beyond those that were to be answered for. `gangs` are those
-    that wait.
+    `pools_by` is `group`, `devices` or a label. `asks_left_out` counts the pod shapes beyond
+    `--max-asks`. `gangs` are the pending gangs.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"

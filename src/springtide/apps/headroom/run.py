@@ -1,4 +1,4 @@
-"""One run of headroom: decoded input in, report out."""
+"""Computes the headroom report for decoded input."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
@@ -41,9 +41,9 @@ def run(
     manifests: Sequence[Pod] = (),
     onlooker: Reporter = NULL_REPORTER,
 ) -> HeadroomReport:
-    """Return the report for the input; `manifests` are pods that are asked about, not counted.
+    """Return the report. `manifests` are evaluated but consume no capacity.
 
-    Raises `InvalidAsk` for an ask that makes no sense, and what planning raises for its input.
+    Raises `InvalidAskError` and the errors of `open_cluster_state`.
     """
     given = [_as_probe(pod, number) for number, pod in enumerate(manifests)]
     plain = [pod for pod in given if not pod.spec.device_claims]
@@ -52,89 +52,89 @@ def run(
     probes = frozenset(pod.uid for pod in plain)
     with open_cluster_state(
         whole, policies=policies, calls=None, clock=clock, onlooker=onlooker, probes=probes
-    ) as stage:
-        picture = stage.picture
-        subjects = _query_sources(found, stage, given)
-        asked = select_queries(request, subjects, stage.families, stage.classifier)
-        asks = _with_progress(asked.asks, onlooker.progress)
-        answers = list(_evaluate(asks, stage.classifier, stage.tables))
-        ground = ExistingNodes(stage.tables, Overlay(picture.ledger), stage.classifier)
-        gangs = tuple(GangFitCache(picture.gangs, ground).all())
-        account = stage.heard.account()
-    _log_results(answers, onlooker.tell)
-    waiting = [each.pod for each in asked.asks if each.source != "Ladder"]
+    ) as state:
+        snapshot = state.picture
+        sources = _query_sources(found, state, given)
+        selected = select_queries(request, sources, state.families, state.classifier)
+        queries = _with_progress(selected.asks, onlooker.progress)
+        results = list(_evaluate(queries, state.classifier, state.tables))
+        ground = ExistingNodes(state.tables, Overlay(snapshot.ledger), state.classifier)
+        gangs = tuple(GangFitCache(snapshot.gangs, ground).all())
+        account = state.heard.account()
+    _log_results(results, onlooker.tell)
+    waiting = [each.pod for each in selected.asks if each.source != "Ladder"]
     notes = (
-        *device_claim_notes(subjects.pods),
-        *picture.device_notes,
-        *scheduler_notes(stage.judges, waiting, found.selecting),
+        *device_claim_notes(sources.pods),
+        *snapshot.device_notes,
+        *scheduler_notes(state.judges, waiting, found.selecting),
         *account.notes,
     )
     return compose(
-        answers,
-        picture.ledger,
-        assign_pools(picture.ledger, found.groups, by=request.by),
-        left_out=asked.left_out,
+        results,
+        snapshot.ledger,
+        assign_pools(snapshot.ledger, found.groups, by=request.by),
+        left_out=selected.left_out,
         gangs=gangs,
         read=input_report(found, notes),
         problems=(
-            *stage.problems,
-            *missing_objects(found, (each.pod for each in asked.asks if each.source == "Given")),
-            *device_problems(waiting, found, stage.device_models),
+            *state.problems,
+            *missing_objects(found, (each.pod for each in selected.asks if each.source == "Given")),
+            *device_problems(waiting, found, state.device_models),
         ),
     )
 
 
-def _log_results(answers: Iterable[HeadroomResult], tell: VerboseLogger) -> None:
-    for each in answers:
+def _log_results(results: Iterable[HeadroomResult], log: VerboseLogger) -> None:
+    for each in results:
         more = 0 if each.room is None else int(each.room.counts.sum())
-        tell(LogLevel.DECISION, "room_counted", ask=each.asked.name, more=more)
+        log(LogLevel.DECISION, "room_counted", ask=each.asked.name, more=more)
 
 
 def _with_progress(
-    asks: Sequence[HeadroomQuery], progress: ProgressReporter
+    queries: Sequence[HeadroomQuery], progress: ProgressReporter
 ) -> Iterator[HeadroomQuery]:
-    """Yield the asks, and say which one it is."""
-    for number, each in enumerate(asks, start=1):
-        progress.begin(f"Counting what fits: ask {number:,} of {len(asks):,}")
+    for number, each in enumerate(queries, start=1):
+        progress.begin(f"Counting what fits: ask {number:,} of {len(queries):,}")
         yield each
 
 
 def _as_probe(pod: Pod, number: int) -> Pod:
-    """Return a manifest's pod under a uid that tells it from the pods of the input."""
+    """Give a manifest's pod a UID that cannot collide with the input."""
     return replace(pod, uid=f"{_PROBE_UID_PREFIX}{number}", node_name="")
 
 
-def _query_sources(found: DecodedInput, stage: ClusterState, given: Sequence[Pod]) -> QuerySources:
-    picture = stage.picture
+def _query_sources(found: DecodedInput, state: ClusterState, given: Sequence[Pod]) -> QuerySources:
+    snapshot = state.picture
     names = frozenset(pod.uid for pod in given)
     stored = {pod.key for pod in found.pods}
-    planned = (pod for pod in picture.waiting if pod.uid not in names and pod.key not in stored)
+    planned = (pod for pod in snapshot.waiting if pod.uid not in names and pod.key not in stored)
     return QuerySources(
-        picture=picture,
+        picture=snapshot,
         pods=(*found.pods, *planned),
-        device_models=stage.device_models,
-        plain=plain_devices(picture.ledger, found.device_objects),
+        device_models=state.device_models,
+        plain=plain_devices(snapshot.ledger, found.device_objects),
         given=names,
         claiming=tuple(pod for pod in given if pod.spec.device_claims),
     )
 
 
 def _evaluate(
-    asks: Iterable[HeadroomQuery], classifier: PodClassifier, tables: ClassTables
+    queries: Iterable[HeadroomQuery], classifier: PodClassifier, tables: ClassTables
 ) -> Iterator[HeadroomResult]:
     overlay, walks = Overlay(tables.ledger), ExactHeadroom(tables)
-    for asked in asks:
-        pod_class = classifier.classify(asked.pod)
-        if asked.is_nobodys:
+    for selected in queries:
+        pod_class = classifier.classify(selected.pod)
+        if selected.is_nobodys:
             pod_class = without_quota(pod_class)
-        refusal = pod_class.refusal
-        if refusal is not None:
-            told = f"{refusal.text}; {refusal.detail}" if refusal.detail else refusal.text
-            yield HeadroomResult(asked=replace(asked, denied=asked.denied or told), room=None)
-        elif asked.denied:
-            yield HeadroomResult(asked=asked, room=None)
+        rejection = pod_class.refusal
+        if rejection is not None:
+            text = f"{rejection.text}; {rejection.detail}" if rejection.detail else rejection.text
+            yield HeadroomResult(asked=replace(selected, denied=selected.denied or text), room=None)
+        elif selected.denied:
+            yield HeadroomResult(asked=selected, room=None)
         else:
             found = compute_headroom(pod_class, tables, overlay, walks)
             yield HeadroomResult(
-                asked=asked, room=found if asked.rows is None else found.restrict(asked.rows)
+                asked=selected,
+                room=found if selected.rows is None else found.restrict(selected.rows),
             )

@@ -1,4 +1,4 @@
-"""Asks that no pod states: as people write them on the command line, and those of the ladder."""
+"""Builds the synthetic pods for `--ask` and the ladder."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -28,11 +28,11 @@ _NAMESPACE: Final = "default"
 
 
 class InvalidAskError(SpringtideError):
-    """An ask on the command line that says nothing, or nothing that exists."""
+    """An `--ask` value is empty, malformed or names an unknown resource or type."""
 
 
 class SyntheticPodContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What asks are made with that no pod states: families, tolerations, whose scheduler."""
+    """The families, tolerations and scheduler name used for synthetic pods."""
 
     families: Mapping[str, DeviceFamily]
     types: Mapping[str, tuple[str, ...]]
@@ -55,7 +55,7 @@ class SyntheticPodContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse_query(text: str, making: SyntheticPodContext) -> HeadroomQuery:
-    """Return the ask that a person writes as `gpu=1,gpumem=16384,cpu=4,memory=16Gi,type=A100`."""
+    """Parse a value such as `gpu=1,gpumem=16384,cpu=4,memory=16Gi,type=A100`."""
     amounts: dict[str, Quantity] = {}
     device_type = ""
     for part in filter(None, (part.strip() for part in text.split(","))):
@@ -73,8 +73,8 @@ def parse_query(text: str, making: SyntheticPodContext) -> HeadroomQuery:
     title = text.replace(",", " ")
     rows = _plain_rows(device_type, making)
     if rows:
-        asked = build_query(text, "Given", title, amounts, making.without_hami(), annotations={})
-        return replace(asked, rows=rows)
+        query = build_query(text, "Given", title, amounts, making.without_hami(), annotations={})
+        return replace(query, rows=rows)
     annotations = _type_annotations(device_type, text, making) if device_type else {}
     return build_query(text, "Given", title, amounts, making, annotations=annotations)
 
@@ -97,7 +97,7 @@ def build_query(
     *,
     annotations: Mapping[str, str],
 ) -> HeadroomQuery:
-    """Return the ask of a pod with one container, as admission would store it."""
+    """Return the query for a single-container pod, after admission."""
     requests = tuple(sorted(amounts.items()))
     limits = tuple(pair for pair in requests if pair[0] not in NATIVE_NAMES)
     pod = Pod(
@@ -116,16 +116,16 @@ def build_query(
     if making.types and not making.labels and selector.opts_out(pod):
         # The namespace is a placeholder, so its labels must not keep the pod from HAMi.
         pod = replace(pod, spec=replace(pod.spec, scheduler_name=selector.hami_scheduler))
-    answer = selector.admit(pod)
-    if isinstance(answer, Rejection):
-        return HeadroomQuery(name=name, source=source, text=text, pod=pod, denied=answer.text)
-    return HeadroomQuery(name=name, source=source, text=text, pod=answer, is_nobodys=True)
+    result = selector.admit(pod)
+    if isinstance(result, Rejection):
+        return HeadroomQuery(name=name, source=source, text=text, pod=pod, denied=result.text)
+    return HeadroomQuery(name=name, source=source, text=text, pod=result, is_nobodys=True)
 
 
 def tolerations(ledger: Ledger, plain_rows: frozenset[int] = frozenset()) -> tuple[Toleration, ...]:
-    """Return what an ask tolerates that states nothing: what keeps others off nodes with devices.
+    """Return tolerations for the taints of device nodes.
 
-    Marks of Kubernetes itself, such as those of nodes that are not ready, are not tolerated.
+    Kubernetes' own taints, such as not-ready, are not tolerated.
     """
     rows = {
         row
@@ -157,27 +157,27 @@ def _resource(word: str, text: str, making: SyntheticPodContext) -> str:
         raise InvalidAskError(f"--ask {text}: {word} may be {' or '.join(found)}; write which.")
     choice = [CPU, MEMORY, EPHEMERAL_STORAGE, TYPE, *map(display_names.short_name, known)]
     close = closest_match(word, choice)
-    offer = f" Did you mean {close}?" if close else f" There are {', '.join(choice)}."
-    raise InvalidAskError(f"--ask {text}: there is no resource {word}.{offer}")
+    hint = f" Did you mean {close}?" if close else f" There are {', '.join(choice)}."
+    raise InvalidAskError(f"--ask {text}: there is no resource {word}.{hint}")
 
 
 def _amount(value: str, part: str, text: str) -> Quantity:
     try:
         amount = parse(value)
-    except MalformedQuantityError as fault:
-        raise InvalidAskError(f"--ask {text}: {part}: {fault}") from fault
+    except MalformedQuantityError as error:
+        raise InvalidAskError(f"--ask {text}: {part}: {error}") from error
     if amount.nano < 0:
         raise InvalidAskError(f"--ask {text}: {part} is negative; write an amount.")
     return amount
 
 
 def _type_annotations(value: str, text: str, making: SyntheticPodContext) -> dict[str, str]:
-    """Return the annotations that keep a pod to devices whose type contains this word."""
+    """Return the annotations that restrict a pod to device types containing `value`."""
     for family, types in making.types.items():
-        mine = tuple(name for name in types if value.lower() in name.lower())
-        if mine:
-            others = tuple(name for name in types if name not in mine)
-            portion = DevicePortion(types=mine, other_types=others)
+        matching = tuple(name for name in types if value.lower() in name.lower())
+        if matching:
+            others = tuple(name for name in types if name not in matching)
+            portion = DevicePortion(types=matching, other_types=others)
             spelling = making.families[family].spell(portion)
             if isinstance(spelling, Rejection):
                 raise InvalidAskError(f"--ask {text}: {spelling.text}.")

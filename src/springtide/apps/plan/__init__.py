@@ -1,7 +1,6 @@
-"""The offline planner behind `springtide plan`: input files in, one report out.
+"""`springtide plan`: the offline scale-up planner.
 
-`assemble` turns decoded objects into a `picture` of the cluster, by `node_groups` and `pods_read`; `run` asks the
-engine, `report` is the documented, versioned answer that every output format is rendered from.
+`run` calls the engine on a `ClusterState`, and `compose` builds the versioned `report`.
 """
 
 from springtide.apps.plan.report import PlanReport

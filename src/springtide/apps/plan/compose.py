@@ -1,4 +1,4 @@
-"""From the engine's plan to the report: the sentences and counts that people and programs read."""
+"""Builds the plan report, including its explanatory text, from the engine's plan."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -39,7 +39,7 @@ from springtide.state.snapshot import ClusterSnapshot
 from springtide.state.text import are, fit, join_words, pluralize, with_detail
 
 REASONS_MAX: Final = 3
-# How the engine begins the reason of a group that lost only by its place in the input.
+# Prefix of the engine's reason for a group that lost only the input-order tie-break.
 EQUAL: Final = "as good as "
 
 
@@ -52,9 +52,9 @@ def compose(
     remedies: Mapping[int, str] = MappingProxyType({}),
     extenders: tuple[ExtenderReport, ...] = (),
 ) -> PlanReport:
-    """Return the report of a plan; `remedies` are by the place among the plan's obstacles."""
-    told = [_stuck(item, remedies.get(index, "")) for index, item in enumerate(plan.stuck)]
-    stuck = _merge_equal(told)
+    """Build the report. `remedies` are keyed by index in `plan.obstacles`."""
+    entries = [_stuck(item, remedies.get(index, "")) for index, item in enumerate(plan.stuck)]
+    stuck = _merge_equal(entries)
     return PlanReport(
         summary=" ".join(
             [
@@ -92,7 +92,6 @@ def _denials(count: int) -> list[str]:
 
 
 def summary(plan: ScaleUpPlan, pending: int) -> str:
-    """Return the answer in a few sentences."""
     if not pending:
         return " ".join(["No pod is waiting for a node.", *_min_size_summary(plan.steps)])
     parts = [f"{are(pending, 'pod')} pending."]
@@ -100,13 +99,13 @@ def summary(plan: ScaleUpPlan, pending: int) -> str:
         parts.append(
             f"{pluralize(len(plan.fitting), 'pod')} already {fit(len(plan.fitting))} the nodes that are there."
         )
-    grown = _added_nodes(step for step in plan.steps if not step.is_raise or step.nodes)
+    added = _added_nodes(step for step in plan.steps if not step.is_raise or step.nodes)
     helped = sum(len(node.pods) for step in plan.steps for node in step.nodes)
     left = sum(len(item.pods) for item in plan.stuck)
-    if grown:
+    if added:
         rest = f"; {left} {fit(left)} nowhere." if left else "."
         parts.append(
-            f"Adding {_format_added(grown)} lets {_helped_phrase(helped, pending)} run{rest}"
+            f"Adding {_format_added(added)} lets {_helped_phrase(helped, pending)} run{rest}"
         )
     elif left:
         parts.append(_no_help(left, pending, has_groups=bool(plan.sizes)))
@@ -114,27 +113,27 @@ def summary(plan: ScaleUpPlan, pending: int) -> str:
 
 
 def _min_size_summary(steps: Iterable[PlanStep]) -> list[str]:
-    """Return the sentence about nodes that no pod needs but the group's minimum size asks for."""
-    grown = _added_nodes(step for step in steps if step.is_raise and not step.nodes)
-    if not grown:
+    """Describe the nodes that are added only to reach a group's minimum size."""
+    added = _added_nodes(step for step in steps if step.is_raise and not step.nodes)
+    if not added:
         return []
-    size = "its minimum size" if len(grown) == 1 else "their minimum sizes"
-    return [f"Adding {_format_added(grown)} is only for {size}."]
+    size = "its minimum size" if len(added) == 1 else "their minimum sizes"
+    return [f"Adding {_format_added(added)} is only for {size}."]
 
 
 def _added_nodes(steps: Iterable[PlanStep]) -> dict[str, int]:
-    grown: dict[str, int] = {}
+    added: dict[str, int] = {}
     for step in steps:
-        grown[step.group.name] = grown.get(step.group.name, 0) + step.size_after - step.size_before
-    return grown
+        added[step.group.name] = added.get(step.group.name, 0) + step.size_after - step.size_before
+    return added
 
 
-def _format_added(grown: Mapping[str, int]) -> str:
-    return join_words([f"{pluralize(count, 'node')} to {name}" for name, count in grown.items()])
+def _format_added(added: Mapping[str, int]) -> str:
+    return join_words([f"{pluralize(count, 'node')} to {name}" for name, count in added.items()])
 
 
 def _other_blockers(stuck: Iterable[StuckReport], pending: int) -> list[str]:
-    """Return for what some pods wait that is not another node, if there are any."""
+    """Describe the pods that are blocked by something other than capacity."""
     counts: Counter[str] = Counter()
     for item in stuck:
         if item.remedy:
@@ -175,22 +174,19 @@ def _no_help(left: int, pending: int, *, has_groups: bool) -> str:
 
 def _gangs(plan: ScaleUpPlan, remedies: Mapping[int, str]) -> Iterator[GangReport]:
     index = len(plan.stuck)
-    for answer in plan.gangs:
-        if answer.obstacle is None:
-            yield gang_report(answer)
+    for result in plan.gangs:
+        if result.obstacle is None:
+            yield gang_report(result)
         else:
-            yield gang_report(answer, remedy=remedies.get(index, ""))
+            yield gang_report(result, remedy=remedies.get(index, ""))
             index += 1
-
-
-# Groups
 
 
 def _group(item: SizedGroup, plan: ScaleUpPlan) -> GroupReport:
     name = item.group.name
     steps = [step for step in plan.steps if step.group.name == name]
     before, after = next((b, a) for group, b, a in plan.sizes if group == name)
-    objections = next((found for group, found in plan.objections if group == name), ())
+    rejections = next((found for group, found in plan.objections if group == name), ())
     short = dict(plan.short).get(name)
     return GroupReport(
         name=name,
@@ -198,9 +194,9 @@ def _group(item: SizedGroup, plan: ScaleUpPlan) -> GroupReport:
         size_after=after,
         min_size=item.group.min_size,
         max_size=item.group.max_size,
-        why=_why(steps, short) if steps else _why_not(item, plan, objections),
+        why=_why(steps, short) if steps else _why_not(item, plan, rejections),
         nodes=tuple(_node(node.name, node.pods) for step in steps for node in step.nodes),
-        objections=tuple(_reason(refusal, count) for refusal, count in objections),
+        objections=tuple(_reason(rejection, count) for rejection, count in rejections),
     )
 
 
@@ -234,10 +230,10 @@ def _why_not(
         return passed_over
     limited = next(
         (
-            refusal
+            rejection
             for stuck in plan.stuck
-            for group, refusal in stuck.on_groups
-            if group == name and refusal.rule == "limit"
+            for group, rejection in stuck.on_groups
+            if group == name and rejection.rule == "limit"
         ),
         None,
     )
@@ -266,10 +262,10 @@ def _expander_reason(name: str, steps: Iterable[PlanStep]) -> str:
 
 
 def _format_rejections(objections: Sequence[tuple[Rejection, int]]) -> str:
-    """Return what the group objects to, the reason that concerns the most pods first."""
+    """Format a group's rejection reasons, the most frequent first."""
     by_text: dict[str, list[tuple[Rejection, int]]] = {}
-    for refusal, count in objections:
-        by_text.setdefault(refusal.text, []).append((refusal, count))
+    for rejection, count in objections:
+        by_text.setdefault(rejection.text, []).append((rejection, count))
     counts = {text: sum(count for _, count in found) for text, found in by_text.items()}
     ordered = sorted(by_text, key=lambda text: -counts[text])
     parts = [
@@ -278,39 +274,38 @@ def _format_rejections(objections: Sequence[tuple[Rejection, int]]) -> str:
         else _format_rejection(by_text[text])
         for text in ordered[:REASONS_MAX]
     ]
-    left_out = len(ordered) - len(parts)
-    return "; ".join([*parts, f"and {pluralize(left_out, 'other reason')}"] if left_out else parts)
+    omitted = len(ordered) - len(parts)
+    return "; ".join([*parts, f"and {pluralize(omitted, 'other reason')}"] if omitted else parts)
 
 
 def _format_rejection(same: Sequence[tuple[Rejection, int]]) -> str:
-    """Return one reason with its numbers, of the most pods where pods differ in them."""
-    refusal, _ = max(same, key=lambda item: item[1])
-    if len(same) == 1 or not refusal.detail:
-        return with_detail(refusal)
-    return f"{refusal.text}: for example {refusal.detail}"
+    """Format one reason, with the details that apply to the most pods."""
+    rejection, _ = max(same, key=lambda item: item[1])
+    if len(same) == 1 or not rejection.detail:
+        return with_detail(rejection)
+    return f"{rejection.text}: for example {rejection.detail}"
 
 
 def _node(name: str, pods: Sequence[Pod]) -> NodeReport:
     return NodeReport(name=name, pods=tuple(pod.key for pod in pods))
 
 
-def _reason(refusal: Rejection, count: int) -> ReasonReport:
-    return ReasonReport(rule=refusal.rule, reason=refusal.text, count=count, detail=refusal.detail)
-
-
-# Pods
+def _reason(rejection: Rejection, count: int) -> ReasonReport:
+    return ReasonReport(
+        rule=rejection.rule, reason=rejection.text, count=count, detail=rejection.detail
+    )
 
 
 def _stuck(item: UnschedulablePods, remedy: str) -> StuckReport:
-    refusals = [refusal for _, refusal in item.on_groups]
+    rejections = [rejection for _, rejection in item.on_groups]
     verdicts = tuple(
-        GroupVerdict(group=group, reason=refusal.text, detail=refusal.detail)
-        for group, refusal in item.on_groups
+        GroupVerdict(group=group, reason=rejection.text, detail=rejection.detail)
+        for group, rejection in item.on_groups
     )
     return StuckReport(
         pods=tuple(pod.key for pod in item.pods),
         message=item.message,
-        autoscaler_message=not_triggered_message(refusals) if refusals else "",
+        autoscaler_message=not_triggered_message(rejections) if rejections else "",
         closest=None
         if remedy
         else next((verdict for verdict in verdicts if verdict.group == item.closest), None),
@@ -333,7 +328,7 @@ def _quota(lack: QuotaShortage) -> QuotaReport:
 
 
 def _merge_equal(items: Iterable[StuckReport]) -> tuple[StuckReport, ...]:
-    """Join entries that say the same of different pods."""
+    """Merge entries that differ only in their pods."""
     found: dict[StuckReport, list[str]] = {}
     for item in items:
         found.setdefault(replace(item, pods=()), []).extend(item.pods)

@@ -1,4 +1,4 @@
-"""Gangs in the report: who gets enough places, who is short by how many, and what is in the way."""
+"""The gang section of the plan report: shortfalls and their causes."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -16,12 +16,14 @@ NAMED_MAX: Final = 3
 
 
 def gang_report(answer: GangResult, *, remedy: str = "") -> GangReport:
-    """Return what is said of one gang; `remedy` is what to change where no node could help."""
+    """Report one gang. `remedy` is the fix if more nodes would not help."""
     gang, tally, obstacle = answer.gang, answer.tally, answer.obstacle
     closest = None
     if obstacle is not None and obstacle.closest and not remedy:
-        refusal = dict(obstacle.on_groups)[obstacle.closest]
-        closest = GroupVerdict(group=obstacle.closest, reason=refusal.text, detail=refusal.detail)
+        rejection = dict(obstacle.on_groups)[obstacle.closest]
+        closest = GroupVerdict(
+            group=obstacle.closest, reason=rejection.text, detail=rejection.detail
+        )
     return GangReport(
         gang=gang.key,
         api=gang.api,
@@ -45,7 +47,7 @@ def gang_report(answer: GangResult, *, remedy: str = "") -> GangReport:
 
 
 def summarize_blocked_gangs(answers: Sequence[GangResult]) -> list[str]:
-    """Return the sentence about gangs for which nothing is planned, if there are any."""
+    """Describe the gangs that cannot reach their minimum, if any."""
     short = [answer for answer in answers if not answer.is_met]
     if not short:
         return []
@@ -61,16 +63,16 @@ def summarize_blocked_gangs(answers: Sequence[GangResult]) -> list[str]:
 
 
 def limited_by(answers: Sequence[GangResult], name: str) -> str:
-    """Return how a limit of the group keeps a gang from its places, empty if it does not."""
+    """Describe how a limit of this group blocks a gang, or return an empty string."""
     for answer in answers:
         if answer.obstacle is None:
             continue
-        refusal = dict(answer.obstacle.on_groups).get(name)
-        if refusal is None or refusal.rule != LIMIT:
+        rejection = dict(answer.obstacle.on_groups).get(name)
+        if rejection is None or rejection.rule != LIMIT:
             continue
         if answer.nodes_needed and answer.obstacle.closest == name:
-            return f"would help the gang {answer.gang.key}, but {_nodes(answer)}: {refusal.text}"
-        return f"would help the gang {answer.gang.key}, but not enough: {told(refusal)}"
+            return f"would help the gang {answer.gang.key}, but {_nodes(answer)}: {rejection.text}"
+        return f"would help the gang {answer.gang.key}, but not enough: {told(rejection)}"
     return ""
 
 

@@ -1,8 +1,7 @@
-"""The report of a plan: a documented, versioned type that every output format is rendered from.
+"""The plan report, from which every output format is rendered.
 
-`PlanReport` is public: its JSON form is `apiVersion: springtide.io/v1alpha1, kind: Plan`, described
-in `docs/plan.md` and by the generated schema. Sentences are made here once, so that the table, the
-JSON and whatever else say the same words.
+Its JSON form (`springtide.io/v1alpha1`, kind `Plan`) is public. It contains the explanatory text,
+so that all formats use the same wording.
 """
 
 from typing import Literal
@@ -22,21 +21,21 @@ API_VERSION = "springtide.io/v1alpha1"
 
 
 class FittingPod(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A pending pod that fits an existing node as it is."""
+    """A pending pod that fits an existing node."""
 
     pod: str
     node: str
 
 
 class NodeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One node to add, under a made-up name, with the pods that would run on it."""
+    """A node to add, with a generated name and the pods that would run on it."""
 
     name: str
     pods: tuple[str, ...]
 
 
 class ReasonReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A reason in the words of the rule that gave it, how many it concerns, and the numbers."""
+    """A filter's rejection reason, with the number of affected pods and details."""
 
     rule: str
     reason: str
@@ -45,10 +44,10 @@ class ReasonReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class GroupReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One node group: its size before and after, and why.
+    """A node group and its size before and after the plan.
 
-    `nodes` are the nodes to add. `why` says why the group was chosen, or, if it does not grow, why
-    not, as a sentence part; `objections` count the pods that it refuses, by reason.
+    `nodes` are the nodes to add. `why` explains why the group was or was not chosen. `objections`
+    counts rejected pods by reason.
     """
 
     name: str
@@ -62,10 +61,10 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class QuotaReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A resource of which a namespace has too little left for one more pod.
+    """A namespace quota that is too small for one more pod.
 
-    `limit` is as the quota states it and `enough` the smallest that would do; `used` and `asked` are in
-    the unit in which devices are counted.
+    `limit` is the current value and `enough` the smallest sufficient one. `used` and `asked` are in
+    device accounting units.
     """
 
     namespace: str
@@ -77,13 +76,13 @@ class QuotaReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class StuckReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Equal pods that the plan does not help.
+    """Equivalent pods that remain unschedulable after the plan.
 
-    `message` is kube-scheduler's sentence about the existing nodes, `autoscaler_message` Cluster
-    Autoscaler's about the groups (empty without groups), `closest` the group that comes nearest with
-    its reason, `groups` all of them. `remedy` says what to change where no node could help; then
-    there is no closest group. `quota` is what the quota of their namespace lacks, if it is that.
-    `causes` names the taints, selectors and device holders that keep them off existing nodes.
+    `message` is kube-scheduler's message for the existing nodes, and `autoscaler_message` Cluster
+    Autoscaler's for the groups, if any. `groups` has every group's reason and `closest` the nearest
+    miss. If more nodes would not help, `remedy` replaces `closest`. `quota` lists exhausted
+    namespace quotas. `causes` names the taints, selectors and device holders that block existing
+    nodes.
     """
 
     pods: tuple[str, ...]
@@ -107,13 +106,11 @@ class TaskReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class GangReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Pods that start together or not at all.
 
-    `running` counts those that run after the plan if it `is_met`; otherwise none of `pods` is planned
-    for, `running` is how many would run beside everything else, and `short_by` how many more must.
-    `standing` of them have their places already. `why` says it in words, `message` is
-    kube-scheduler's sentence about the existing nodes for the next pod that the gang needs, and
-    `closest` the group that comes nearest to taking it; where this one would do but for a limit,
-    `nodes_needed` and `nodes_allowed` count its new nodes. `remedy` says what to change where no node
-    could help; then there is no closest group.
+    If `is_met`, `running` pods run after the plan. Otherwise none of `pods` is planned: `running`
+    would fit alongside the rest of the plan, and `short_by` more are needed. `standing` are already
+    placed. `message` is kube-scheduler's message for the next pod, and `closest` the group that
+    comes nearest to fitting it. If only a limit blocks that group, `nodes_needed` and
+    `nodes_allowed` count its new nodes. If more nodes would not help, `remedy` replaces `closest`.
     """
 
     gang: str
@@ -134,7 +131,7 @@ class GangReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class PlanReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The whole answer. `is_satisfied`: every pending pod can run after the plan."""
+    """The result of `springtide plan`. If `is_satisfied`, every pending pod can run."""
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
     kind: Literal["Plan"] = "Plan"

@@ -1,4 +1,4 @@
-"""One run of the planner: decoded input in, report out."""
+"""Computes the plan report for decoded input."""
 
 from collections.abc import Iterator, Sequence
 
@@ -43,11 +43,10 @@ __all__ = ["InvalidInputError", "PlanRequest", "run"]
 
 
 class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What the caller may choose; without `calls` scheduler extenders are taken to agree.
+    """Options of a plan. `namespace` restricts the pending pods.
 
-    With a `namespace` only its pods are planned for.
-
-    Whoever has them called keeps objects as they were written when the input is decoded.
+    Without `calls`, extenders are assumed to accept every node. With it, the input must be decoded
+    with `keeps_raws`.
     """
 
     expanders: tuple[str, ...] = ("least-waste",)
@@ -66,9 +65,9 @@ def run(
     rng: Rng,
     onlooker: Reporter = NULL_REPORTER,
 ) -> PlanReport:
-    """Return the report for the input.
+    """Return the plan.
 
-    Raises `UnknownExpander` for a chain that makes no sense, and what `staged` raises.
+    Raises an error for an unknown expander, and the errors of `open_cluster_state`.
     """
     with open_cluster_state(
         found,
@@ -77,55 +76,55 @@ def run(
         clock=clock,
         namespace=request.namespace,
         onlooker=onlooker,
-    ) as stage:
+    ) as state:
         onlooker.progress.begin("Planning: the nodes that are there")
-        prices = PriceModel(cluster_size=stage.picture.ledger.count)
-        answer = plan(
-            replace(_plan_input(stage, request, clock), progress=onlooker.progress),
+        prices = PriceModel(cluster_size=state.picture.ledger.count)
+        result = plan(
+            replace(_plan_input(state, request, clock), progress=onlooker.progress),
             build_expanders(request.expanders, prices=prices, rng=rng),
         )
-    log_plan(answer, stage.picture, onlooker.tell)
-    picture, judges, account = stage.picture, stage.judges, stage.heard.account()
+    log_plan(result, state.picture, onlooker.tell)
+    snapshot, frameworks, account = state.picture, state.judges, state.heard.account()
     notes = (
-        *stage.notes,
-        *picture.device_notes,
-        *scheduler_notes(judges, picture.waiting, found.selecting),
-        *unused_limit_notes(request.bounds.quotas, picture),
-        *exceeded_quota_notes(picture.ledger.quotas),
+        *state.notes,
+        *snapshot.device_notes,
+        *scheduler_notes(frameworks, snapshot.waiting, found.selecting),
+        *unused_limit_notes(request.bounds.quotas, snapshot),
+        *exceeded_quota_notes(snapshot.ledger.quotas),
         *account.notes,
     )
     return compose(
-        answer,
-        picture,
+        result,
+        snapshot,
         read=input_report(found, notes),
         problems=(
-            *scope_problems(stage.problems, lambda each: request.namespace in {"", each}),
-            *unplanned_pods(picture.apart),
-            *missing_objects(found, picture.waiting),
-            *device_problems(picture.waiting, found, stage.device_models),
+            *scope_problems(state.problems, lambda each: request.namespace in {"", each}),
+            *unplanned_pods(snapshot.apart),
+            *missing_objects(found, snapshot.waiting),
+            *device_problems(snapshot.waiting, found, state.device_models),
         ),
         extenders=account.reports,
-        remedies=remedies(answer.obstacles, judges, stage.families, picture)
-        | webhook_remedies(answer.obstacles, stage.device_models),
+        remedies=remedies(result.obstacles, frameworks, state.families, snapshot)
+        | webhook_remedies(result.obstacles, state.device_models),
     )
 
 
-def _plan_input(stage: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:
+def _plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> PlanInput:
     return PlanInput(
-        tables=stage.tables,
-        classifier=stage.classifier,
-        pending=stage.picture.waiting,
-        gangs=stage.picture.gangs,
-        groups=stage.picture.groups,
+        tables=state.tables,
+        classifier=state.classifier,
+        pending=state.picture.waiting,
+        gangs=state.picture.gangs,
+        groups=state.picture.groups,
         clock=clock,
         bounds=request.bounds,
         manner=request.manner,
-        evictable=stage.picture.evictable,
+        evictable=state.picture.evictable,
     )
 
 
 def log_plan(plan: ScaleUpPlan, picture: ClusterSnapshot, tell: VerboseLogger) -> None:
-    """Tell every decision of the plan, and in more detail what led to it."""
+    """Log every decision of the plan, and its reasons at debug level."""
     if not tell.hears(LogLevel.DECISION):
         return
     tell(LogLevel.DECISION, "nodes_filled", pods=len(plan.fitting), pending=len(picture.waiting))
@@ -163,7 +162,7 @@ def _log_step(number: int, step: PlanStep, tell: VerboseLogger) -> None:
 def unused_limit_notes(
     quotas: Sequence[CapacityQuota], picture: ClusterSnapshot
 ) -> tuple[str, ...]:
-    """Return a sentence for every limit of something that no node has and no new one would have."""
+    """Warn about limits on resources that no node or template has: probably a typo."""
     names = {name for quota in quotas for name, _ in quota.limits} - BUILTIN_LIMITS
     if not names:
         return ()
@@ -171,15 +170,15 @@ def unused_limit_notes(
     return tuple(_unused_limit_note(name, sorted(known)) for name in sorted(names - known))
 
 
-def _node_resources(picture: ClusterSnapshot) -> Iterator[ResourceCounts]:
-    for row, node in enumerate(picture.ledger.nodes):
-        yield node_counts(node, node_inventories(picture.ledger, row))
-    for item in picture.groups:
+def _node_resources(snapshot: ClusterSnapshot) -> Iterator[ResourceCounts]:
+    for row, node in enumerate(snapshot.ledger.nodes):
+        yield node_counts(node, node_inventories(snapshot.ledger, row))
+    for item in snapshot.groups:
         if isinstance(item.template, NodeTemplate):
             yield node_counts(item.template.node, item.template.inventories)
 
 
 def _unused_limit_note(name: str, known: Sequence[str]) -> str:
     close = closest_match(name, known)
-    offer = "" if close is None else f" Did you mean {close}?"
-    return f"The limit of {name} limits nothing: no node has it, and no new one would.{offer}"
+    hint = "" if close is None else f" Did you mean {close}?"
+    return f"The limit of {name} limits nothing: no node has it, and no new one would.{hint}"

@@ -1,6 +1,5 @@
-"""Device profiles at work: captured from nodes, checked against them, listed, and kept up to date.
+"""DeviceProfile commands and controller.
 
-`capture` and `checking` answer commands from an input; `written` and `report` are their answers.
-`controller` keeps the status of the profiles of a live cluster: it follows them, has `performing` do what
-`engine.profiles` wants done, and `figures` are its metrics.
+`capture` and `comparison` implement `springtide profile`. `controller` maintains profile status in
+a live cluster, executing the commands of `engine.profiles` through `api_writer`.
 """

@@ -1,7 +1,7 @@
-"""Performs what the controller of profiles wants done, only so much at once, each within its time.
+"""Executes the profile controller's commands, with bounded concurrency and timeouts.
 
-A command that fails is returned; it is wanted again as long as it still makes sense. Nothing is done to
-an object that is not the one that was meant.
+Failed commands are returned, and reissued if still needed. UID preconditions protect objects that
+were recreated under the same name.
 """
 
 import asyncio
@@ -37,12 +37,12 @@ from springtide.wire.config.profile_encoder import status_object
 
 CONCURRENCY_MAX: Final = 8
 EVENTS_NAMESPACE: Final = "default"
-"""Where events about objects without a namespace belong."""
+"""The namespace for events about cluster-scoped objects."""
 _NODE_CHARS_MAX: Final = 220
 
 
 class ProfileApiWriter:
-    """Performs commands; `failed` counts those that were not."""
+    """Executes commands; `failed` counts the failures."""
 
     def __init__(
         self, cluster: Cluster, calendar: WallClock, *, component: str, request_s: float, log: Log
@@ -58,7 +58,7 @@ class ProfileApiWriter:
     async def perform(
         self, commands: ProfileCommands, *, while_so: Callable[[], bool]
     ) -> tuple[ProfileCommand, ...]:
-        """Perform these as long as that is so, and return those that were not performed."""
+        """Execute commands while `while_so()` is true; return those that did not succeed."""
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(self._done(each, while_so)) for each in commands]
         outcomes = zip(commands, tasks, strict=True)
@@ -72,12 +72,12 @@ class ProfileApiWriter:
                 async with asyncio.timeout(self._request_s):
                     await self._work(command)
             except ConflictError:
-                # It has changed, and the news of that is on its way.
+                # The object changed; the watch will deliver the update.
                 return False
             except NotFoundError:
                 return True
-            except (ClusterError, TimeoutError) as fault:
-                self._fail(command, str(fault) or "no answer in time")
+            except (ClusterError, TimeoutError) as error:
+                self._fail(command, str(error) or "no answer in time")
                 return False
             return True
 
@@ -129,12 +129,12 @@ class ProfileApiWriter:
         try:
             await self._cluster.record(occurrence)
         except AlreadyExistsError:
-            # It happened before, nobody knows how often.
+            # The event exists, and its previous count is unknown.
             await self._cluster.recount(replace(occurrence, count=2))
 
 
 def _event_name(command: TellNode) -> str:
-    """Return a name that the same outcome of the same node has again, whoever tells it."""
-    said = "\n".join((command.uid, command.profile, command.reason, command.message))
-    digest = blake2b(said.encode(), digest_size=8).hexdigest()
+    """Return a name that is the same for one node and outcome on every replica."""
+    identity = "\n".join((command.uid, command.profile, command.reason, command.message))
+    digest = blake2b(identity.encode(), digest_size=8).hexdigest()
     return f"{command.node[:_NODE_CHARS_MAX].rstrip('.-')}.{digest}"

@@ -1,8 +1,7 @@
-"""Device profiles captured from nodes (device-profile contract, sections 2 and 3): input in, documents out.
+"""Generates DeviceProfiles from existing nodes.
 
-Every ready node of a set that has registered devices is a sample, and what the samples agree on is
-promised of the next one. Ids, health and use are left out. Nodes that do not agree give no profile but
-the reason, with what differs on which nodes.
+Every ready node with registered devices is a sample. The profile holds what the samples have in
+common, without IDs, health or usage. If they disagree, the differences are reported instead.
 """
 
 import re
@@ -49,11 +48,11 @@ NAME_CLASH_HINT: Final = "Capture these nodes by themselves, with -l and --name.
 
 
 class CaptureError(SpringtideError):
-    """What was asked for makes no sense for this input; the message says what to ask for instead."""
+    """The request does not match the input; the message gives the remedy."""
 
 
 class CaptureRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """Which nodes to capture and how: those of a selector, of a group, or all of them by a label."""
+    """The nodes to capture: by selector, by node group, or all, grouped by a label."""
 
     selector: str = ""
     group: str = ""
@@ -64,7 +63,7 @@ class CaptureRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CaptureResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The profiles as documents, each node set that gave none with the reason, and what to know besides."""
+    """The profile documents, an error per node set that failed (`refused`), and notes."""
 
     documents: tuple[dict[str, Any], ...]
     refused: tuple[str, ...] = ()
@@ -72,7 +71,7 @@ class CaptureResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _NodeSet(msgspec.Struct, frozen=True, kw_only=True):
-    """Nodes that one profile is to describe."""
+    """The nodes that one profile describes."""
 
     name: str
     selector: Selector
@@ -80,27 +79,31 @@ class _NodeSet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run(found: DecodedInput, request: CaptureRequest) -> CaptureResult:
-    """Return what was captured, or raise NotCaptured."""
+    """Capture the profiles. Raises `CaptureError`."""
     families = families_of(found, PlacementPolicies())
-    own = {node.name: registered_devices(node, families) for node in found.nodes}
-    sets, notes = _sets(found, request, own)
+    registrations = {node.name: registered_devices(node, families) for node in found.nodes}
+    sets, notes = _sets(found, request, registrations)
     documents: dict[str, dict[str, Any]] = {}
     refused = []
     for each in sets:
-        samples = [(node.name, own[node.name]) for node in each.nodes if _is_sample(node, own)]
-        answer = (
+        samples = [
+            (node.name, registrations[node.name])
+            for node in each.nodes
+            if _is_sample(node, registrations)
+        ]
+        result = (
             _common_devices(each.name, samples, families, request.homogeneity) if samples else ()
         )
         if not samples:
             refused.append(_unregistered(each))
-        elif isinstance(answer, str):
-            refused.append(f"{each.name}: {answer}. Select fewer nodes, or set --homogeneity.")
+        elif isinstance(result, str):
+            refused.append(f"{each.name}: {result}. Select fewer nodes, or set --homogeneity.")
         elif each.name in documents:
             refused.append(
                 f"{each.name}: {each.selector} would have the same name. {NAME_CLASH_HINT}"
             )
         else:
-            documents[each.name] = _document(each, answer, request)
+            documents[each.name] = _document(each, result, request)
             notes += _notes(each, samples, found.nodes)
     return CaptureResult(
         documents=(*documents.values(),), refused=tuple(refused), notes=tuple(notes)
@@ -115,8 +118,8 @@ def _unregistered(each: _NodeSet) -> str:
     )
 
 
-def _is_sample(node: Node, own: Mapping[str, RegisteredDevices]) -> bool:
-    answers = own[node.name]
+def _is_sample(node: Node, registrations: Mapping[str, RegisteredDevices]) -> bool:
+    answers = registrations[node.name]
     return (
         node.is_ready
         and bool(answers)
@@ -124,11 +127,8 @@ def _is_sample(node: Node, own: Mapping[str, RegisteredDevices]) -> bool:
     )
 
 
-# Which nodes
-
-
 def _sets(
-    found: DecodedInput, request: CaptureRequest, own: Mapping[str, RegisteredDevices]
+    found: DecodedInput, request: CaptureRequest, registrations: Mapping[str, RegisteredDevices]
 ) -> tuple[list[_NodeSet], list[str]]:
     if request.selector and request.group:
         raise CaptureError("-l and --group exclude each other: give one.")
@@ -138,14 +138,14 @@ def _sets(
         return [_set_by_group(found, request)], []
     if request.name:
         raise CaptureError("--name names one profile: say with -l or --group which nodes it is of.")
-    return _sets_by_label(found.nodes, request.by, own)
+    return _sets_by_label(found.nodes, request.by, registrations)
 
 
 def _set_by_selector(nodes: Sequence[Node], request: CaptureRequest) -> _NodeSet:
     try:
         selector = parse_selector(request.selector)
-    except MalformedSelectorError as fault:
-        raise CaptureError(f"-l: {fault.reason}; write it like pool=a.") from fault
+    except MalformedSelectorError as error:
+        raise CaptureError(f"-l: {error.reason}; write it like pool=a.") from error
     chosen = tuple(node for node in nodes if selector.matches(node.labels))
     if not chosen:
         raise CaptureError(
@@ -161,8 +161,8 @@ def _set_by_group(found: DecodedInput, request: CaptureRequest) -> _NodeSet:
     if group is None:
         known = [each.name for each in found.groups]
         close = closest_match(request.group, known)
-        offer = f"Did you mean {close}?" if close else "Name one with --groups FILE."
-        raise CaptureError(f'--group: no node group is called "{request.group}". {offer}')
+        hint = f"Did you mean {close}?" if close else "Name one with --groups FILE."
+        raise CaptureError(f'--group: no node group is called "{request.group}". {hint}')
     nodes = group_nodes(group, found.nodes)
     if not nodes:
         raise CaptureError(f"The group {group.name} has no node to capture. Select others.")
@@ -171,7 +171,7 @@ def _set_by_group(found: DecodedInput, request: CaptureRequest) -> _NodeSet:
 
 
 def _selector_of(group: NodeGroup, nodes: Sequence[Node], by: str) -> Selector:
-    """Return what selects the nodes of a group: its own selector, or the label that all of them share."""
+    """Return the group's selector, or one for the label that all its nodes share."""
     if group.selector is not None and not group.provider_id_pattern:
         return group.selector
     values = {node.labels.get(by, "") for node in nodes}
@@ -184,13 +184,13 @@ def _selector_of(group: NodeGroup, nodes: Sequence[Node], by: str) -> Selector:
 
 
 def _sets_by_label(
-    nodes: Sequence[Node], by: str, own: Mapping[str, RegisteredDevices]
+    nodes: Sequence[Node], by: str, registrations: Mapping[str, RegisteredDevices]
 ) -> tuple[list[_NodeSet], list[str]]:
-    """Return the nodes with devices in sets of one value of a label."""
+    """Group the nodes with devices by the value of a label."""
     sets: dict[str, list[Node]] = {}
     without = []
     for node in nodes:
-        if not own[node.name]:
+        if not registrations[node.name]:
             continue
         value = node.labels.get(by, "")
         if value:
@@ -214,12 +214,9 @@ def _by_label(label: str, value: str) -> Selector:
 
 
 def _slug(text: str) -> str:
-    """Return a text as the name of an object."""
+    """Convert text to a valid object name."""
     found = re.sub(r"[^a-z0-9.-]+", "-", text.lower())[:NAME_CHARS_MAX]
     return re.sub(r"[.-]*\.[.-]*", ".", found).strip("-.") or "nodes"
-
-
-# What they agree on
 
 
 def _common_devices(
@@ -228,61 +225,65 @@ def _common_devices(
     families: Mapping[str, DeviceFamily],
     policy: Homogeneity,
 ) -> FamilyDevices | str:
-    """Return the devices of a new node, or what differs on which nodes."""
+    """Return the devices to expect on a new node, or a description of the differences."""
     devices: FamilyDevices = ()
     for family in families:
-        there = [
-            (node, own[family]) for node, own in samples if isinstance(own.get(family), Inventory)
+        present = [
+            (node, registrations[family])
+            for node, registrations in samples
+            if isinstance(registrations.get(family), Inventory)
         ]
-        missing = [node for node, own in samples if family not in own]
-        if there and missing and policy is Homogeneity.STRICT:
-            return f"devices of {family} on {there[0][0]}, none on {missing[0]}"
-        if not there or not _is_shared(len(there), len(samples), policy):
+        missing = [node for node, registrations in samples if family not in registrations]
+        if present and missing and policy is Homogeneity.STRICT:
+            return f"devices of {family} on {present[0][0]}, none on {missing[0]}"
+        if not present or not _is_shared(len(present), len(samples), policy):
             continue
-        inventories = [(node, each) for node, each in there if isinstance(each, Inventory)]
-        answer = common_inventory(name, inventories, policy)
-        if isinstance(answer, Rejection):
-            return answer.text.removeprefix("device profile heterogeneous: ")
-        devices = (*devices, (family, answer.devices))
+        inventories = [(node, each) for node, each in present if isinstance(each, Inventory)]
+        result = common_inventory(name, inventories, policy)
+        if isinstance(result, Rejection):
+            return result.text.removeprefix("device profile heterogeneous: ")
+        devices = (*devices, (family, result.devices))
     return (
         unrepresentable_reason(devices) or devices or "no kind of device is on enough of the nodes"
     )
 
 
-def _is_shared(there: int, samples: int, policy: Homogeneity) -> bool:
-    """Return whether so many of the samples are enough to expect the family on a new node."""
-    return 2 * there > samples if policy is Homogeneity.MAJORITY else there == samples
+def _is_shared(present: int, samples: int, policy: Homogeneity) -> bool:
+    """Return whether enough samples have the family to expect it on a new node."""
+    return 2 * present > samples if policy is Homogeneity.MAJORITY else present == samples
 
 
 def _document(each: _NodeSet, devices: FamilyDevices, request: CaptureRequest) -> dict[str, Any]:
     try:
-        made = profile_object(
+        document = profile_object(
             each.name,
             each.selector,
             devices,
             homogeneity=request.homogeneity,
             on_mismatch=request.on_mismatch,
         )
-        read_device_profile(made, origin=Origin(source=each.name))
-    except (UnrepresentableError, InvalidDocumentError) as fault:
-        raise CaptureError(f"No profile can say this: {fault}") from fault
-    return made
+        read_device_profile(document, origin=Origin(source=each.name))
+    except (UnrepresentableError, InvalidDocumentError) as error:
+        raise CaptureError(f"No profile can say this: {error}") from error
+    return document
 
 
 def _notes(
     each: _NodeSet, samples: Sequence[tuple[str, RegisteredDevices]], nodes: Sequence[Node]
 ) -> Iterator[str]:
-    """Yield what to know of a profile: which nodes were no samples, and which it describes besides."""
+    """Yield notes on nodes that were not sampled, and on other nodes that match."""
     sampled = {name for name, _ in samples}
-    left_out = [node.name for node in each.nodes if node.name not in sampled]
-    if left_out:
+    omitted = [node.name for node in each.nodes if node.name not in sampled]
+    if omitted:
         yield (
             f"{each.name}: not looked at, because not ready or without devices that can be read: "
-            f"{', '.join(left_out)}."
+            f"{', '.join(omitted)}."
         )
-    own = {node.name for node in each.nodes}
+    registrations = {node.name for node in each.nodes}
     others = [
-        node.name for node in nodes if each.selector.matches(node.labels) and node.name not in own
+        node.name
+        for node in nodes
+        if each.selector.matches(node.labels) and node.name not in registrations
     ]
     if others:
         yield f"{each.name}: its selector describes other nodes, too: {', '.join(others)}."

@@ -1,4 +1,4 @@
-"""Device profiles of an input held against its nodes: input in, report out."""
+"""Compares the DeviceProfiles of an input with its nodes."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
@@ -30,7 +30,7 @@ _KIND: Final = "DeviceProfile"
 
 
 def run(found: DecodedInput) -> ProfilesReport:
-    """Return how all profiles stand; raises `InvalidInput` for a device configuration that cannot be."""
+    """Check all profiles. Raises `InvalidInputError` for an invalid device configuration."""
     families = families_of(found, PlacementPolicies())
     usable = {
         each.name: each for each in found.profiles if not unknown_vendor_error(each, families)
@@ -60,7 +60,7 @@ def registered_devices(node: Node, families: Mapping[str, DeviceFamily]) -> Regi
 
 
 def describe_devices(devices: FamilyDevices) -> str:
-    """Return devices in short: `8 × NVIDIA-A100-SXM4-80GB`, equal ones that follow each other together."""
+    """Summarize runs of equal devices, as in `8 × NVIDIA-A100-SXM4-80GB`."""
     runs = ((len(list(run)), kind) for _, own in devices for kind, run in groupby(own, key=_short))
     return ", ".join(f"{count} × {kind}" for count, kind in runs)
 
@@ -113,16 +113,16 @@ def _report(
 
 
 def _invalid(found: DecodedInput, families: Mapping[str, DeviceFamily]) -> Iterator[ProfileReport]:
-    """Yield the profiles that are of no use: wrong in themselves, or beside each other."""
+    """Yield the profiles that are invalid or conflict with each other."""
     for problem in found.problems:
         if problem.object.startswith(_KIND):
             yield _unusable(problem)
     for profile in found.profiles:
-        if fault := unknown_vendor_error(profile, families):
+        if error := unknown_vendor_error(profile, families):
             name = f"{_KIND}/{profile.name}"
             field = "spec.devices[].vendor"
             source = found.sources.get(name, "")
-            yield _unusable(InputProblem(source=source, object=name, field=field, message=fault))
+            yield _unusable(InputProblem(source=source, object=name, field=field, message=error))
 
 
 def _unusable(problem: InputProblem) -> ProfileReport:
@@ -137,11 +137,11 @@ def _summary(reports: Sequence[ProfileReport]) -> str:
     differing = sum(each.verdict in FAILING_VERDICTS - {Verdict.INVALID} for each in reports)
     invalid = sum(each.verdict is Verdict.INVALID for each in reports)
     counted = f"{len(reports)} device {'profile' if len(reports) == 1 else 'profiles'}"
-    told = [
+    findings = [
         f"nodes differ from {differing}" if differing else "",
         f"{invalid} cannot be used" if invalid else "",
     ]
-    parts = [each for each in told if each]
+    parts = [each for each in findings if each]
     if not parts:
         return f"{counted}: no node differs."
     return f"{counted}: {', and '.join(parts)}."

@@ -1,7 +1,7 @@
-"""The controller of device profiles: follows them beside the nodes, and has done what is to be done.
+"""The DeviceProfile controller.
 
-It runs in a process that follows the nodes already and knows who leads. Profiles and nodes are followed
-in any case, so that whoever begins to lead knows them; the cluster is told only while leading.
+Its host process supplies node events and leadership. Every replica keeps its caches current, so
+that it can take over; only the leader writes.
 """
 
 import asyncio
@@ -30,13 +30,13 @@ from springtide.model.node import Node
 from springtide.wire.config.profiles import decode_stored_profile
 
 TICK_S: Final = 1.0
-"""Changes are judged so often, and told together."""
+"""Reconcile interval; changes within it are batched."""
 
 _PROFILE: Final = TypedResource(PROFILES, decode_stored_profile)
 
 
 class ProfileController:
-    """Keeps the status of profiles; `may_act` says whether this process leads and knows all nodes."""
+    """Maintains profile status. `may_act` returns whether this replica leads and is synced."""
 
     def __init__(
         self,
@@ -61,21 +61,21 @@ class ProfileController:
         self._is_interrupted = False
 
     async def run(self) -> Never:
-        """Follow the profiles and act on what is found, until cancelled."""
+        """Watch and reconcile profiles until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cluster.follow(_PROFILE, self._hear))
             group.create_task(self._act())
         raise AssertionError("what is followed never ends")
 
     def node_seen(self, node: Node) -> None:
-        """Take in a node as it is now; whatever is wrong here, whoever tells of it goes on."""
+        """Handle a node update. Errors are logged, so they cannot stop the shared informer."""
         try:
             self.verification.roster.node_seen(node)
-        except Exception as bug:  # noqa: BLE001 - one node is no reason to stop
-            log_exception(self._log, "profiles", bug, node=node.name)
+        except Exception as error:  # noqa: BLE001 - one node is no reason to stop
+            log_exception(self._log, "profiles", error, node=node.name)
 
     def node_gone(self, name: str) -> None:
-        """Forget a node that is gone."""
+        """Handle a deleted node."""
         self.verification.roster.node_gone(name)
 
     async def _hear(self, change: InformerEvent[StoredProfile]) -> None:
@@ -100,11 +100,11 @@ class ProfileController:
             await asyncio.sleep(TICK_S)
             try:
                 await self.turn()
-            except Exception as bug:  # noqa: BLE001 - the next turn may be better
-                log_exception(self._log, "profiles", bug)
+            except Exception as error:  # noqa: BLE001 - the next turn may be better
+                log_exception(self._log, "profiles", error)
 
     async def turn(self) -> None:
-        """Judge what has changed, and tell the cluster; the next turn comes when that is done."""
+        """Reconcile once and wait for the resulting writes."""
         is_acting = self._is_whole and self.may_act()
         if is_acting != self._is_acting:
             self._is_acting = is_acting

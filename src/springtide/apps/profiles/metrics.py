@@ -1,4 +1,4 @@
-"""The metrics of device profiles, looked at when somebody asks."""
+"""Metrics of the DeviceProfile controller, computed at scrape time."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -13,13 +13,10 @@ PREFIX: Final = "springtide_profiles"
 
 
 class ProfileCollector(Collector):
-    """Collects them."""
-
     def __init__(self, controller: ProfileController) -> None:
         self._controller = controller
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the metrics."""
         verification = self._controller.verification
         nodes = GaugeMetricFamily(
             f"{PREFIX}_nodes",

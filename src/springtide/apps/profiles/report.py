@@ -1,7 +1,6 @@
-"""The report about device profiles: a documented, versioned type that every output format is made from.
+"""The device profile report, from which every output format is rendered.
 
-`ProfilesReport` is public: its JSON form is `apiVersion: springtide.io/v1alpha1, kind: Profiles`,
-described in `docs/profile.md` and by the generated schema.
+Its JSON form (`springtide.io/v1alpha1`, kind `Profiles`) is public.
 """
 
 from enum import StrEnum
@@ -13,7 +12,7 @@ from springtide.state.report import InputReport, ProblemReport
 
 
 class Verdict(StrEnum):
-    """How the nodes of a profile, or one of them, compare with it."""
+    """The result of comparing nodes with their profile."""
 
     VERIFIED = "Verified"
     EXCEEDS = "Exceeds"
@@ -25,7 +24,7 @@ class Verdict(StrEnum):
 
 
 class NodeVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One node that a profile describes; `why` says what differs, or is more than promised."""
+    """The result for one node. `why` describes how it differs from the profile."""
 
     node: str
     verdict: Verdict
@@ -33,7 +32,7 @@ class NodeVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ProfileReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One profile: what it says in short, and how its nodes compare; `source` is where it was read."""
+    """A profile's summary and the results for its nodes. `source` is where it was read."""
 
     name: str
     source: str
@@ -49,7 +48,7 @@ class ProfileReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ProfilesReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The whole report. `agrees` says that no profile is invalid and no node differs from its own."""
+    """The result of `springtide profile`. If `agrees`, all profiles are valid and match."""
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
     kind: Literal["Profiles"] = "Profiles"

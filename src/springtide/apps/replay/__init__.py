@@ -1,8 +1,7 @@
-"""What is behind `springtide replay`: a cluster's pods placed anew under policies, and what differs.
+"""`springtide replay`: reschedules a cluster's pods under two policies and compares.
 
-`script` says which pods come and in which order, `runs` places them under one policy or takes the
-placement that the input records, `reasons` counts why pods are refused, `compose` turns runs into
-the versioned `report`.
+`scenario` selects and orders the pods, `policy_run` places them, and `compose` builds the versioned
+`report`.
 """
 
 from springtide.apps.replay.report import ReplayReport

@@ -1,4 +1,4 @@
-"""From runs to the report: per policy what it comes to, and per pod how two policies differ."""
+"""Builds the replay report: totals per policy, per-pod differences and a summary."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -28,7 +28,7 @@ DIGITS: Final = 4
 
 
 class ReplayDiagnostics(msgspec.Struct, frozen=True, kw_only=True):
-    """What is said around the runs: pods that could not come, problems, and what was read."""
+    """The skipped pods (`apart`), the input's problems and its summary (`read`)."""
 
     apart: Sequence[tuple[Pod, str]]
     problems: Sequence[InputProblem]
@@ -57,9 +57,6 @@ def compose(
         problems=problem_reports(told.problems),
         input=told.read,
     )
-
-
-# Runs
 
 
 def _run(run: PolicyRun, emptied: tuple[str, ...]) -> RunReport:
@@ -103,9 +100,6 @@ def _families(run: PolicyRun) -> Iterator[FamilyReport]:
             unusable_mib=round(found.unusable_mib),
             fragmentation=round(found.unusable_mib / max(found.free_mib, 1), DIGITS),
         )
-
-
-# Pods
 
 
 def _differences(pods: Sequence[Pod], runs: Sequence[PolicyRun]) -> Iterator[DifferenceReport]:
@@ -154,7 +148,7 @@ def summary(
     *,
     pods: int,
 ) -> str:
-    """Return what differs between the first two runs."""
+    """Summarize the differences between the first two runs."""
     first, second = runs[:2]
     names = f"{_subject(first)} and {_subject(second)}"
     if not pods:
@@ -187,7 +181,7 @@ def _describe_changes(changes: ChangesReport, first: RunReport, second: RunRepor
 
 
 def _outcome(first: RunReport, second: RunReport) -> str:
-    """Return which policy places more and needs fewer nodes."""
+    """Compare the numbers of placed pods and used nodes."""
     where = _where(second)
     placed = _describe_delta(second.placed - first.placed, "pod")
     used = _describe_delta(second.nodes_in_use - first.nodes_in_use, "node")
@@ -195,7 +189,6 @@ def _outcome(first: RunReport, second: RunReport) -> str:
 
 
 def _describe_delta(change: int, noun: str) -> str:
-    """Return the beginning of a sentence such as `2 pods fewer are`."""
     if not change:
         return f"as many {noun}s are"
     count, more = abs(change), "more" if change > 0 else "fewer"

@@ -1,11 +1,11 @@
-"""Policies by name: how nodes are picked, a slash, how devices are picked; and what is recorded."""
+"""Replay policy names: `NODE_POLICY/DEVICE_POLICY`, or `recorded`."""
 
 from typing import Final
 
 from springtide.state.registry import PlacementPolicies
 
 RECORDED: Final = "recorded"
-"""No policy but the placement that the input has."""
+"""Selects the placement recorded in the input instead of a policy."""
 
 
 def parse_policy_pair(name: str) -> PlacementPolicies:

@@ -1,4 +1,4 @@
-"""One run: the pods of a script under one policy, or as they are recorded, and what it comes to."""
+"""Places a scenario's pods under one policy, or reads their recorded placement."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -38,7 +38,7 @@ PROGRESS_EVERY = 100
 
 
 class RejectionReasonCache:
-    """Finds the reasons for pods as the ledger is; equal pods in a row are looked at once."""
+    """Rejection reasons per pod class, cached until the ledger changes."""
 
     def __init__(self, tables: ClassTables) -> None:
         self._tables = tables
@@ -46,7 +46,7 @@ class RejectionReasonCache:
         self._known: dict[PodClass, Limits] = {}
 
     def of(self, pod_class: PodClass) -> Limits:
-        """Return the reasons, the one of most nodes first; no node may take a pod of the class."""
+        """Return the reasons, the most frequent first. The class must fit no node."""
         position = self._tables.ledger.changes.position
         if position != self._position:
             self._position, self._known = position, {}
@@ -62,10 +62,10 @@ class RejectionReasonCache:
 
 
 class PolicyRun(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of every pod that came, by its place, and what the cluster holds in the end.
+    """Each pod's placement (`fates`), by index, and the final cluster usage.
 
-    `limits` are the reasons for pods that no node took. `names` are those of the rows, and `used`
-    are the rows on which any of the pods is in the end.
+    `limits` are the reasons for rejected pods, `names` the node names by row, and `used` the rows
+    with replayed pods at the end.
     """
 
     name: str
@@ -78,26 +78,26 @@ class PolicyRun(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodSequence(msgspec.Struct, frozen=True, kw_only=True):
-    """Who comes, as a stage has them, and in which order they come and go."""
+    """The pods to replay, and the order of their arrivals and departures."""
 
     pods: tuple[Pod, ...]
     order: tuple[TimelineEvent, ...]
 
 
 def run_policy(name: str, cast: PodSequence, stage: ClusterState, onlooker: Reporter) -> PolicyRun:
-    """Return the run of a policy on its stage, which holds the pods afterwards."""
+    """Replay under one policy, modifying the cluster state."""
     onlooker.progress.begin(f"Replaying under {name}")
     reasons = RejectionReasonCache(stage.tables)
     fates = [PodOutcome()] * len(cast.pods)
     limits: dict[int, Limits] = {}
     placed = 0
-    answers = replay_pods(cast.pods, cast.order, stage.classifier, stage.tables)
-    for number, answer in enumerate(answers):
-        placement = answer.placement
+    results = replay_pods(cast.pods, cast.order, stage.classifier, stage.tables)
+    for number, result in enumerate(results):
+        placement = result.placement
         if placement is None:
-            limits[answer.pod] = reasons.of(answer.pod_class)
+            limits[result.pod] = reasons.of(result.pod_class)
         else:
-            fates[answer.pod] = pod_outcome(placement.row, placement.shares)
+            fates[result.pod] = pod_outcome(placement.row, placement.shares)
             placed += 1
         if number % PROGRESS_EVERY == 0:
             onlooker.progress.placed(placed, len(cast.pods))
@@ -106,7 +106,7 @@ def run_policy(name: str, cast: PodSequence, stage: ClusterState, onlooker: Repo
 
 
 def recorded_run(cast: PodSequence, stage: ClusterState) -> PolicyRun:
-    """Return the run that the input records; the stage holds the pods where they are."""
+    """Read the recorded placement from a cluster state with the pods in place."""
     holdings = stage.picture.ledger.holdings
     fates = []
     limits: dict[int, Limits] = {}
@@ -144,10 +144,10 @@ def _log_run(
     stage: ClusterState,
     onlooker: Reporter,
 ) -> None:
-    tell, names = onlooker.tell, stage.picture.ledger.names
+    log, names = onlooker.tell, stage.picture.ledger.names
     placed = sum(each.is_placed for each in fates)
-    tell(LogLevel.DECISION, "replayed", policy=name, placed=placed, refused=len(fates) - placed)
-    if tell.hears(LogLevel.DEBUG):
+    log(LogLevel.DECISION, "replayed", policy=name, placed=placed, refused=len(fates) - placed)
+    if log.hears(LogLevel.DEBUG):
         for pod, each in zip(cast.pods, fates, strict=True):
             node = names[each.row] if each.is_placed else ""
-            tell(LogLevel.DEBUG, "pod_replayed", policy=name, pod=pod.key, node=node)
+            log(LogLevel.DEBUG, "pod_replayed", policy=name, pod=pod.key, node=node)

@@ -1,7 +1,6 @@
-"""The report of a replay: a documented, versioned type that every output format is rendered from.
+"""The replay report, from which every output format is rendered.
 
-`ReplayReport` is public: its JSON form is `apiVersion: springtide.io/v1alpha1, kind: Replay`,
-described in `docs/replay.md` and by the generated schema.
+Its JSON form (`springtide.io/v1alpha1`, kind `Replay`) is public.
 """
 
 from typing import Literal
@@ -13,18 +12,18 @@ from springtide.state.report import ApartPod, InputReport, NotEvaluated, Problem
 
 
 class ReasonPods(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """How many pods are refused mainly for one reason."""
+    """The number of pods with this main rejection reason."""
 
     reason: str
     pods: int
 
 
 class FamilyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The devices of one family in the end: how many are in use, and how much of them is given.
+    """The final device usage of one family.
 
-    `free_mib` is the free memory of devices that serve, `unusable_mib` what of it is of no use to
-    pods like those that came, on average, and `fragmentation` its part; both are 0 where no pod that came asks
-    for the family.
+    `free_mib` is the free memory of healthy devices. `unusable_mib` is the part that the replayed
+    pods could not use on average, and `fragmentation` the ratio. Both are 0 if no pod requests the
+    family.
     """
 
     family: str
@@ -40,10 +39,10 @@ class FamilyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class RunReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """What comes of the pods under one policy, or as they are recorded.
+    """The result under one policy, or of the recorded placement.
 
-    `nodes_in_use` have any of the pods in the end. `emptied` are nodes without any that are in use
-    under the other one of the two policies that are compared.
+    `nodes_in_use` counts the nodes with replayed pods at the end. `emptied` are the nodes that only
+    the other policy uses.
     """
 
     policy: str
@@ -56,16 +55,16 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class DevicesOn(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Devices of one family that a pod is given, by their positions in the node's registration."""
+    """A pod's devices of one family, by position in the node's registration."""
 
     family: str
     positions: tuple[int, ...]
 
 
 class DecisionReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Where one pod goes under one policy: its node and devices, or why no node takes it.
+    """A pod's node and devices under one policy, or why it was rejected.
 
-    `refusals` are the reasons of the nodes, as headroom tells them, and `reason` is the first of them.
+    `refusals` are the nodes' reasons, as in the headroom report; `reason` is the first.
     """
 
     policy: str
@@ -76,9 +75,9 @@ class DecisionReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class DifferenceReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One pod that goes elsewhere under the second policy; `order` is its place, counted from 1.
+    """A pod that the two policies place differently.
 
-    The decisions are in the order of the runs.
+    `order` is its 1-based arrival position. `decisions` are in the order of the runs.
     """
 
     pod: str
@@ -89,7 +88,7 @@ class DifferenceReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
 
 
 class ChangesReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """How many pods differ between the two policies, by how: see `DifferenceReport.change`."""
+    """The number of differing pods by `DifferenceReport.change`."""
 
     placed: int = 0
     refused: int = 0
@@ -98,9 +97,10 @@ class ChangesReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ReplayReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The whole answer: `policy` and `against` are compared, and `runs` has both and what is recorded.
+    """The result of `springtide replay`, comparing `policy` with `against`.
 
-    `is_same`: no pod differs. `pods` came, `apart` are those that could not come, with the reasons.
+    `runs` has both, and the recorded placement. `pods` counts the replayed pods and `apart` lists
+    the skipped ones. If `is_same`, no pod differs.
     """
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"

@@ -1,4 +1,4 @@
-"""One replay: decoded input in, report out."""
+"""Computes the replay report for decoded input."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -41,9 +41,9 @@ TWICE_RECORDED: Final = (
 
 
 class ReplayRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What the caller may choose: two policies by name, and whether pods without devices stay.
+    """Options of a replay.
 
-    `stays` says by `namespace/name` when pods came and went, if those that go are to go.
+    `stays` maps `namespace/name` to creation and deletion times, and enables departures.
     """
 
     policy: str = "binpack/spread"
@@ -53,7 +53,7 @@ class ReplayRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReplayPass(msgspec.Struct, frozen=True, kw_only=True):
-    """One run, who came in it and who could not, and what is said of the input."""
+    """One policy's run, with its pods (`cast`), skipped pods (`apart`) and diagnostics."""
 
     run: PolicyRun
     cast: PodSequence
@@ -65,30 +65,33 @@ class ReplayPass(msgspec.Struct, frozen=True, kw_only=True):
 def run(
     found: DecodedInput, request: ReplayRequest, *, clock: Clock, onlooker: Reporter = NULL_REPORTER
 ) -> ReplayReport:
-    """Return the report for the input.
+    """Return the report.
 
-    Raises `InvalidInput` if nothing is there to compare with, and what planning raises for its input.
+    Raises `InvalidInputError` if there is nothing to compare, and the errors of
+    `open_cluster_state`.
     """
-    ready = build_scenario(found, managed=_managed(found), is_devices_only=request.is_devices_only)
+    scenario = build_scenario(
+        found, managed=_managed(found), is_devices_only=request.is_devices_only
+    )
     compared = (request.policy, request.against)
-    _check(compared, ready)
-    scene = _ReplayRunner(ready, request, clock, onlooker)
-    acts = {name: scene.act(name) for name in dict.fromkeys(compared) if name != RECORDED}
-    first = next(iter(acts.values()))
-    problems = [problem for act in acts.values() for problem in act.problems]
-    played = {name: act.run for name, act in acts.items()}
-    if ready.is_recorded:
-        with scene.staged(RECORDED) as stage:
-            played[RECORDED] = policy_run.recorded_run(first.cast, stage)
-            problems.extend(stage.problems)
-    others = [each for name, each in played.items() if name not in compared]
+    _check(compared, scenario)
+    runner = _ReplayRunner(scenario, request, clock, onlooker)
+    passes = {name: runner.act(name) for name in dict.fromkeys(compared) if name != RECORDED}
+    first = next(iter(passes.values()))
+    problems = [problem for act in passes.values() for problem in act.problems]
+    results = {name: act.run for name, act in passes.items()}
+    if scenario.is_recorded:
+        with runner.staged(RECORDED) as state:
+            results[RECORDED] = policy_run.recorded_run(first.cast, state)
+            problems.extend(state.problems)
+    others = [each for name, each in results.items() if name not in compared]
     return compose(
         first.cast.pods,
-        [*(played[name] for name in compared), *others],
+        [*(results[name] for name in compared), *others],
         ReplayDiagnostics(
             apart=first.apart,
             problems=tuple(dict.fromkeys(problems)),
-            read=input_report(found, (*ready.notes, *first.notes)),
+            read=input_report(found, (*scenario.notes, *first.notes)),
         ),
     )
 
@@ -98,15 +101,15 @@ def _managed(found: DecodedInput) -> frozenset[str]:
     return frozenset(name for each in families for name in each.resource_names())
 
 
-def _check(compared: tuple[str, str], ready: ReplayScenario) -> None:
+def _check(compared: tuple[str, str], scenario: ReplayScenario) -> None:
     if compared == (RECORDED, RECORDED):
         raise InvalidInputError(TWICE_RECORDED)
-    if RECORDED in compared and not ready.is_recorded:
+    if RECORDED in compared and not scenario.is_recorded:
         raise InvalidInputError(NOT_RECORDED)
 
 
 class _ReplayRunner:
-    """Sets up the stage of every run, and lets the pods come on it."""
+    """Builds a fresh cluster state for each policy and replays the pods on it."""
 
     def __init__(
         self, ready: ReplayScenario, request: ReplayRequest, clock: Clock, onlooker: Reporter
@@ -118,7 +121,7 @@ class _ReplayRunner:
 
     @contextmanager
     def staged(self, name: str) -> Iterator[ClusterState]:
-        """Give the stage of a policy, or of what is recorded."""
+        """Yield the cluster state for a policy, or for the recorded placement."""
         is_recorded = name == RECORDED
         with open_cluster_state(
             self._script.recorded if is_recorded else self._script.cleared,
@@ -126,20 +129,20 @@ class _ReplayRunner:
             calls=None,
             clock=self._clock,
             onlooker=self._onlooker,
-        ) as stage:
-            yield stage
+        ) as state:
+            yield state
 
     def act(self, name: str) -> ReplayPass:
-        """Return what becomes of the pods under a policy."""
-        with self.staged(name) as stage:
-            picture = stage.picture
-            cast = self._cast(tuple(sort_by_creation(picture.waiting)))
+        """Replay the pods under one policy."""
+        with self.staged(name) as state:
+            snapshot = state.picture
+            sequence = self._cast(tuple(sort_by_creation(snapshot.waiting)))
             return ReplayPass(
-                run=policy_run.run_policy(name, cast, stage, self._onlooker),
-                cast=cast,
-                apart=(*picture.apart, *picture.denied),
-                notes=replay_notes(cast.pods, stage, self._script.cleared),
-                problems=stage.problems,
+                run=policy_run.run_policy(name, sequence, state, self._onlooker),
+                cast=sequence,
+                apart=(*snapshot.apart, *snapshot.denied),
+                notes=replay_notes(sequence.pods, state, self._script.cleared),
+                problems=state.problems,
             )
 
     def _cast(self, pods: tuple[Pod, ...]) -> PodSequence:
@@ -154,7 +157,7 @@ class _ReplayRunner:
 
 
 def replay_notes(pods: Sequence[Pod], stage: ClusterState, found: DecodedInput) -> tuple[str, ...]:
-    """Return the sentences for these pods, which come on this stage."""
+    """Return caveats on how these pods are replayed."""
     return (
         *_policy_notes(pods),
         *_no_device_notes(pods, stage),
@@ -172,8 +175,8 @@ def _policy_notes(pods: Sequence[Pod]) -> tuple[str, ...]:
     return (f"{who} in annotations, which count under every policy.",)
 
 
-def _no_device_notes(pods: Sequence[Pod], stage: ClusterState) -> tuple[str, ...]:
-    count = sum(not stage.classifier.classify(pod).asks for pod in pods)
+def _no_device_notes(pods: Sequence[Pod], state: ClusterState) -> tuple[str, ...]:
+    count = sum(not state.classifier.classify(pod).asks for pod in pods)
     if not count:
         return ()
     who = f"{pluralize(count, 'pod')} {'asks' if count == 1 else 'ask'} for no devices"

@@ -1,7 +1,6 @@
-"""Who comes in a replay, in which order, and who stays where it is.
+"""Selects the pods to replay and their order.
 
-Everything is put in an order of its own first, nodes by name and pods by the time at which they were
-created, so that neither the order of files nor that of a server's list decides anything.
+Nodes are sorted by name and pods by creation time, so input order does not affect the result.
 """
 
 from collections import Counter
@@ -16,17 +15,17 @@ from springtide.state.text import pluralize
 from springtide.wire.documents import DecodedInput
 from springtide.wire.hami import keys
 
-# By these a pod is taken to be on its way to a node to which it is not bound yet.
+# These annotations make an unbound pod count as assigned to a node.
 _BINDING_ANNOTATIONS: Final = frozenset({keys.NODE, keys.BIND_PHASE})
 
 SkipReason = tuple[str, str]
-"""Why pods do not come, said of one and of many."""
+"""Why pods are not replayed, in singular and plural."""
 
 FINISHED: Final = ("is finished", "are finished")
 NODE_BOUND: Final = ("is of a DaemonSet or static", "are of DaemonSets or static")
 CLAIMING: Final = ("claims devices (resourceClaims)", "claim devices (resourceClaims)")
 PLAIN: Final = ("asks for no devices", "ask for no devices")
-# Every answer about an input says it of pods on nodes that the input does not have.
+# Empty, because the input summary already reports pods on unknown nodes.
 UNKNOWN_NODE: Final = ("", "")
 
 _OUTCOMES: Final = (
@@ -36,9 +35,9 @@ _OUTCOMES: Final = (
 
 
 class ReplayScenario(msgspec.Struct, frozen=True, kw_only=True):
-    """An input made ready: `recorded` as it is, and `cleared` of the pods that come, which wait there.
+    """An input as `recorded`, and `cleared`, with the pods to replay made pending.
 
-    `is_recorded`: some pod that comes has a node. `notes` say who does not come.
+    `is_recorded` means that some replayed pod had a node. `notes` describe skipped pods.
     """
 
     recorded: DecodedInput
@@ -50,48 +49,48 @@ class ReplayScenario(msgspec.Struct, frozen=True, kw_only=True):
 def build_scenario(
     found: DecodedInput, *, managed: Set[str], is_devices_only: bool
 ) -> ReplayScenario:
-    """Return the script of an input; `managed` are the resources of device families.
+    """Prepare an input for replay.
 
-    With `is_devices_only` pods that ask for none of these do not come.
+    With `is_devices_only`, only pods that request a `managed` resource are replayed.
     """
     wanted = managed if is_devices_only else None
     known = {node.name for node in found.nodes}
     stored = [(pod, _skip_reason(pod, known, wanted)) for pod in sort_by_creation(found.pods)]
     planned = [(pod, _plain(pod, wanted)) for pod in sort_by_creation(found.manifests)]
-    there = [(pod, reason) for pod, reason in stored if reason is None or _occupies(pod)]
+    kept = [(pod, reason) for pod, reason in stored if reason is None or _occupies(pod)]
     bare = replace(
         found,
         nodes=tuple(sorted(found.nodes, key=lambda node: node.name)),
         manifests=tuple(pod for pod, why in planned if why is None or _occupies(pod)),
-        # Neither new nodes nor what would be on them is asked about.
+        # A replay adds no nodes.
         groups=(),
         profiles=(),
         daemon_sets=(),
     )
     return ReplayScenario(
-        recorded=replace(bare, pods=tuple(replace(pod, nominated_node="") for pod, _ in there)),
+        recorded=replace(bare, pods=tuple(replace(pod, nominated_node="") for pod, _ in kept)),
         cleared=replace(
-            bare, pods=tuple(_unbound(pod) if why is None else pod for pod, why in there)
+            bare, pods=tuple(_unbound(pod) if why is None else pod for pod, why in kept)
         ),
-        is_recorded=any(reason is None and pod.node_name for pod, reason in there),
+        is_recorded=any(reason is None and pod.node_name for pod, reason in kept),
         notes=tuple(_skip_notes([*stored, *planned])),
     )
 
 
 def sort_by_creation(pods: Iterable[Pod]) -> list[Pod]:
-    """Return the pods as they were created, those of one second by name, and others last."""
+    """Sort by creation time, then name; pods without a timestamp come last."""
     return sorted(pods, key=lambda pod: (not pod.created, pod.created, pod.key))
 
 
 def _skip_reason(pod: Pod, known: Set[str], managed: Set[str] | None) -> SkipReason | None:
-    """Return why a pod does not come, None if it does; only resources in `managed` count."""
+    """Return why a pod is not replayed, or None. If set, it must request from `managed`."""
     if pod.is_finished:
         return FINISHED
     if pod.node_name and pod.node_name not in known:
         return UNKNOWN_NODE
     if pod.is_mirror or (pod.is_daemon and pod.node_name):
         return NODE_BOUND
-    # What a claim was given stands in the claim, and only its own pod may have it.
+    # The allocation is stored in the claim, which is reserved for this pod.
     if pod.node_name and pod.spec.device_claims:
         return CLAIMING
     return _plain(pod, managed)
@@ -110,7 +109,7 @@ def _occupies(pod: Pod) -> bool:
 
 
 def _unbound(pod: Pod) -> Pod:
-    """Return the pod as it was when it came; one that waits and is being deleted stays so."""
+    """Reset a pod to its state at creation. An unbound terminating pod stays terminating."""
     return replace(
         pod,
         node_name="",
@@ -127,7 +126,7 @@ def _unbound(pod: Pod) -> Pod:
 
 
 def _skip_notes(parted: Iterable[tuple[Pod, SkipReason | None]]) -> Iterator[str]:
-    """Yield a sentence for each reason and what becomes of the pods."""
+    """Yield a note per skip reason."""
     counts = Counter(
         (not _occupies(pod), reason) for pod, reason in parted if reason not in {None, UNKNOWN_NODE}
     )

@@ -1,4 +1,4 @@
-"""A trace as the objects of a cluster, so that its pods come as those of any other."""
+"""Converts a CSV trace to replay input."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -22,7 +22,7 @@ _NO_CREATION_TIME: Final = (
 )
 
 PodLifetime = tuple[float, float | None]
-"""When a pod came and when it went, in seconds; None if it did not go."""
+"""Creation and deletion time in seconds; the latter is None if it was never deleted."""
 
 
 def as_input(nodes: Sequence[TraceNode], pods: Sequence[TracePod]) -> DecodedInput:
@@ -36,7 +36,7 @@ def as_input(nodes: Sequence[TraceNode], pods: Sequence[TracePod]) -> DecodedInp
 
 
 def pod_lifetimes(pods: Sequence[TracePod], *, source: str) -> dict[str, PodLifetime]:
-    """Return when each pod came and went, or raise `InvalidInput` where that is not known."""
+    """Return the lifetimes by pod key. Raises `InvalidInputError` if one is missing."""
     found: dict[str, PodLifetime] = {}
     for pod in pods:
         if pod.created_s is None:
@@ -46,9 +46,9 @@ def pod_lifetimes(pods: Sequence[TracePod], *, source: str) -> dict[str, PodLife
 
 
 def _trace_pods(pods: Sequence[TracePod]) -> Iterator[Pod]:
-    """Yield the pods under their names in the trace, each with the second in which it came."""
+    """Yield the pods with their names and creation times from the trace."""
     for recorded, pod in zip(pods, pods_of(pods, range(len(pods))), strict=True):
-        # Texts of one length, so that they are in the order of the times.
+        # Zero-padded, so that string order equals time order.
         created = "" if recorded.created_s is None else f"{recorded.created_s:010}"
         named = replace(pod, namespace=NAMESPACE, name=recorded.name, uid=recorded.name)
         yield replace(named, created=created)

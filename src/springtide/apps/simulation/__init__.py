@@ -1,9 +1,8 @@
-"""The process around the simulation service: a server of what-ifs that can change nothing.
+"""The HTTP server of the simulation service, which never modifies a cluster.
 
-`process` composes it. `access` says who may call and how often, `lanes` who waits for whom, `answering` how
-long an answer may take and what is told of it, `surface` what is behind the `endpoints`; `learning` follows
-DeviceProfiles, `live_nodes` caches the usage of existing nodes, `figures` are its metrics.
-What is answered is decided in `apps.sessions`.
+`server` wires the parts together. A request passes through `access`, `middleware` and `handlers`,
+then `dispatch` runs it on a work queue against `sessions`. `profile_informer` and `live_nodes`
+cache cluster objects.
 """
 
 from springtide.apps.simulation.access import ReviewToken, SimulationClocks

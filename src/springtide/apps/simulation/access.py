@@ -1,7 +1,7 @@
-"""Who calls, and whether it may: by its certificate, or by a token that the API server knows.
+"""Authentication, authorization and rate limiting, by client certificate or token.
 
-A certificate counts before a token. Which of a caller's names is listed is who it is from then on: sessions
-and rates belong to that name. What a review said of a token is remembered for a short while, by a digest.
+A certificate takes precedence. The client's first allowlisted name is its identity for sessions and
+rate limits. TokenReview results are cached briefly, keyed by the token's digest.
 """
 
 import asyncio
@@ -23,15 +23,15 @@ from springtide.edge.cluster import ClusterError
 from springtide.edge.serving import HttpRequest, HttpResponse, Route
 
 VALID_TTL_S: Final = 60.0
-"""So long a token that was good is taken for good."""
+"""Cache lifetime of a valid token."""
 INVALID_TTL_S: Final = 10.0
-"""So long one that was not is not asked about again."""
+"""Cache lifetime of an invalid token."""
 TOKENS_MAX: Final = 1024
-"""About so many tokens it is remembered what was said of them."""
+"""Cache size."""
 TOKEN_BYTES_MAX: Final = 16 << 10
 REVIEWS_PER_S: Final = 20.0
 REVIEWS_BURST: Final = 40
-"""Reviews are the only thing that strangers can make us ask of the API server."""
+"""TokenReviews are the only API requests that unauthenticated clients can trigger."""
 BEARER: Final = "bearer "
 
 NO_CERTIFICATE: Final = "Nobody knows who is calling. Show a client certificate of the authorities that the server trusts"
@@ -40,18 +40,18 @@ ALTERNATIVE: Final = ", or send a bearer token"
 
 
 ReviewToken = Callable[[str], Awaitable[str]]
-"""Asks whose a token is and returns the user, empty if it is nobody's; or raises ClusterFault."""
+"""Returns a token's user, or an empty string if it is invalid. Raises `ClusterError`."""
 
 
 class SimulationClocks(msgspec.Struct, frozen=True):
-    """What tells the time."""
+    """The monotonic and wall clocks."""
 
     clock: Clock
     calendar: WallClock
 
 
 class AccessDenial(msgspec.Struct, frozen=True, kw_only=True):
-    """Why somebody may not call, and what that is in HTTP."""
+    """The message and HTTP status of a rejected request."""
 
     why: str
     status: int
@@ -59,7 +59,7 @@ class AccessDenial(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TokenCache:
-    """Whose tokens are, as far as it was asked lately."""
+    """A TTL cache of TokenReview results."""
 
     def __init__(self, review: ReviewToken, clock: Clock) -> None:
         self._review = review
@@ -69,7 +69,7 @@ class TokenCache:
         self._asking: dict[bytes, asyncio.Future[str]] = {}
 
     async def user(self, token: str) -> str | AccessDenial:
-        """Return the user, empty if the token is nobody's."""
+        """Return the token's user, or an empty string if it is invalid."""
         key = hashlib.sha256(token.encode()).digest()
         known = self._known.get(key)
         if known is not None and known[1] > self._clock.monotonic_s():
@@ -81,17 +81,17 @@ class TokenCache:
                 return AccessDenial(why=why, status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=wait_s)
         try:
             return await self._asked(key, token)
-        except ClusterError as fault:
-            return AccessDenial(why=str(fault), status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=1.0)
+        except ClusterError as error:
+            return AccessDenial(why=str(error), status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=1.0)
 
     async def _asked(self, key: bytes, token: str) -> str:
-        """Ask once, however many callers wait for it."""
-        asking = self._asking.get(key)
-        if asking is None:
-            asking = asyncio.ensure_future(self._review(token))
-            self._asking[key] = asking
-            asking.add_done_callback(lambda done: self._remember(key, done))
-        return await asyncio.shield(asking)
+        """Review a token; concurrent lookups share one request."""
+        pending = self._asking.get(key)
+        if pending is None:
+            pending = asyncio.ensure_future(self._review(token))
+            self._asking[key] = pending
+            pending.add_done_callback(lambda done: self._remember(key, done))
+        return await asyncio.shield(pending)
 
     def _remember(self, key: bytes, done: asyncio.Future[str]) -> None:
         del self._asking[key]
@@ -106,7 +106,7 @@ class TokenCache:
 
 
 class AccessControl:
-    """Lets callers in by their names, so often and no more."""
+    """The request guard: admits allowlisted clients within their rate limits."""
 
     def __init__(
         self, access: AccessPolicy, times: SimulationClocks, *, review: ReviewToken | None = None
@@ -119,7 +119,7 @@ class AccessControl:
         self._rates = RateLimiter(per_s=access.calls_per_s, burst=access.burst)
 
     async def __call__(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
-        """Return who calls, or what it is answered."""
+        """Return the client's name, or the rejection."""
         return "" if route.endpoint.is_public else await self.authorize(route, asked)
 
     async def authorize(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
@@ -138,7 +138,7 @@ class AccessControl:
     async def _client(self, asked: HttpRequest) -> str | AccessDenial:
         names: list[str] = []
         if asked.peer:
-            # It was good when the connection began, which may be long ago.
+            # The certificate was verified at the handshake and may have expired since.
             if is_expired(asked.peer, self._calendar.unix_s()):
                 return AccessDenial(why=EXPIRED, status=HTTPStatus.UNAUTHORIZED)
             names = list(certificate_names(asked.peer))
@@ -165,14 +165,13 @@ class AccessControl:
 
 
 def certificate_names(peer: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the names in a certificate that was verified: its common names, then its SANs."""
+    """Yield a verified certificate's common names, then its SANs."""
     for part in peer.get("subject", ()):
         yield from (value for key, value in part if key == "commonName")
     yield from (str(value) for _, value in peer.get("subjectAltName", ()))
 
 
 def is_expired(peer: Mapping[str, Any], unix_s: float) -> bool:
-    """Return whether a certificate that was verified has run out since."""
     return ssl.cert_time_to_seconds(peer["notAfter"]) <= unix_s
 
 
@@ -194,5 +193,5 @@ def _denial_response(route: Route, denial: AccessDenial) -> HttpResponse:
 
 
 def retry_after(seconds: float) -> tuple[bytes, bytes]:
-    """Return the header that says when to try again, in whole seconds."""
+    """Return a `Retry-After` header, rounded up to whole seconds."""
     return b"retry-after", str(max(1, math.ceil(seconds))).encode()

@@ -1,8 +1,8 @@
-"""The service in its lanes: filter calls, sessions and estimates, each on a thread of its own.
+"""Dispatches filter, session and estimate requests to separate work queues.
 
-Each lane has rules of its own, because what they remember belongs to one thread. New profiles are put into
-the queue of every lane, so that none of them changes in the middle of a call; sessions that are open keep
-to what they were opened with.
+Each queue has its own `SimulationContext`, because the caches are not thread-safe. Profile updates
+go through the queues, so they never apply in the middle of a request. Open sessions keep their
+original profiles.
 """
 
 import asyncio
@@ -26,7 +26,6 @@ from springtide.wire.extender.json_scanner import Buffer
 T = TypeVar("T")
 
 ContextFactory = Callable[[tuple[DeviceProfile, ...]], SimulationContext]
-"""Sets up what a lane goes by."""
 
 
 def context_factory(
@@ -36,21 +35,21 @@ def context_factory(
     node_selector: Mapping[str, str],
     bounds: SimulationBounds,
 ) -> ContextFactory:
-    """Return what makes rules from profiles; rules that cannot be raise InvalidConfig when made."""
+    """Return a factory of contexts. The configuration is validated when it is called."""
     return lambda profiles: build_context(
         config, policies, profiles=profiles, node_selector=node_selector, bounds=bounds
     )
 
 
 class _QueuedService:
-    """A lane with the service that belongs to it."""
+    """A work queue and its service instance."""
 
     def __init__(self, name: str, make: ContextFactory, clock: Clock, waiting_max: int) -> None:
         self.lane = WorkQueue(name, waiting_max=waiting_max)
         self.service = SimulationService(make(()), clock)
 
     async def learn(self, make: ContextFactory, profiles: tuple[DeviceProfile, ...]) -> None:
-        """Go by these profiles from the next call on."""
+        """Use these profiles for subsequent requests."""
 
         def learnt() -> None:
             self.service.rules = make(profiles)
@@ -59,7 +58,7 @@ class _QueuedService:
 
 
 class SimulationQueues:
-    """The three lanes."""
+    """The filter, session and estimate queues."""
 
     def __init__(
         self, make: ContextFactory, clock: Clock, *, waiting_max: int, live: LiveUsage | None = None
@@ -73,48 +72,45 @@ class SimulationQueues:
         self.sessions = self._sessions.service.sessions
 
     async def filter(self, body: Buffer, *, keeps_dynamic: bool) -> ServiceResponse:
-        """Answer a filter call."""
         service = self._filter.service
 
         def answered() -> ServiceResponse:
-            answer = service.filter(body, keeps_dynamic=keeps_dynamic, live=self._live)
-            return ServiceResponse(body=answer.body, outcome=answer.outcome, tally=answer.tally)
+            result = service.filter(body, keeps_dynamic=keeps_dynamic, live=self._live)
+            return ServiceResponse(body=result.body, outcome=result.outcome, tally=result.tally)
 
         return await self._filter.lane.run(answered)
 
     async def session(
         self, work: Callable[[SimulationService], ServiceResponse]
     ) -> ServiceResponse:
-        """Answer a call about sessions."""
         service = self._sessions.service
         return await self._sessions.lane.run(lambda: work(service))
 
     async def estimate(self, body: Buffer) -> ServiceResponse:
-        """Answer an estimate."""
         service = self._estimate.service
         return await self._estimate.lane.run(lambda: service.estimate(body))
 
     async def learn(self, profiles: tuple[DeviceProfile, ...]) -> None:
-        """Go by these profiles."""
+        """Update the profiles in every queue."""
         async with asyncio.TaskGroup() as group:
             for each in self._all:
                 group.create_task(each.learn(self._make, profiles))
         self.profiles = self._sessions.service.rules.profiles
 
     async def expire(self, now_s: float) -> None:
-        """End the sessions whose lease has run out, though nobody asks for any."""
+        """Remove expired sessions, even if no request arrives."""
         await self._sessions.lane.run(lambda: self.sessions.expire(now_s), is_own=True)
 
     def lane(self, name: str) -> WorkQueue:
-        """Return a lane by its name."""
+        """Return a queue by name."""
         return next(each.lane for each in self._all if each.lane.name == name)
 
     def waiting(self) -> dict[str, int]:
-        """Return how many calls are under way in each lane."""
+        """Return the number of queued and running requests per queue."""
         return {each.lane.name: each.lane.under_way for each in self._all}
 
     def end(self) -> None:
-        """Begin nothing more."""
+        """Shut down all queues."""
         for each in self._all:
             each.lane.end()
 

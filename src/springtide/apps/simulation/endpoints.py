@@ -1,7 +1,7 @@
-"""The API of the simulation: every endpoint, what it takes and what it answers.
+"""The HTTP API of the simulation service.
 
-`surface` puts an answer behind each of them. What is wrong with a filter call is told in the body of a 200,
-because an extender client looks at nothing else; all other calls get a problem of RFC 9457.
+Filter errors are reported in a 200 response, because extender clients read no other body. All other
+errors are problem details (RFC 9457).
 """
 
 from typing import Any, Final
@@ -119,14 +119,14 @@ OPEN: Final = Endpoint(
 )  # fmt: skip
 
 
-def _call(verb: str, summary: str, holds: Any, answer: Any, *, changes: bool = True) -> Endpoint:
+def _call(verb: str, summary: str, holds: Any, result: Any, *, changes: bool = True) -> Endpoint:
     return Endpoint(
         method="POST",
         path=f"/v1/sessions/{{id}}:{verb}",
         summary=summary,
         body=Content(holds=holds),
         replies={
-            200: Content(holds=answer),
+            200: Content(holds=result),
             **_INVALID, **_ACCESS, **_BODY, **_TIMEOUT_ERRORS, **_SESSION,
             **(_MUTATION_ERRORS if changes else {422: _MUTATION_ERRORS[422]}),
         },
@@ -200,5 +200,5 @@ ENDPOINTS: Final = (
 
 
 def openapi() -> dict[str, Any]:
-    """Return the document of the API."""
+    """Return the OpenAPI document."""
     return build_openapi(ABOUT, ENDPOINTS)

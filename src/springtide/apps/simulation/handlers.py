@@ -1,4 +1,4 @@
-"""What is behind each path: requests to calls of the service, and pages about the server itself."""
+"""HTTP handlers of the simulation service."""
 
 from collections.abc import Callable
 from typing import Final
@@ -29,14 +29,12 @@ from springtide.wire.simulation import ErrorClass
 from springtide.wire.simulation.requests import DynamicFields
 
 SessionIdFactory = Callable[[], str]
-"""Makes up the name of a session, which nobody can guess."""
+"""Generates an unguessable session ID."""
 
 DYNAMIC: Final = "dynamicFields"
 
 
 class SimulationHandlers:
-    """Answers the calls of one server."""
-
     def __init__(
         self,
         lanes: SimulationQueues,
@@ -58,12 +56,12 @@ class SimulationHandlers:
         )
 
     def calls(self) -> tuple[Route, ...]:
-        """Return the routes of callers, the pages included."""
+        """Return the routes of the main listener, including probes and metrics."""
         named = {"fork", "revert", "commit"}
         return (
             self._answering.route(endpoints.FILTER, self._filter, as_filter_result),
             self._answering.route(
-                endpoints.ESTIMATE, lambda asked: self._lanes.estimate(asked.body)
+                endpoints.ESTIMATE, lambda request: self._lanes.estimate(request.body)
             ),
             self._answering.route(endpoints.OPEN, self._open),
             self._answering.route(endpoints.GET, self._content),
@@ -88,47 +86,47 @@ class SimulationHandlers:
             self._answering.page(endpoints.METRICS, self._metrics),
         )
 
-    # ---- the calls
-
-    async def _filter(self, asked: HttpRequest) -> Answer:
-        said = asked.query.get(DYNAMIC, [DynamicFields.RESET])[-1]
-        if said not in [*DynamicFields]:
+    async def _filter(self, request: HttpRequest) -> Answer:
+        value = request.query.get(DYNAMIC, [DynamicFields.RESET])[-1]
+        if value not in [*DynamicFields]:
             known = ", ".join(DynamicFields)
-            why = f'{DYNAMIC} is "{said}"; there are {known}'
+            why = f'{DYNAMIC} is "{value}"; there are {known}'
             return Answer(
                 body=b"".join(filter_failure(ErrorClass.INVALID, why).pieces), outcome="Invalid"
             )
-        keeps = said == DynamicFields.KEEP
-        return await self._lanes.filter(asked.body, keeps_dynamic=keeps)
+        keeps = value == DynamicFields.KEEP
+        return await self._lanes.filter(request.body, keeps_dynamic=keeps)
 
-    async def _open(self, asked: HttpRequest) -> Answer:
+    async def _open(self, request: HttpRequest) -> Answer:
         name, at = self._make_name(), self._at()
         return await self._lanes.session(
-            lambda service: service.open(asked.client, name, asked.body, at)
+            lambda service: service.open(request.client, name, request.body, at)
         )
 
     def _calling(self, verb: str) -> ServiceHandler:
-        async def called(asked: HttpRequest) -> Answer:
+        async def called(request: HttpRequest) -> Answer:
             at = self._at()
             return await self._lanes.session(
-                lambda service: service.call(asked.client, asked.values["id"], verb, asked.body, at)
+                lambda service: service.call(
+                    request.client, request.values["id"], verb, request.body, at
+                )
             )
 
         return called
 
-    async def _content(self, asked: HttpRequest) -> Answer:
+    async def _content(self, request: HttpRequest) -> Answer:
         at = self._at()
 
         def content(service: SimulationService) -> Answer:
-            return service.content(asked.client, asked.values["id"], at)
+            return service.content(request.client, request.values["id"], at)
 
         return await self._lanes.session(content)
 
-    async def _close(self, asked: HttpRequest) -> Answer:
+    async def _close(self, request: HttpRequest) -> Answer:
         at = self._at()
 
         def close(service: SimulationService) -> Answer:
-            return service.close(asked.client, asked.values["id"], at)
+            return service.close(request.client, request.values["id"], at)
 
         return await self._lanes.session(close)
 
@@ -137,15 +135,13 @@ class SimulationHandlers:
             elapsed_s=self._times.clock.monotonic_s(), unix_s=self._times.calendar.unix_s()
         )
 
-    # ---- pages
-
-    async def _metrics(self, _asked: HttpRequest) -> HttpResponse:
+    async def _metrics(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=generate_latest(self._registry), content_type=CONTENT_TYPE)
 
 
-async def _version(_asked: HttpRequest) -> HttpResponse:
+async def _version(_request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(Version(__version__)))
 
 
-async def _openapi(_asked: HttpRequest) -> HttpResponse:
+async def _openapi(_request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(endpoints.openapi()))

@@ -1,4 +1,4 @@
-"""The metrics of the simulation's server: what is asked, what it comes to, and what is remembered."""
+"""Request, cache and session metrics of the simulation service."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -37,13 +37,11 @@ _LATENCY_BUCKETS_S: Final = (
 
 
 def reason_class(text: str) -> str:
-    """Return the class of a reason: what its text begins with."""
+    """Classify a rejection reason by its prefix."""
     return next((name for start, name in CLASSES if text.startswith(start)), UNFIT)
 
 
 class SimulationMetrics:
-    """Counted and timed while the server runs."""
-
     def __init__(self, registry: CollectorRegistry) -> None:
         def counter(name: str, text: str, labels: tuple[str, ...] = ()) -> Counter:
             return Counter(f"{PREFIX}_{name}", text, labels, registry=registry)
@@ -67,13 +65,13 @@ class SimulationMetrics:
         self._reasons = counter("refusals", "Nodes refused, by class of the reason.", ("class",))
 
     def refused(self, endpoint: str, outcome: str) -> None:
-        """Count a request that was not worked on."""
+        """Count a request that was rejected before processing."""
         self._requests.labels(endpoint, outcome).inc()
 
     def answered(
         self, endpoint: str, outcome: str, *, took_s: float, tally: RequestStats, is_stateless: bool
     ) -> None:
-        """Count a request that was."""
+        """Count a processed request."""
         self._requests.labels(endpoint, outcome).inc()
         self._took_s.labels(endpoint).observe(took_s)
         self._pods.inc(tally.pods)
@@ -87,7 +85,7 @@ class SimulationMetrics:
 
 
 class SimulationStatusCollector(Collector):
-    """How it stands at the moment it is asked: sessions, profiles, and who waits."""
+    """Collects session, profile and queue metrics at scrape time."""
 
     def __init__(
         self,
@@ -101,7 +99,6 @@ class SimulationStatusCollector(Collector):
         self._profiles = profiles
 
     def collect(self) -> Iterable[Metric]:
-        """Yield the metrics."""
         counts = self._sessions.counts
         yield GaugeMetricFamily(
             f"{PREFIX}_sessions_open", "Sessions there are.", len(self._sessions)

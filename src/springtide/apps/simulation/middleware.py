@@ -1,7 +1,7 @@
-"""How requests are answered: within their time, counted, and told once, whoever answers them.
+"""Wraps handlers with timeouts, error formatting, metrics and request logs.
 
-What is told is who asked, about which pod and how many nodes, what came of it and how long it took. What
-pods and nodes say of themselves is never told.
+Logs contain the client, pod name, node count, outcome and latency, never object contents. Filter
+errors use the extender format; all others are problem details.
 """
 
 import asyncio
@@ -49,7 +49,7 @@ PROBLEM_TYPES: Final = {
         DEADLINE,
     )
 }  # fmt: skip
-"""Problems by the status that means them."""
+"""Problem types by HTTP status."""
 ERROR_CLASSES: Final = {
     400: ErrorClass.MALFORMED,
     401: ErrorClass.DENIED,
@@ -61,31 +61,30 @@ ERROR_CLASSES: Final = {
     503: ErrorClass.OVERLOADED,
     504: ErrorClass.DEADLINE_EXCEEDED,
 }
-"""What filter calls call the same."""
+"""Filter error classes by HTTP status."""
 AUTH_STATUSES: Final = (401, 403, 503)
-"""Who may not call is told so by the status as well: no scheduler is meant to go on by such an answer."""
+"""Access errors keep their status, so that no scheduler treats them as a result."""
 
 RecordOutcome = Callable[[str], None]
-"""Counts an outcome."""
 
 ServiceHandler = Callable[[HttpRequest], Awaitable[Answer]]
 ErrorFormatter = Callable[[str, int, RecordOutcome], HttpResponse]
-"""Words a refusal from what is wrong and the status that it means, and counts it."""
+"""Builds an error response from a message and a status, and records the outcome."""
 
 NO_STATS: Final = RequestStats()
 SMALL_BODY_BYTES: Final = 1 << 16
-"""Calls that say no more than which change they are."""
+"""Body limit for requests without objects, such as fork and commit."""
 
 
 def as_problem(why: str, status: int, count: RecordOutcome) -> HttpResponse:
-    """Return the refusal of a call, as a problem."""
+    """Return an error as problem details."""
     kind: ProblemType = PROBLEM_TYPES.get(status, INTERNAL)
     count(kind.name)
     return to_http_response(problem_response(kind, why))
 
 
 def as_filter_result(why: str, status: int, count: RecordOutcome) -> HttpResponse:
-    """Return the refusal of a filter call, in the body of an answer to it."""
+    """Return an error inside a filter result."""
     kind = ERROR_CLASSES.get(status)
     if kind is None:
         return as_problem(why, status, count)
@@ -95,23 +94,22 @@ def as_filter_result(why: str, status: int, count: RecordOutcome) -> HttpRespons
 
 
 def to_http_response(answer: Answer) -> HttpResponse:
-    """Return an answer as it is sent."""
     return HttpResponse(body=answer.body, status=answer.status, content_type=answer.content_type)
 
 
 class InvalidHeaderError(SpringtideError):
-    """What is said beside the body makes no sense."""
+    """A request header is invalid."""
 
 
 class SimulationReadiness(msgspec.Struct, frozen=True, kw_only=True):
-    """Whether everything is known that answers depend on: calls wait for `whole`, probes see the checks."""
+    """Requests wait for `whole`, which is set after cache sync; probes run `checks`."""
 
     whole: asyncio.Event
     checks: Callable[[], tuple[HealthCheck, ...]]
 
 
 class RequestMiddleware:
-    """Makes routes of what answers."""
+    """Builds routes from handlers."""
 
     def __init__(
         self,
@@ -136,10 +134,10 @@ class RequestMiddleware:
         *,
         is_small: bool = False,
     ) -> Route:
-        """Return the route of a call."""
+        """Return a route with a timeout, body limits, metrics and logging."""
 
-        async def answer(asked: HttpRequest) -> HttpResponse:
-            return await self._answered(endpoint, asked, work, word)
+        async def answer(request: HttpRequest) -> HttpResponse:
+            return await self._answered(endpoint, request, work, word)
 
         def refuse(why: str, status: int) -> HttpResponse:
             return word(why, status, lambda outcome: self._refused(endpoint, outcome, why))
@@ -155,41 +153,41 @@ class RequestMiddleware:
         )
 
     async def _answered(
-        self, endpoint: Endpoint, asked: HttpRequest, work: ServiceHandler, word: ErrorFormatter
+        self, endpoint: Endpoint, request: HttpRequest, work: ServiceHandler, word: ErrorFormatter
     ) -> HttpResponse:
-        begun_s = self._clock.monotonic_s()
+        started_s = self._clock.monotonic_s()
 
         def tell(outcome: str, tally: RequestStats = NO_STATS) -> None:
-            took_s = self._clock.monotonic_s() - begun_s
-            self._tell(endpoint, asked, outcome, tally, took_s)
+            took_s = self._clock.monotonic_s() - started_s
+            self._tell(endpoint, request, outcome, tally, took_s)
 
         try:
-            timeout_s = self._timeout_s(asked)
-        except InvalidHeaderError as fault:
-            return word(str(fault), 400, tell)
+            timeout_s = self._timeout_s(request)
+        except InvalidHeaderError as error:
+            return word(str(error), 400, tell)
         try:
             async with asyncio.timeout(timeout_s):
                 await self._readiness.whole.wait()
-                made = await work(asked)
-        except QueueFullError as fault:
-            return _with_retry_after(word(str(fault), 429, tell))
+                response = await work(request)
+        except QueueFullError as error:
+            return _with_retry_after(word(str(error), 429, tell))
         except TimeoutError:
             why = f"the answer took longer than {timeout_s:g} s; ask about less, or wait longer."
             return word(why, 504, tell)
-        tell(made.outcome, made.tally)
-        return to_http_response(made)
+        tell(response.outcome, response.tally)
+        return to_http_response(response)
 
-    def _timeout_s(self, asked: HttpRequest) -> float:
-        """Return how long the call may take: as long as we let it, or less if the caller says so."""
-        text = asked.header(endpoints.TIMEOUT)
+    def _timeout_s(self, request: HttpRequest) -> float:
+        """Return the server's timeout, or the client's if that is shorter."""
+        text = request.header(endpoints.TIMEOUT)
         if not text:
             return self._limits.request_s
         try:
             wanted_s = float(text) if text.isdecimal() else parse_duration_ns(text) / SECOND_NS
-        except MalformedDurationError as fault:
+        except MalformedDurationError as error:
             raise InvalidHeaderError(
-                f"X-Request-Timeout: {fault}; write it like 500ms or 3s."
-            ) from fault
+                f"X-Request-Timeout: {error}; write it like 500ms or 3s."
+            ) from error
         if wanted_s <= 0:
             raise InvalidHeaderError(f"X-Request-Timeout: {text} is no time at all; write more.")
         return min(wanted_s, self._limits.request_s)
@@ -197,7 +195,7 @@ class RequestMiddleware:
     def _tell(
         self,
         endpoint: Endpoint,
-        asked: HttpRequest,
+        request: HttpRequest,
         outcome: str,
         tally: RequestStats,
         took_s: float,
@@ -208,10 +206,10 @@ class RequestMiddleware:
         )
         self._log(
             "simulated",
-            client=asked.client,
+            client=request.client,
             method=endpoint.method,
             endpoint=endpoint.path,
-            session=asked.values.get("id", ""),
+            session=request.values.get("id", ""),
             pod=tally.pod,
             pods=tally.pods,
             nodes=tally.nodes,
@@ -228,7 +226,7 @@ class RequestMiddleware:
     def page(
         self, endpoint: Endpoint, answer: Callable[[HttpRequest], Awaitable[HttpResponse]]
     ) -> Route:
-        """Return the route of a page, which is neither timed nor told."""
+        """Return a route without a timeout or request log, for probes and metrics."""
 
         def refuse(why: str, status: int) -> HttpResponse:
             return as_problem(why, status, lambda outcome: self._refused(endpoint, outcome, why))

@@ -1,7 +1,4 @@
-"""Follows the DeviceProfiles of a cluster, and nothing else there.
-
-One that cannot be read is left out until it is mended. A cluster that does not know the kind has none.
-"""
+"""Watches the DeviceProfiles of a cluster. An invalid one is ignored until it is fixed."""
 
 from collections.abc import Awaitable, Callable
 from typing import Final, Never, TypeAlias, assert_never
@@ -27,16 +24,16 @@ WatchProfiles: TypeAlias = Callable[
     [TypedResource[StoredProfile], Callable[[InformerEvent[StoredProfile]], Awaitable[None]]],
     Awaitable[object],
 ]
-"""Tells what there is and then what changes, until cancelled."""
+"""Lists and watches until cancelled."""
 ProfilesCallback: TypeAlias = Callable[[tuple[DeviceProfile, ...]], Awaitable[None]]
-"""Takes all profiles there are, whenever they have changed."""
+"""Receives all profiles after each change."""
 
 _PROFILE: Final = TypedResource(PROFILES, decode_stored_profile)
 _NAME: Final = "deviceprofiles"
 
 
 class ProfileInformer:
-    """What profiles there are; `fault` says why nothing is being heard."""
+    """The profile cache. `fault` is the current watch error, if any."""
 
     def __init__(self, learn: ProfilesCallback, *, log: Log) -> None:
         self._learn = learn
@@ -47,7 +44,7 @@ class ProfileInformer:
         self.fault = ""
 
     async def run(self, follow: WatchProfiles) -> Never:
-        """Follow them until cancelled."""
+        """Watch until cancelled."""
         await follow(_PROFILE, self._hear)
         raise AssertionError("what is followed never ends")
 
@@ -63,7 +60,7 @@ class ProfileInformer:
                 if not self.fault:
                     self._log("interrupted", is_fault=True, kind=_NAME, message=str(fault))
                 self.fault = str(fault)
-                # A cluster that does not know the kind has none.
+                # A cluster without the CRD has no profiles.
                 self._is_whole |= isinstance(fault, NotServedError)
             case Synced():
                 self._is_whole, self.fault = True, ""
@@ -84,7 +81,7 @@ class ProfileInformer:
         self._log("skipped", is_fault=True, kind=_NAME, object=name, message=why)
 
     async def _tell(self) -> None:
-        """Tell of the profiles once they are whole, and whenever one decides otherwise than before."""
+        """Publish the profiles after the initial sync and after each effective change."""
         profiles = tuple(self._profiles[name] for name in sorted(self._profiles))
         if self._is_whole and profiles != self._told:
             self._told = profiles

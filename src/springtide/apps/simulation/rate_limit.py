@@ -1,4 +1,4 @@
-"""How often each client may call: a bucket of tokens for each, filled at a steady rate."""
+"""A token bucket rate limiter per client."""
 
 import msgspec
 
@@ -9,7 +9,7 @@ class _Bucket(msgspec.Struct):
 
 
 class RateLimiter:
-    """The buckets of all clients, who are few: those that the configuration lists."""
+    """Buckets are never evicted, because the configuration bounds the set of clients."""
 
     def __init__(self, *, per_s: float, burst: int) -> None:
         self._per_s = per_s
@@ -17,7 +17,7 @@ class RateLimiter:
         self._buckets: dict[str, _Bucket] = {}
 
     def wait_s(self, client: str, now_s: float) -> float:
-        """Return 0.0 and take a token, or how long it is until there is one."""
+        """Take a token and return 0.0, or return the time until one is available."""
         bucket = self._buckets.setdefault(client, _Bucket(self._burst, now_s))
         gained = (now_s - bucket.filled_s) * self._per_s
         bucket.tokens = min(self._burst, bucket.tokens + gained)

@@ -1,7 +1,7 @@
-"""The server of the simulation: what it learns, whom it lets in, and how it ends.
+"""Wires the simulation server together.
 
-It is ready once its caches are synced; there is no leader, and every replica answers. It has no client that
-could write to a cluster: it only watches objects and reviews tokens.
+It is ready once its caches have synced. There is no leader: every replica serves requests. Its
+cluster access is limited to watches and TokenReviews.
 """
 
 import asyncio
@@ -25,12 +25,10 @@ from springtide.runtime.health import ReadinessChecks
 from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
 
 EXPIRY_S: Final = 10.0
-"""So often sessions are ended that nobody uses."""
+"""Interval at which expired sessions are removed."""
 
 
 class SimulationServer:
-    """One server."""
-
     def __init__(
         self,
         make: ContextFactory,
@@ -83,7 +81,7 @@ class SimulationServer:
         profiles: tuple[DeviceProfile, ...] = (),
         follow: WatchProfiles | None = None,
     ) -> None:
-        """Serve until told to stop; profiles are those given, or those that are followed."""
+        """Serve until `stop` is set, with fixed `profiles` or those watched by `follow`."""
         learn = (
             partial(self._learn, profiles) if follow is None else partial(self.learning.run, follow)
         )
@@ -110,8 +108,8 @@ class SimulationServer:
     async def _learn(self, profiles: tuple[DeviceProfile, ...]) -> None:
         await self.lanes.learn(profiles)
         used = self.lanes.profiles
-        left_out = sorted(each.name for each in profiles if each not in used)
-        self._log("profiles", count=len(used), left_out=left_out)
+        omitted = sorted(each.name for each in profiles if each not in used)
+        self._log("profiles", count=len(used), left_out=omitted)
         self._has_profiles = True
         if self._live_nodes is not None:
             await self._live_nodes.synced.wait()

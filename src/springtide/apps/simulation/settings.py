@@ -1,4 +1,4 @@
-"""What may be set of the simulation's server, and how it is read from a configuration."""
+"""Settings of the simulation server."""
 
 from typing import Final
 
@@ -12,10 +12,9 @@ MIB: Final = 1 << 20
 
 
 class AccessPolicy(msgspec.Struct, frozen=True, kw_only=True):
-    """Who may call, by any of its names, and how often.
+    """The allowed identities and the rate limit of each.
 
-    A client may make `burst` calls at once, and `calls_per_s` in the long run. `field` is the
-    configuration field that lists the identities, for error messages.
+    `field` is the configuration field that lists the identities, for error messages.
     """
 
     identities: frozenset[str]
@@ -25,12 +24,13 @@ class AccessPolicy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SimulationServerLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """How much there may be at once.
+    """Size limits and timeouts.
 
-    `bodies_bytes` bounds the bodies of all calls together until they are answered, `waiting` the calls of
-    each lane that wait for their turn, `request_s` how long a call may take, and `body_s` how long a body
-    may. At the end everybody is answered for `leave_s` more, while it becomes known that the server is not
-    ready any more, and then answers may take `drain_s` to finish.
+    - `bodies_bytes`: all request bodies in flight
+    - `waiting`: queued requests per work queue
+    - `request_s`, `body_s`: processing a request, and receiving its body
+    - `leave_s`: continued service at shutdown, while the failed readiness propagates
+    - `drain_s`: finishing in-flight requests after that
     """
 
     body_bytes: int = 128 * MIB
@@ -43,8 +43,6 @@ class SimulationServerLimits(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SimulationSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings of one server."""
-
     access: AccessPolicy
     limits: SimulationServerLimits = SimulationServerLimits()
     bounds: SimulationBounds = SimulationBounds()
@@ -53,26 +51,26 @@ class SimulationSettings(msgspec.Struct, frozen=True, kw_only=True):
 def build_settings(
     entry: SimulationEntry, *, origin: Origin, leave_s: float = 0.0
 ) -> SimulationSettings:
-    """Return the settings that a section says, or raise InvalidDocument."""
-    said = entry.limits
+    """Build the settings from the `simulation` section, validating its durations."""
+    limits = entry.limits
     request_s = timeout_s(entry, origin=origin)
     return SimulationSettings(
         access=AccessPolicy(
             identities=frozenset(entry.identities),
-            calls_per_s=said.calls_per_second,
-            burst=said.burst,
+            calls_per_s=limits.calls_per_second,
+            burst=limits.burst,
         ),
         limits=SimulationServerLimits(
-            body_bytes=said.body_mib * MIB,
-            bodies_bytes=max(said.bodies_mib, said.body_mib) * MIB,
-            waiting=said.waiting,
+            body_bytes=limits.body_mib * MIB,
+            bodies_bytes=max(limits.bodies_mib, limits.body_mib) * MIB,
+            waiting=limits.waiting,
             request_s=request_s,
             leave_s=leave_s,
         ),
         bounds=SimulationBounds(
-            nodes_max=said.nodes,
-            sessions_max=said.sessions,
-            sessions_per_client_max=said.sessions_per_client,
+            nodes_max=limits.nodes,
+            sessions_max=limits.sessions,
+            sessions_per_client_max=limits.sessions_per_client,
             estimate_s_max=min(request_s, SimulationBounds().estimate_s_max),
         ),
     )

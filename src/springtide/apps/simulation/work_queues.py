@@ -1,9 +1,8 @@
-"""Work that takes a while, beside the event loop: lanes, in each of which one call is worked on at a time.
+"""Single-threaded work queues for CPU-bound requests.
 
-Lanes are threads. The calls of one are a queue without gaps, so that at most one call a lane holds memory
-beyond its body, and what was remembered serves everybody; bodies of tens of megabytes are handed over
-without a copy, which a process could not have. The loop goes on meanwhile: it gets its turn within
-milliseconds. Cores beyond the first are used by further replicas.
+One request runs at a time per queue, which bounds memory and lets all requests share its caches.
+Threads receive bodies of tens of megabytes without a copy, unlike processes, and the event loop
+still runs within milliseconds. Add replicas to use more cores.
 """
 
 import asyncio
@@ -16,15 +15,15 @@ from springtide.base.errors import SpringtideError
 T = TypeVar("T")
 
 RETRY_S: Final = 1.0
-"""After so long it makes sense to try again where a lane is full."""
+"""`Retry-After` for a full queue."""
 
 
 class QueueFullError(SpringtideError):
-    """As many calls wait as may."""
+    """The queue has reached its limit."""
 
 
 class WorkQueue:
-    """One thread, and the calls that wait for it."""
+    """A worker thread with a bounded queue."""
 
     def __init__(self, name: str, *, waiting_max: int) -> None:
         self._waiting_max = waiting_max
@@ -33,10 +32,10 @@ class WorkQueue:
         self.under_way = 0
 
     async def run(self, work: Callable[[], T], *, is_own: bool = False) -> T:
-        """Return what the work returns, once it is its turn; or raise LaneFull unless it is our own.
+        """Run `work` on the thread. Raises `QueueFullError`, unless `is_own` (internal work).
 
-        Work that is cancelled while it waits is never begun; what has begun goes on to its end, and
-        takes up its place until then.
+        Work that is cancelled while queued never starts. Work that has started runs to completion
+        and keeps its slot until then.
         """
         if self.under_way > self._waiting_max and not is_own:
             raise QueueFullError(
@@ -49,7 +48,7 @@ class WorkQueue:
         return await asyncio.wrap_future(future)
 
     def end(self) -> None:
-        """Begin nothing more."""
+        """Cancel queued work and accept no more."""
         self._executor.shutdown(wait=False, cancel_futures=True)
 
     def _done(self, loop: asyncio.AbstractEventLoop, _done: Future[Any]) -> None:

@@ -1,4 +1,4 @@
-"""Saving a cluster to one document: what `springtide snapshot` does between reading and writing."""
+"""`springtide snapshot`: trims and optionally anonymises cluster objects."""
 
 from springtide.apps.snapshot.run import SnapshotOptions, SnapshotResult, run
 

@@ -1,6 +1,6 @@
-"""One snapshot: sources in, one `List` out, an object a line and the same bytes for the same input.
+"""Writes sources as one deterministic `List`, with one object per line.
 
-The order of objects is that of the input, because a plan may depend on it.
+Input order is preserved, because a plan may depend on it.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -31,7 +31,7 @@ _ENCODER: Final = msgspec.json.Encoder(order="deterministic")
 
 
 class SnapshotOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What is kept; with a `key` everything is under other names, the same ones for the same key."""
+    """What to keep. A `key` enables anonymisation; equal keys give equal pseudonyms."""
 
     keeps_arguments: bool = False
     key: bytes | None = None
@@ -39,7 +39,7 @@ class SnapshotOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SnapshotResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The document, how many objects are in it, and how many of which kinds were left out."""
+    """The document, its object count, and the counts of omitted objects by kind."""
 
     data: bytes
     objects: int
@@ -48,7 +48,7 @@ class SnapshotResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run(sources: Sequence[InputSource], choices: SnapshotOptions) -> SnapshotResult:
-    """Return the snapshot of all that the sources say, or raise MalformedDocument."""
+    """Build the snapshot. Raises a document error for malformed input."""
     read = select_objects(sources)
     objects = [
         redact_object(each, keeps_arguments=choices.keeps_arguments) for each in read.objects
@@ -70,7 +70,10 @@ def _document(objects: Iterable[Mapping[str, object]]) -> bytes:
 
 
 def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], tuple[str, ...]]:
-    """Return the objects without pool definitions, and the assumptions of their replacement."""
+    """Replace pool definitions with discovered `NodeGroups`; also return the assumptions.
+
+    Cloud providers link pools to nodes by the structure of names, which anonymisation destroys.
+    """
     kept = [each for each in objects if not _defines_pools(each)]
     if texts(kept, "groups", "name") or not any(map(_depends_on_names, objects)):
         return kept, ()

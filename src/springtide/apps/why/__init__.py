@@ -1,8 +1,7 @@
-"""The answer behind `springtide why`: input files and names of pods in, one report out.
+"""`springtide why`: explains why pods are pending and what would help.
 
-`asked` finds the pods, `run` asks the engine, `report` is the documented, versioned answer that
-every output format is rendered from. A process that serves others and must not be kept waiting writes a
-`question` with all that it knows to a process `beside` it.
+`pod_selection` finds the pods, `run` evaluates them, and `compose` builds the versioned `report`.
+The extender runs the same code in a `worker` subprocess.
 """
 
 from springtide.apps.why.report import WhyReport

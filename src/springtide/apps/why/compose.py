@@ -1,6 +1,6 @@
-"""From what the engine found to the report: the chain of sentences that people and programs read.
+"""Builds the `why` report and its text from the engine's explanation.
 
-Sentences say "it", so that equal pods share them; whoever prints names the pods before.
+Sentences refer to the pod as "it", so that equivalent pods share them. The renderer adds the names.
 """
 
 from collections.abc import Iterator, Sequence
@@ -40,7 +40,7 @@ _NOWHERE: Final = {
 
 
 class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer for all pods of a class that do the same."""
+    """The explanation shared by all pods of one class and state."""
 
     fits: bool
     nodes: int
@@ -52,17 +52,17 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     remedy: str
 
     def about(self, who: SelectedPod, gang: GangPlaces | None) -> PodWhy:
-        """Return the answer for one of them; the gang is its own, if it is in one."""
+        """Return the entry for one pod, with its gang if it has one."""
         of_gang = [] if gang is None else [sentence_of(gang)]
-        answer = " ".join([*_state(who), self._answer(who.state), *of_gang])
+        result = " ".join([*_state(who), self._answer(who.state), *of_gang])
         is_held = who.state is State.GATED or (gang is not None and gang.short_by > 0)
         return PodWhy(
             pods=(who.pod.key,),
             state=who.state,
             fits=self.fits and not is_held,
             node=who.node,
-            answer=answer,
-            chain=" ".join([answer, *self._because(), *self._helps()]),
+            answer=result,
+            chain=" ".join([result, *self._because(), *self._helps()]),
             message=self.message,
             last_message=who.pod.scheduled_message,
             verdicts=self.verdicts,
@@ -116,32 +116,32 @@ def _state(who: SelectedPod) -> Iterator[str]:
 
 
 def describe_inactive(who: SelectedPod, stage: ClusterState, *, is_well: bool) -> PodWhy:
-    """Return the answer for a pod that is not held against nodes."""
+    """Return the entry for a pod that is not evaluated against nodes."""
     match who.state:
         case State.RUNNING:
-            answer = f"It is on node {who.node}{_describe_devices(who.pod, stage)}."
+            result = f"It is on node {who.node}{_describe_devices(who.pod, stage)}."
         case State.FINISHED:
             where = f" on node {who.node}" if who.node else ""
-            answer = f"It has finished{where} ({who.pod.phase}), and holds nothing any more."
+            result = f"It has finished{where} ({who.pod.phase}), and holds nothing any more."
         case _:
-            answer = f"It {who.reason}."
+            result = f"It {who.reason}."
     return PodWhy(
         pods=(who.pod.key,),
         state=who.state,
         fits=is_well,
         node=who.node,
-        answer=answer,
-        chain=answer,
+        answer=result,
+        chain=result,
     )
 
 
 def _describe_devices(pod: Pod, stage: ClusterState) -> str:
-    """Return which devices a pod holds, by what is written on it."""
+    """Describe the devices in a pod's allocation annotations."""
     parts = [
         part
         for family in stage.families.values()
-        if isinstance(answer := family.decode(pod), Allocation)
-        for part in _grants(answer)
+        if isinstance(result := family.decode(pod), Allocation)
+        for part in _grants(result)
     ]
     return f", with {join_truncated(parts, most=8)}" if parts else ""
 
@@ -162,7 +162,7 @@ def compose_explanation(
     remedy: str,
     tells_all_nodes: bool,
 ) -> ClassExplanation:
-    """Return what the engine found as the report has it, but for the pods' names."""
+    """Convert the engine's explanation to report records, without pod names."""
     names = tables.ledger.names
     fitting = next((each.rows for each in found.verdicts if each.refusal is None), ())
     shown = found.verdicts
@@ -191,28 +191,28 @@ def compose_explanation(
 
 
 def _by_node(pod: Pod, found: PodExplanation, tables: ClassTables) -> Iterator[RowsVerdict]:
-    """Yield the verdict of every node by itself, with its own numbers, in the order of the input."""
-    refusals = {row: each.refusal for each in found.verdicts for row in each.rows}
-    for row in sorted(refusals):
-        refusal = refusals[row]
-        if refusal is None:
+    """Yield a separate result for every node, with its own figures, in input order."""
+    rejections = {row: each.refusal for each in found.verdicts for row in each.rows}
+    for row in sorted(rejections):
+        rejection = rejections[row]
+        if rejection is None:
             yield RowsVerdict(rows=(row,), refusal=None)
         else:
             own = describe_rejection(
-                pod, found.pod_class, refusal, [row], tables=tables, residents=found.residents
+                pod, found.pod_class, rejection, [row], tables=tables, residents=found.residents
             )
-            yield RowsVerdict(rows=(row,), refusal=refusal, sentence=own)
+            yield RowsVerdict(rows=(row,), refusal=rejection, sentence=own)
 
 
 def _verdict(
     alike: RowsVerdict, pod_class: PodClass, tables: ClassTables, *, has_devices: bool
 ) -> NodesVerdict:
-    names, rows, refusal = tables.ledger.names, alike.rows, alike.refusal
+    names, rows, rejection = tables.ledger.names, alike.rows, alike.refusal
     return NodesVerdict(
         nodes=tuple(names[row] for row in rows),
-        fits=refusal is None,
-        rule="" if refusal is None else refusal.rule,
-        reason="" if refusal is None else refusal.text,
+        fits=rejection is None,
+        rule="" if rejection is None else rejection.rule,
+        reason="" if rejection is None else rejection.text,
         sentence=alike.sentence,
         devices=tuple(_devices(rows, pod_class, tables)) if has_devices else (),
     )

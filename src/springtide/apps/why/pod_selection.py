@@ -1,4 +1,4 @@
-"""Which pods are asked about: by name, by labels, or those of manifests; and what each is doing."""
+"""Selects the pods to explain and determines their scheduling state."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
@@ -17,11 +17,11 @@ _KINDS = frozenset({"pod", "pods", "po"})
 
 
 class UnknownPodError(SpringtideError):
-    """A name or a selector that no pod of the input has."""
+    """No pod in the input matches a name or selector."""
 
 
 class PodSelection(msgspec.Struct, frozen=True, kw_only=True):
-    """Whom the caller names: pods, one namespace for all of them, labels."""
+    """Pod names, their default namespace, and a label selector."""
 
     pods: tuple[str, ...] = ()
     namespace: str = ""
@@ -29,7 +29,7 @@ class PodSelection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SelectedPod(msgspec.Struct, frozen=True, kw_only=True):
-    """One pod as it stands, what it is doing, and where, or what it waits for."""
+    """A pod with its state, and its node or the reason that it is blocked."""
 
     pod: Pod
     state: State
@@ -40,7 +40,7 @@ class SelectedPod(msgspec.Struct, frozen=True, kw_only=True):
 def select_pods(
     found: DecodedInput, picture: ClusterSnapshot, names: PodSelection
 ) -> list[SelectedPod]:
-    """Return the pods that are asked about; without names those of manifests, or all that wait."""
+    """Return the selected pods; by default those of manifests, or else all unscheduled."""
     known = _index_pods(found, picture)
     if names.pods:
         named = (_find_by_name(name, names.namespace, known) for name in names.pods)
@@ -91,11 +91,8 @@ def _placed(pod: Pod, picture: ClusterSnapshot) -> SelectedPod:
     return SelectedPod(pod=pod, state=State.RUNNING, node=node)
 
 
-# By name and by labels
-
-
 def key_of(name: str, namespace: str) -> str:
-    """Return `namespace/name` for what people type: `[pod/]namespace/name`, `[pod/]name`."""
+    """Normalize `[pod/]namespace/name` or `[pod/]name` to `namespace/name`."""
     parts = name.split("/")
     if len(parts) > 1 and parts[0] in _KINDS and (len(parts) > 2 or namespace):  # noqa: PLR2004
         parts = parts[1:]
@@ -113,7 +110,7 @@ def _find_by_name(name: str, namespace: str, known: Mapping[str, SelectedPod]) -
 
 
 def candidate_keys(name: str, namespace: str) -> Iterator[str]:
-    """Yield what a name may mean; `pod/x` is x in namespace pod, or else the pod x."""
+    """Yield the keys that a name can mean: `pod/x` is x in namespace `pod`, or the pod x."""
     yield key_of(name, namespace)
     kind, _, rest = name.partition("/")
     if kind in _KINDS and rest and "/" not in rest:
@@ -141,8 +138,8 @@ def _sample_names(known: Iterable[str], most: int = 3) -> str:
 def _find_by_selector(pods: Sequence[SelectedPod], names: PodSelection) -> list[SelectedPod]:
     try:
         selector = parse_selector(names.selector)
-    except MalformedSelectorError as fault:
-        raise UnknownPodError(f"-l {names.selector}: {fault}") from fault
+    except MalformedSelectorError as error:
+        raise UnknownPodError(f"-l {names.selector}: {error}") from error
     found = [each for each in pods if selector.matches(each.pod.labels)]
     if not found:
         where = f" in namespace {names.namespace}" if names.namespace else ""

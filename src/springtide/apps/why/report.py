@@ -1,8 +1,7 @@
-"""The report of `springtide why`: a documented, versioned type that every format is rendered from.
+"""The `why` report, from which every output format is rendered.
 
-`WhyReport` is public: its JSON form is `apiVersion: springtide.io/v1alpha1, kind: Why`, described in
-`docs/why.md` and by the generated schema. Sentences are made here once, so that the table, the JSON
-and events say the same words.
+Its JSON form (`springtide.io/v1alpha1`, kind `Why`) is public. It contains the explanatory text, so
+that tables, JSON and events use the same wording.
 """
 
 from enum import StrEnum
@@ -22,7 +21,7 @@ from springtide.state.report import (
 
 
 class State(StrEnum):
-    """What a pod is doing, or waits for. Public API: programs match these words."""
+    """A pod's scheduling state. The values are public API."""
 
     RUNNING = "Running"
     WAITING = "Waiting"
@@ -34,7 +33,7 @@ class State(StrEnum):
 
 
 class DeviceReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One device of a node, what of it is free, and the first thing that refuses it, if any does."""
+    """A device, its free resources, and the first check that rejects it, if any."""
 
     family: str
     id: str
@@ -49,17 +48,17 @@ class DeviceReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class NodeDevices(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The devices of one node that the pod was held against."""
+    """The evaluated devices of one node."""
 
     node: str
     devices: tuple[DeviceReport, ...]
 
 
 class NodesVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Nodes that say the same: that the pod fits, or which rule refuses it, and why.
+    """Nodes with the same result: the pod fits, or the filter `rule` rejects it.
 
-    `reason` is in the words of the rule, `sentence` says it with numbers. `devices` are listed where
-    every node is told by itself, unless a rule of the scheduler refuses it before.
+    `reason` is the filter's message, and `sentence` adds figures. `devices` is set with
+    `--all-nodes`, unless a scheduler filter rejects the node first.
     """
 
     nodes: tuple[str, ...]
@@ -71,10 +70,10 @@ class NodesVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One change that would let the pod fit, checked by the whole filter.
+    """A change that would let the pod fit, verified against all filters.
 
-    `text` says it in the imperative; `subject` is what is changed, `before` and `after` are its
-    values where it has any. `node` takes the pod then; `pods` are those that go.
+    `text` describes it. `subject` changes from `before` to `after`, where applicable. The pod then
+    fits `node`; `pods` would be evicted.
     """
 
     kind: ChangeKind
@@ -87,13 +86,12 @@ class ChangeReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One pod, or several that get the same answer.
+    """One pod, or several with the same explanation.
 
-    `answer` is the sentence, `chain` all of it in one paragraph: the answer, why, and the smallest
-    change. `message` is the predicted kube-scheduler message, and `last_message` the pod's real
-    PodScheduled condition. `changes` come the smallest first. `remedy` says what to change where the
-    scheduler's configuration is in the way. Of a pod in a gang that is short, `fits` is false even if
-    nodes would take it.
+    `answer` is the headline, and `chain` adds the reasons and the smallest change. `message` is the
+    predicted kube-scheduler message, and `last_message` the pod's actual PodScheduled condition.
+    `changes` are sorted smallest first. `remedy` is set if a configuration blocks the pod. `fits`
+    is false while the pod's gang is below its minimum.
     """
 
     pods: tuple[str, ...]
@@ -112,7 +110,7 @@ class PodWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class WhyReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The whole answer. `fits`: every pod that was asked about runs, has run, or fits a node."""
+    """The result of `springtide why`. If `fits`, every pod runs, has finished or fits."""
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
     kind: Literal["Why"] = "Why"

@@ -1,4 +1,4 @@
-"""One run: decoded input and names of pods in, report out. Each pod is held against the cluster alone."""
+"""Computes the `why` report. Each pod is evaluated independently of other pending pods."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -30,12 +30,12 @@ from springtide.state.schedulers import scheduler_notes
 from springtide.wire.documents import DecodedInput
 
 _EVALUATED_STATES = frozenset({State.WAITING, State.GATED, State.NOMINATED})
-"""Pods in these states are held against the nodes; all others have had their answer."""
+"""Only pods in these states are evaluated against the nodes."""
 _SCHEDULED_STATES = frozenset({State.RUNNING, State.FINISHED})
 
 
 class WhyRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """Whom to ask about, and whether every node is to be told by itself."""
+    """Options of a `why` run. `tells_all_nodes` reports every node separately."""
 
     names: PodSelection = PodSelection()
     policies: PlacementPolicies = PlacementPolicies()
@@ -45,46 +45,45 @@ class WhyRequest(msgspec.Struct, frozen=True, kw_only=True):
 def run(
     found: DecodedInput, request: WhyRequest, *, clock: Clock, onlooker: Reporter = NULL_REPORTER
 ) -> WhyReport:
-    """Return the report for the pods that are asked about.
+    """Explain the selected pods. Extenders are assumed to accept every node.
 
-    Raises `UnknownPod` for names that nobody has, and what `staged` raises. Scheduler extenders are
-    taken to agree.
+    Raises `UnknownPodError` and the errors of `open_cluster_state`.
     """
     policies, names = request.policies, request.names
     with open_cluster_state(
         found, policies=policies, calls=None, clock=clock, onlooker=onlooker
     ) as stage:
         pods = select_pods(found, stage.picture, names)
-        asker = _PodExplainer(stage, request, clock)
-        answers = _merge_equal(map(asker.answer, _with_progress(pods, onlooker.progress)))
-    _log_results(answers, onlooker.tell)
+        explainer = _PodExplainer(stage, request, clock)
+        entries = _merge_equal(map(explainer.answer, _with_progress(pods, onlooker.progress)))
+    _log_results(entries, onlooker.tell)
     account = stage.heard.account()
-    looked_at = [each.pod for each in pods if each.state in _EVALUATED_STATES]
+    evaluated = [each.pod for each in pods if each.state in _EVALUATED_STATES]
     notes = (
         *stage.picture.device_notes,
-        *scheduler_notes(stage.judges, looked_at, found.selecting),
-        *_contention_notes(answers, others=len(stage.picture.waiting) - 1),
+        *scheduler_notes(stage.judges, evaluated, found.selecting),
+        *_contention_notes(entries, others=len(stage.picture.waiting) - 1),
     )
     problems = (
         *scope_problems(
             stage.problems, lambda each: not names.pods and names.namespace in {"", each}
         ),
-        *missing_objects(found, looked_at),
-        *device_problems(looked_at, found, stage.device_models),
+        *missing_objects(found, evaluated),
+        *device_problems(evaluated, found, stage.device_models),
     )
     return WhyReport(
-        fits=is_complete(problems) and all(each.fits for each in answers),
-        pods=answers,
-        not_evaluated=not_evaluated(looked_at),
+        fits=is_complete(problems) and all(each.fits for each in entries),
+        pods=entries,
+        not_evaluated=not_evaluated(evaluated),
         extenders=account.reports,
         problems=problem_reports(problems),
         input=input_report(found, (*notes, *account.notes)),
     )
 
 
-def _log_results(answers: Iterable[PodWhy], tell: VerboseLogger) -> None:
-    for each in answers:
-        tell(
+def _log_results(entries: Iterable[PodWhy], log: VerboseLogger) -> None:
+    for each in entries:
+        log(
             LogLevel.DECISION,
             "pods_explained",
             pods=len(each.pods),
@@ -93,20 +92,19 @@ def _log_results(answers: Iterable[PodWhy], tell: VerboseLogger) -> None:
             why=each.answer,
         )
         for change in each.changes:
-            tell(LogLevel.DEBUG, "change_found", first=each.pods[0], change=change.text)
+            log(LogLevel.DEBUG, "change_found", first=each.pods[0], change=change.text)
 
 
 def _with_progress(
     pods: Sequence[SelectedPod], progress: ProgressReporter
 ) -> Iterator[SelectedPod]:
-    """Yield the pods, and say which one it is."""
     for number, each in enumerate(pods, start=1):
         progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
         yield each
 
 
 class _PodExplainer:
-    """Asks about one pod after the other; equal pods are asked about once."""
+    """Explains pods, caching the result per pod class and state."""
 
     def __init__(self, stage: ClusterState, request: WhyRequest, clock: Clock) -> None:
         self._stage = stage
@@ -125,14 +123,13 @@ class _PodExplainer:
         self._known: dict[tuple[PodClass, State], ClassExplanation] = {}
 
     def answer(self, who: SelectedPod) -> PodWhy:
-        """Return the answer about one pod."""
         if who.state not in _EVALUATED_STATES:
             return describe_inactive(who, self._stage, is_well=who.state in _SCHEDULED_STATES)
         return self._told(who).about(who, self._gangs.of(who.pod))
 
     def _told(self, who: SelectedPod) -> ClassExplanation:
         if who.pod.uid in self._overlay.ledger.holdings:
-            # Its place is kept for it; to others it is taken, to itself it is free.
+            # A nominated pod must not compete with its own reservation.
             with self._overlay.trial():
                 self._overlay.release(who.pod.uid)
                 return self._explained(who)
@@ -166,9 +163,9 @@ class _PodExplainer:
         )
 
 
-def _contention_notes(answers: Iterable[PodWhy], *, others: int) -> Iterator[str]:
-    """Yield that pods which fit may still find their places taken, if somebody else waits too."""
-    if others > 0 and any(each.fits and each.state is State.WAITING for each in answers):
+def _contention_notes(entries: Iterable[PodWhy], *, others: int) -> Iterator[str]:
+    """Note that other pending pods may take the capacity that a pod fits into."""
+    if others > 0 and any(each.fits and each.state is State.WAITING for each in entries):
         who = "1 other pod waits" if others == 1 else f"{others} other pods wait"
         yield (
             "Every pod is looked at as if it were the first to be placed, but "
@@ -177,22 +174,22 @@ def _contention_notes(answers: Iterable[PodWhy], *, others: int) -> Iterator[str
 
 
 def _invalid_request_remedy(pod_class: PodClass) -> str:
-    """Return what is wrong with an ask that makes no sense, empty for all others."""
-    refusal = pod_class.refusal
-    if refusal is None:
+    """Describe an invalid device request, or return an empty string."""
+    rejection = pod_class.refusal
+    if rejection is None:
         return ""
-    detail = f" ({refusal.detail})" if refusal.detail else ""
-    return f"The pod itself is in the way: {refusal.text}{detail}. Correct it."
+    detail = f" ({rejection.detail})" if rejection.detail else ""
+    return f"The pod itself is in the way: {rejection.text}{detail}. Correct it."
 
 
-def _merge_equal(answers: Iterable[PodWhy]) -> tuple[PodWhy, ...]:
-    """Join the answers that are the same but for the pod; those of pods that do not fit come first."""
+def _merge_equal(entries: Iterable[PodWhy]) -> tuple[PodWhy, ...]:
+    """Merge entries that differ only in their pods; unschedulable pods come first."""
     found: dict[PodWhy, list[str]] = {}
-    for each in answers:
+    for each in entries:
         found.setdefault(replace(each, pods=()), []).extend(each.pods)
-    told = [_with_pods(each, pods) for each, pods in found.items()]
-    return tuple(sorted(told, key=lambda each: each.fits))
+    merged = [_with_pods(each, pods) for each, pods in found.items()]
+    return tuple(sorted(merged, key=lambda each: each.fits))
 
 
-def _with_pods(answer: PodWhy, pods: list[str]) -> PodWhy:
-    return replace(answer, pods=tuple(pods))
+def _with_pods(result: PodWhy, pods: list[str]) -> PodWhy:
+    return replace(result, pods=tuple(pods))

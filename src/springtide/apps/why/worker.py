@@ -1,7 +1,7 @@
-"""A process beside one that knows a cluster, which answers one question and ends.
+"""The subprocess that serves one `/v1/why` request for the extender.
 
-It reads the question and what is known from standard input, and writes one `Told` to standard output.
-Wherever both want a processor it gives way. It is started as a module, by its name.
+It reads the request and a cache snapshot from standard input and writes a `WhyWorkerResult` to
+standard output. It runs at low priority and is started by module name.
 """
 
 import gc
@@ -29,7 +29,6 @@ NOTE: Final = (
 
 
 def handle_request(source: BinaryIO) -> WhyWorkerResult:
-    """Read what is known, and answer."""
     reader = ChunkReader(source)
     question = reader.question()
     nodes, pods = tuple(reader.nodes()), tuple(reader.pods())
@@ -40,8 +39,8 @@ def handle_request(source: BinaryIO) -> WhyWorkerResult:
     )
     try:
         report = run(resolve_groups(_input(question, nodes, pods)), request, clock=MachineClock())
-    except (UnknownPodError, InvalidInputError) as fault:
-        return WhyWorkerResult(unknown=str(fault))
+    except (UnknownPodError, InvalidInputError) as error:
+        return WhyWorkerResult(unknown=str(error))
     return WhyWorkerResult(report=msgspec.Raw(msgspec.json.encode(report)))
 
 
@@ -59,8 +58,7 @@ def _input(
 
 
 def main() -> None:
-    """Answer the one question of this process."""
-    # One answer and out, as for a command.
+    # The process is short-lived, so garbage collection would only slow it down.
     gc.disable()
     os.nice(NICENESS)
     sys.stdout.buffer.write(msgspec.json.encode(handle_request(sys.stdin.buffer)))

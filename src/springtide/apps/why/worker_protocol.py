@@ -1,7 +1,7 @@
-"""A question with all that is known, in pieces, as one process of ours asks another (`beside`).
+"""The chunked pickle stream from the extender to its `why` worker.
 
-Pieces are small enough to be written between other work: each is written by itself, because what
-remembers the parts of all of them grows in leaps.
+Chunks are small enough to write without stalling the event loop. Each is pickled separately,
+because a shared memo table causes pauses when it grows.
 """
 
 import pickle
@@ -18,11 +18,11 @@ from springtide.model.quotas import NamespaceQuota
 from springtide.state.registry import PlacementPolicies
 
 RECORDS_PER_CHUNK: Final = 400
-"""So many take a few milliseconds to write."""
+"""A chunk of this size takes a few milliseconds to write."""
 
 
 class WhyWorkerRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What comes first: whom it is about, and how devices are chosen."""
+    """The first chunk: the pods to explain and the placement settings."""
 
     names: PodSelection
     tells_all_nodes: bool = False
@@ -32,38 +32,38 @@ class WhyWorkerRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WhyWorkerResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer as JSON; or, without one, why nobody can be told of, in a sentence."""
+    """The JSON report, or an error message in `unknown`."""
 
     report: msgspec.Raw = msgspec.Raw(b"null")
     unknown: str = ""
 
 
 def encode_chunk(value: WhyWorkerRequest | Sequence[msgspec.Struct]) -> bytes:
-    """Return the next piece; an empty sequence is the end of a kind."""
+    """Encode a chunk. An empty sequence ends the nodes or the pods."""
     return pickle.dumps(value, protocol=pickle.HIGHEST_PROTOCOL)
 
 
 class ChunkReader:
-    """Reads what one of our own processes has written, and only that: pieces can run code."""
+    """Reads chunks. Use it only on input from the parent process: pickles can run code."""
 
     def __init__(self, source: BinaryIO) -> None:
         self._source = source
         self._specs: dict[PodSpec, PodSpec] = {}
 
     def question(self) -> WhyWorkerRequest:
-        """Return what comes first."""
+        """Read the request, which comes first."""
         found = pickle.load(self._source)  # noqa: S301 - ours, as said
         assert isinstance(found, WhyWorkerRequest), type(found)
         return found
 
     def nodes(self) -> Iterator[Node]:
         """Yield the nodes, which come next."""
-        while some := pickle.load(self._source):  # noqa: S301
-            yield from some
+        while chunk := pickle.load(self._source):  # noqa: S301
+            yield from chunk
 
     def pods(self) -> Iterator[Pod]:
-        """Yield the pods, which come last; equal specs are one object again."""
-        while some := pickle.load(self._source):  # noqa: S301
-            for pod in some:
+        """Yield the pods, which come last, interning their specs again."""
+        while chunk := pickle.load(self._source):  # noqa: S301
+            for pod in chunk:
                 spec = self._specs.setdefault(pod.spec, pod.spec)
                 yield pod if spec is pod.spec else replace(pod, spec=spec)

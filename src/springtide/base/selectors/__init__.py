@@ -1,8 +1,8 @@
-"""Selectors: which labels, and which nodes, something is about.
+"""Label and node selectors.
 
-Three spellings, one matcher. `parse_selector` reads the text that kubectl's `-l` takes,
-`compile_selector` takes the LabelSelector of an API object, and node selector terms match a node's
-labels and name. Faults are worded exactly as Kubernetes 1.37 words them.
+`parse_selector` parses the syntax of `kubectl -l`, `compile_selector` compiles an API
+LabelSelector, and node selector terms match a node's labels and name. Error messages match
+Kubernetes 1.37.
 """
 
 from springtide.base.selectors.labels import (

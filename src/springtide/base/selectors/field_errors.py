@@ -1,6 +1,6 @@
-"""Field faults in the words of the Kubernetes API: `path: Invalid value: "x": why`.
+"""Field errors in the format of the Kubernetes API: `path: Invalid value: "x": detail`.
 
-Clients compare these texts, so quoting and joining follow the API's to the letter.
+Clients compare these messages, so quoting and aggregation match exactly.
 """
 
 from collections.abc import Sequence
@@ -12,35 +12,32 @@ _ESCAPES: Final = {
     '"': '\\"', "\\": "\\\\", "\a": "\\a", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r",
     "\t": "\\t", "\v": "\\v",
 }  # fmt: skip
-# The API escapes these in JSON so that texts can stand in a web page.
+# Go's JSON encoder escapes these characters for HTML safety.
 _HTML_ESCAPES: Final = str.maketrans({"<": "\\u003c", ">": "\\u003e", "&": "\\u0026"})
 
 
 def invalid(path: str, value: str, why: str) -> str:
-    """Return the fault of one text value."""
     return f"{path}: Invalid value: {go_quote(value)}: {why}"
 
 
 def invalid_list(path: str, values: Sequence[str], why: str) -> str:
-    """Return the fault of a whole list."""
     shown = msgspec.json.encode(list(values)).decode()
     return f"{path}: Invalid value: {shown.translate(_HTML_ESCAPES)}: {why}"
 
 
 def unsupported(path: str, value: str, supported: Sequence[str]) -> str:
-    """Return the fault of a value outside an enumeration."""
     names = ", ".join(go_quote(name) for name in supported)
     return f"{path}: Unsupported value: {go_quote(value)}: supported values: {names}"
 
 
 def join_errors(faults: Sequence[str]) -> str:
-    """Return all faults as one text: repeated ones once, several in brackets."""
+    """Aggregate errors, removing duplicates and bracketing several."""
     distinct = tuple(dict.fromkeys(faults))
     return distinct[0] if len(distinct) == 1 else f"[{', '.join(distinct)}]"
 
 
 def go_quote(text: str) -> str:
-    """Return the text in double quotes with what does not print escaped."""
+    """Quote a string like Go's `strconv.Quote`."""
     return '"' + "".join(_escape(char) for char in text) + '"'
 
 

@@ -32,7 +32,7 @@ _OPERATORS: Final = {
 
 
 class LabelSelectorRequirement(Struct, frozen=True, kw_only=True):
-    """One of `matchExpressions`, as the object has it; the operator may be anything."""
+    """An unvalidated entry of `matchExpressions`."""
 
     key: str
     operator: str
@@ -40,7 +40,7 @@ class LabelSelectorRequirement(Struct, frozen=True, kw_only=True):
 
 
 class LabelSelector(Struct, frozen=True, kw_only=True, cache_hash=True):
-    """A LabelSelector as the object has it; `match_labels` is sorted by key."""
+    """An unvalidated LabelSelector; `match_labels` is sorted by key."""
 
     match_labels: tuple[tuple[str, str], ...] = ()
     match_expressions: tuple[LabelSelectorRequirement, ...] = ()
@@ -49,7 +49,7 @@ class LabelSelector(Struct, frozen=True, kw_only=True, cache_hash=True):
 def label_selector(
     match_labels: Mapping[str, str], match_expressions: Iterable[LabelSelectorRequirement] = ()
 ) -> LabelSelector:
-    """Return the record of a selector, with its labels in order."""
+    """Build a LabelSelector with sorted labels."""
     return LabelSelector(
         match_labels=tuple(sorted(match_labels.items())),
         match_expressions=tuple(match_expressions),
@@ -58,7 +58,7 @@ def label_selector(
 
 @lru_cache(maxsize=SELECTOR_CACHE_ENTRIES)
 def compile_selector(selector: LabelSelector | None) -> Selector:
-    """Return the matcher of a selector, or raise MalformedSelector for its first bad part."""
+    """Compile a selector, or raise MalformedSelectorError for the first invalid part."""
     if selector is None:
         return NOTHING
     from_labels = [
@@ -71,7 +71,7 @@ def compile_selector(selector: LabelSelector | None) -> Selector:
 
 
 def format_label_selector(selector: LabelSelector | None) -> str:
-    """Return the selector as kubectl shows it: `<none>` without conditions, `<error>` if malformed."""
+    """Format a selector like kubectl: `<none>` if empty, `<error>` if malformed."""
     try:
         return str(compile_selector(selector)) or "<none>"
     except MalformedSelectorError:

@@ -1,8 +1,8 @@
-"""Node selector terms, as required node affinity states them.
+"""Node selector terms of required node affinity.
 
-Terms are OR-ed, the expressions and fields inside one are AND-ed, and a term without either matches
-nothing. Matching is lenient like kube-scheduler's: a malformed term never matches, and the others
-still count. `node_selector_fault` is the strict complaint about all of them.
+Terms are ORed, the requirements within a term are ANDed, and an empty term matches nothing. As in
+kube-scheduler, a malformed term never matches but the others still apply. `node_selector_error`
+validates all terms.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,7 +29,7 @@ _FIELD_OPERATORS: Final = ("In", "NotIn")
 
 
 class NodeSelectorRequirement(Struct, frozen=True, kw_only=True):
-    """A condition on a node label or node field, as the object has it."""
+    """An unvalidated requirement on a node label or field."""
 
     key: str
     operator: str
@@ -37,7 +37,7 @@ class NodeSelectorRequirement(Struct, frozen=True, kw_only=True):
 
 
 class NodeSelectorTerm(Struct, frozen=True, kw_only=True, cache_hash=True):
-    """Conditions that one node must all meet: `matchExpressions` and `matchFields`."""
+    """The `matchExpressions` and `matchFields` that a node must all satisfy."""
 
     expressions: tuple[NodeSelectorRequirement, ...] = ()
     fields: tuple[NodeSelectorRequirement, ...] = ()
@@ -46,50 +46,49 @@ class NodeSelectorTerm(Struct, frozen=True, kw_only=True, cache_hash=True):
 def any_term_matches(
     terms: Iterable[NodeSelectorTerm], labels: Mapping[str, str], *, name: str
 ) -> bool:
-    """Say whether the node meets at least one term; malformed terms are passed over."""
+    """Return whether the node matches any term; malformed terms are skipped."""
     return any(term_matches(term, labels, name=name) for term in terms)
 
 
 def term_matches(term: NodeSelectorTerm, labels: Mapping[str, str], *, name: str) -> bool:
-    """Say whether the node meets this term; a malformed or empty term is never met."""
+    """Return whether the node matches; a malformed or empty term never does."""
     requirements = _compile(term)
     if requirements is None:
         return False
     if not all(each.matches(labels) for each in requirements):
         return False
-    # kube-scheduler looks at fields only on nodes that have a name.
+    # kube-scheduler checks fields only on nodes that have a name.
     return not name or all(_field_matches(each, name=name) for each in term.fields)
 
 
 def node_selector_error(terms: Sequence[NodeSelectorTerm]) -> str | None:
-    """Return everything that is wrong with the terms as one text, None if all are well formed."""
+    """Return the aggregated errors of all terms, or None if they are valid."""
     found = [
-        fault
+        error
         for index, term in enumerate(terms)
-        for fault in term_errors(term, path=f"nodeSelectorTerms[{index}]")
+        for error in term_errors(term, path=f"nodeSelectorTerms[{index}]")
     ]
     return field_errors.join_errors(found) if found else None
 
 
 def term_errors(term: NodeSelectorTerm, *, path: str) -> tuple[str, ...]:
-    """Return what is wrong with a term that stands at this path."""
     return (
         *(
-            fault
+            error
             for index, each in enumerate(term.expressions)
-            for fault in _expression_errors(each, path=f"{path}.matchExpressions[{index}].")
+            for error in _expression_errors(each, path=f"{path}.matchExpressions[{index}].")
         ),
         *(
-            fault
+            error
             for index, each in enumerate(term.fields)
-            for fault in _field_errors(each, path=f"{path}.matchFields[{index}].")
+            for error in _field_errors(each, path=f"{path}.matchFields[{index}].")
         ),
     )
 
 
 @lru_cache(maxsize=TERM_CACHE_ENTRIES)
 def _compile(term: NodeSelectorTerm) -> tuple[Requirement, ...] | None:
-    """Return the label requirements of a term, None if nothing can ever meet it."""
+    """Return the label requirements of a term, or None if it can never match."""
     if not (term.expressions or term.fields) or term_errors(term, path=""):
         return None
     return tuple(_requirement(each, _OPERATORS[each.operator]) for each in term.expressions)
@@ -100,7 +99,7 @@ def _requirement(each: NodeSelectorRequirement, operator: Operator) -> Requireme
 
 
 def _field_matches(each: NodeSelectorRequirement, *, name: str) -> bool:
-    # Nodes show one field; kube-scheduler reads any other key as an empty text.
+    # Nodes expose only one field; kube-scheduler treats any other as an empty string.
     actual = name if each.key == NAME_FIELD else ""
     return (actual == each.values[0]) == (each.operator == "In")
 

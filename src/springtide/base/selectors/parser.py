@@ -1,7 +1,7 @@
-"""The text form of label selectors, as kubectl's `-l` takes it: `app=web,tier in (a,b),!old`.
+"""Parser for the selector syntax of `kubectl -l`: `app=web,tier in (a,b),!old`.
 
-The reader follows Kubernetes' own grammar, oddities included: `in` and `notin` are words that may
-also be keys and values, an empty place in a list is an empty value, and `>` and `<` compare numbers.
+It follows the Kubernetes grammar, including its quirks: `in` and `notin` are valid keys and values,
+an empty list element is an empty value, and `>` and `<` compare integers.
 """
 
 import re
@@ -37,8 +37,8 @@ _BINARY: Final = {
 }
 _BINARY_NAMES: Final = "in, notin, =, ==, !=, gt, lt"
 
-# A zero byte separates, and ends the text where a token would start: the original reads it as its
-# own end mark.
+# The Kubernetes lexer uses NUL as its end marker: it ends a token, or the whole input where a token
+# would start.
 _TOKEN: Final = re.compile(
     r"[ \t\r\n]*+(?:(?P<symbol>==|!=|[=!(),<>])|(?P<word>[^ \t\r\n=!(),<>\x00]++))\x00?+"
 )
@@ -50,13 +50,13 @@ class _Token(Struct, frozen=True, gc=False):
 
     @property
     def as_value(self) -> str:
-        """Return the kind where keys and values may stand: keywords are words there."""
+        """Return the kind in key or value position, where keywords are plain words."""
         return _WORD if self.kind in _KEYWORDS else self.kind
 
 
 @lru_cache(maxsize=TEXT_CACHE_ENTRIES)
 def parse_selector(text: str) -> Selector:
-    """Read a selector, or raise MalformedSelector; an empty text matches everything."""
+    """Parse a selector, or raise MalformedSelectorError; "" matches everything."""
     return sorted_selector(_SelectorParser(_tokenize(text)).requirements())
 
 
@@ -72,7 +72,7 @@ def _tokenize(text: str) -> list[_Token]:
 
 
 class _SelectorParser:
-    """Walks over the tokens once; the end token is never passed."""
+    """A single-pass parser that never advances past the end token."""
 
     __slots__ = ("_position", "_tokens")
 
@@ -91,9 +91,9 @@ class _SelectorParser:
         while True:
             try:
                 found.append(self._requirement())
-            except MalformedSelectorError as fault:
-                reason = f"unable to parse requirement: {fault.reason}"
-                raise MalformedSelectorError(reason) from fault
+            except MalformedSelectorError as error:
+                reason = f"unable to parse requirement: {error.reason}"
+                raise MalformedSelectorError(reason) from error
             token = self._take()
             if token.kind == _END:
                 return found
@@ -117,7 +117,7 @@ class _SelectorParser:
         if token.as_value != _WORD:
             raise _unexpected(token, "identifier")
         key = token.text
-        # The original has no path for a key that it reads from text.
+        # Kubernetes reports no field path for a key parsed from a string.
         _raise_errors(key_errors(key, path="<nil>"))
         if is_negated:
             return Requirement(key=key, operator=Operator.DOES_NOT_EXIST)

@@ -1,8 +1,7 @@
-"""One condition on one label, and the selector that AND-s several of them.
+"""Label requirements, and the selector that ANDs them.
 
-Label selectors, node selectors and the text form all come down to these records. A requirement that
-`requirement_faults` accepts can be matched and printed; printing gives the canonical form, which
-`parse_selector` reads back to the same matches.
+Label selectors, node selectors and selector strings all compile to these records. A valid
+requirement prints in canonical form, which `parse_selector` parses to an equivalent selector.
 """
 
 import re
@@ -18,7 +17,7 @@ from springtide.base.selectors import field_errors
 
 
 class MalformedSelectorError(SpringtideError):
-    """A selector breaks a rule; `reason` keeps the words that Kubernetes uses."""
+    """A selector is invalid; `reason` matches the Kubernetes message."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(f"The selector is malformed: {reason}.")
@@ -26,8 +25,6 @@ class MalformedSelectorError(SpringtideError):
 
 
 class Operator(StrEnum):
-    """What a requirement asks of its label; the values are the words of the text form."""
-
     EQUALS = "="
     DOUBLE_EQUALS = "=="
     NOT_EQUALS = "!="
@@ -47,7 +44,6 @@ class Requirement(Struct, frozen=True, kw_only=True):
     values: tuple[str, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Say whether the labels meet this condition."""
         value = labels.get(self.key)
         match self.operator:
             case Operator.IN | Operator.EQUALS | Operator.DOUBLE_EQUALS:
@@ -88,18 +84,16 @@ class Requirement(Struct, frozen=True, kw_only=True):
 
 
 class Selector(Struct, frozen=True, kw_only=True):
-    """All requirements must hold, so that none at all match everything; `is_nothing` matches nothing."""
+    """A conjunction of requirements. An empty one matches everything unless `is_nothing`."""
 
     requirements: tuple[Requirement, ...] = ()
     is_nothing: bool = False
 
     @property
     def is_empty(self) -> bool:
-        """Return whether this selector puts no condition at all."""
         return not self.requirements and not self.is_nothing
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Say whether the labels meet every requirement."""
         return not self.is_nothing and all(each.matches(labels) for each in self.requirements)
 
     def __str__(self) -> str:
@@ -111,16 +105,16 @@ NOTHING: Final = Selector(is_nothing=True)
 
 
 def sorted_selector(requirements: list[Requirement]) -> Selector:
-    """Return the selector of these requirements in its canonical order, by key."""
+    """Return a selector with the requirements sorted by key."""
     return Selector(requirements=tuple(sorted(requirements, key=lambda each: each.key)))
 
 
 def requirement_errors(
     requirement: Requirement, *, path: str = "", empty_list: str = "[]"
 ) -> tuple[str, ...]:
-    """Return what the API finds wrong with a requirement.
+    """Return the validation errors of a requirement.
 
-    `path` is where it stands, with its dot; `empty_list` is how a missing list of values prints.
+    `path` is the field prefix, including its dot. `empty_list` is printed for missing values.
     """
     return (
         *key_errors(requirement.key, path=f"{path}key"),
@@ -130,7 +124,7 @@ def requirement_errors(
 
 
 def key_errors(key: str, *, path: str) -> tuple[str, ...]:
-    """Return the fault of a label key as a field fault."""
+    """Return the errors of a label key as one field error."""
     found = labels.label_key_errors(key)
     return (field_errors.invalid(path, key, "; ".join(found)),) if found else ()
 
@@ -139,7 +133,7 @@ _INTEGER: Final = re.compile(r"([+-]?)0*([0-9]{1,19})")
 
 
 def parse_int64(text: str) -> int | None:
-    """Read a decimal 64-bit number; a plus sign and leading zeros are fine."""
+    """Parse a decimal int64, allowing a plus sign and leading zeros; None if invalid."""
     matched = _INTEGER.fullmatch(text)
     if matched is None:
         return None
@@ -151,14 +145,14 @@ def _values_errors(requirement: Requirement, *, path: str, empty_list: str) -> t
     values = requirement.values
     match requirement.operator:
         case Operator.IN | Operator.NOT_IN:
-            why = "for 'in', 'notin' operators, values set can't be empty"
-            return () if values else (f"{path}: Invalid value: {empty_list}: {why}",)
+            reason = "for 'in', 'notin' operators, values set can't be empty"
+            return () if values else (f"{path}: Invalid value: {empty_list}: {reason}",)
         case Operator.EQUALS | Operator.DOUBLE_EQUALS | Operator.NOT_EQUALS:
-            why = "exact-match compatibility requires one single value"
-            return () if len(values) == 1 else (field_errors.invalid_list(path, values, why),)
+            reason = "exact-match compatibility requires one single value"
+            return () if len(values) == 1 else (field_errors.invalid_list(path, values, reason),)
         case Operator.EXISTS | Operator.DOES_NOT_EXIST:
-            why = "values set must be empty for exists and does not exist"
-            return (field_errors.invalid_list(path, values, why),) if values else ()
+            reason = "values set must be empty for exists and does not exist"
+            return (field_errors.invalid_list(path, values, reason),) if values else ()
         case Operator.GREATER_THAN | Operator.LESS_THAN:
             return _number_errors(values, path=path)
         case _:

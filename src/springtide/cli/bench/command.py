@@ -1,7 +1,4 @@
-"""`springtide bench`: measurements on recorded clusters, of which there is one, and its options.
-
-Everything behind the options is in `bench_answer`, which is imported when the command runs.
-"""
+"""Options of `springtide bench`."""
 
 import os
 from typing import Final, Literal
@@ -196,9 +193,9 @@ def openb(
     is_single = replay is not None or len(orders) == 1
     if placements and not (is_single and len(pods or traces or DEFAULT_TRACES) == 1):
         ctx.fail("--placements are of one trace and one order: name one, as in --seeds 42.")
-    # No linear algebra is done here, and its library's threads take longer to start than a run.
+    # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.bench import run  # noqa: PLC0415
 
     return run.execute(

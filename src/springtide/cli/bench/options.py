@@ -1,4 +1,4 @@
-"""The words of `springtide bench`: names of policies and traces, ranges of seeds, files of pictures."""
+"""Parameter types of `springtide bench`: policies, traces, seed ranges and image paths."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _SEEDS: Final = re.compile(r"(?P<first>\d{1,19})(?:-(?P<last>\d{1,19}))?", re.AS
 
 
 class SubsetParam(ChoiceListParam):
-    """Some of a few words, or all of them; each counts once."""
+    """A comma-separated subset of choices, or `all`. Duplicates are dropped."""
 
     def __init__(self, words: Sequence[str]) -> None:
         super().__init__((*words, ALL))
@@ -45,24 +45,21 @@ class SubsetParam(ChoiceListParam):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[str, ...]:
-        """Return the words, or end with a usage error."""
         given = super().convert(value, param, ctx)
         return self._every if ALL in given else tuple(dict.fromkeys(given))
 
 
 class SeedRangeParam(click.ParamType[range]):
-    """One seed, or the first and the last of several."""
+    """One seed, or an inclusive range."""
 
     name = "seeds"
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        """Return what stands for the value in help texts."""
         return "A-B"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> range:
-        """Return the seeds, or end with a usage error."""
         if isinstance(value, range):
             return value
         hit = _SEEDS.fullmatch(str(value).strip())
@@ -79,18 +76,16 @@ class SeedRangeParam(click.ParamType[range]):
 
 
 class ImagePathParam(click.ParamType[str]):
-    """A file whose name says in which format it is drawn."""
+    """A path whose suffix selects the image format."""
 
     name = "picture"
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        """Return what stands for the value in help texts."""
         return "FILE"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> str:
-        """Return the file, or end with a usage error."""
         path = str(value)
         if not path.lower().endswith(IMAGE_SUFFIXES):
             known = " or ".join(IMAGE_SUFFIXES)
@@ -100,7 +95,7 @@ class ImagePathParam(click.ParamType[str]):
     def shell_complete(
         self, ctx: click.Context, param: click.Parameter, incomplete: str
     ) -> list[CompletionItem[str]]:
-        """Leave files to the shell."""
+        """Use the shell's file completion."""
         from click.shell_completion import CompletionItem  # noqa: PLC0415 - seldom needed
 
         return [CompletionItem(incomplete, type="file")]

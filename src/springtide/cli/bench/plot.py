@@ -1,8 +1,8 @@
-"""Plots of a benchmark: allocation and fragmentation over arrival side by side, a row a trace.
+"""Plots allocation and fragmentation against arrival, one row per trace.
 
-Lines are means over the orders, bands one standard deviation to each side. matplotlib is loaded here,
-when a drawing is asked for, and draws into memory alone. Colours are those of Okabe and Ito and of Tol,
-which the colour-blind tell apart too; lines differ in their dashes besides, for print without colour.
+Lines are means across arrival orders, and bands one standard deviation. matplotlib is imported on
+demand and renders in memory. The Okabe-Ito and Tol palettes are colour-blind safe, and dash
+patterns distinguish lines in greyscale.
 """
 
 import io
@@ -42,40 +42,39 @@ STYLE: Final[dict[Any, Any]] = {
     "font.size": 10,
     "legend.frameon": False,
     "legend.handlelength": 4,
-    # Text stays text, which is smaller, and can be read out.
+    # Keep text as text: it is smaller and accessible to screen readers.
     "svg.fonttype": "none",
     "svg.hashsalt": "springtide",
 }
 FROM_PCT: Final = 80
-"""Below it every policy allocates all that is asked for, if more than the cluster is asked for."""
+"""Start of the allocation plot; below it, every policy satisfies all demand."""
 
 
 class PlotUnavailableError(SpringtideError):
-    """What draws is not installed."""
+    """matplotlib is not installed."""
 
 
 def require_matplotlib() -> None:
-    """Raise Undrawable unless drawings can be made."""
     try:
         import matplotlib as mpl  # noqa: F401, PLC0415 - takes long, and few have it
-    except ImportError as fault:
-        raise PlotUnavailableError(INSTALL) from fault
+    except ImportError as error:
+        raise PlotUnavailableError(INSTALL) from error
 
 
 def render(bands: Sequence[PolicyBands], *, form: str) -> bytes:
-    """Return the drawing as `svg` or `png`; the same bands give the same bytes."""
+    """Render the plot as `svg` or `png`, reproducibly."""
     import matplotlib as mpl  # noqa: PLC0415 - as above
 
     file = io.BytesIO()
     with mpl.rc_context(STYLE):
         metadata = {"Date": None, "Title": TITLE} if form == "svg" else {"Title": TITLE}
         _figure(bands).savefig(file, format=form, dpi=DPI, metadata=metadata)
-    # A hundredth of a point is finer than anybody sees, and half as long as what is written.
+    # Two decimals look the same and halve the length of coordinates.
     return _EXCESS_DIGITS.sub(rb"\1", file.getvalue()) if form == "svg" else file.getvalue()
 
 
 def _figure(bands: Sequence[PolicyBands]) -> "Figure":
-    # The figure alone: no window system is looked for.
+    # Avoid pyplot, which probes for a GUI backend.
     from matplotlib.figure import Figure  # noqa: PLC0415 - as above
 
     traces = list(dict.fromkeys(each.trace for each in bands))
@@ -87,9 +86,9 @@ def _figure(bands: Sequence[PolicyBands]) -> "Figure":
         shown = [each for each in bands if each.trace == trace]
         first = _first(shown)
         for each in shown:
-            look = {"label": each.policy, **_line_style(policies.index(each.policy))}
-            _curve(allocation, each.alloc_pct, look, first=first)
-            _curve(fragment, each.frag_pct, look)
+            style = {"label": each.policy, **_line_style(policies.index(each.policy))}
+            _curve(allocation, each.alloc_pct, style, first=first)
+            _curve(fragment, each.frag_pct, style)
         _label_axes(allocation, f"{trace}: allocated GPUs", "allocated, % of all GPUs")
         _label_axes(fragment, f"{trace}: idle GPUs that typical pods cannot use", "% of all GPUs")
         fragment.set_ylim(bottom=0)
@@ -99,7 +98,7 @@ def _figure(bands: Sequence[PolicyBands]) -> "Figure":
 
 
 def _first(bands: Sequence[PolicyBands]) -> int:
-    """Return from where policies differ, if the cluster is asked for more than that."""
+    """Return the first arrival level to plot."""
     last = max(len(each.alloc_pct.mean) for each in bands) - 1
     return FROM_PCT if last > FROM_PCT else 0
 
@@ -111,14 +110,14 @@ def _line_style(number: int) -> dict[str, Any]:
     }
 
 
-def _curve(axes: "Axes", band: Band, look: dict[str, Any], *, first: int = 0) -> None:
-    # A line goes on over a percent at which no pod came.
+def _curve(axes: "Axes", band: Band, style: dict[str, Any], *, first: int = 0) -> None:
+    # Interpolate across arrival levels without a sample.
     at = np.flatnonzero(np.isfinite(band.mean))
     at = at[at >= first]
     mean, sd = band.mean[at], band.sd[at]
-    axes.plot(at, mean, linewidth=1.6, **look)
+    axes.plot(at, mean, linewidth=1.6, **style)
     if sd.any():
-        axes.fill_between(at, mean - sd, mean + sd, color=look["color"], alpha=0.15, linewidth=0)
+        axes.fill_between(at, mean - sd, mean + sd, color=style["color"], alpha=0.15, linewidth=0)
 
 
 def _label_axes(axes: "Axes", title: str, unit: str) -> None:

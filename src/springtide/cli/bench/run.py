@@ -1,4 +1,4 @@
-"""What `springtide bench` does once its options are read: read, replay, print and write."""
+"""Runs `springtide bench` and writes its output."""
 
 from collections.abc import Iterable, Iterator
 
@@ -21,7 +21,7 @@ FAILED = 1
 
 
 class BenchArgs(msgspec.Struct, frozen=True, kw_only=True):
-    """What to read, and what to measure on it; `workers` is one a core unless given."""
+    """The input and parameters of a benchmark. `workers` defaults to one per core."""
 
     policies: tuple[str, ...]
     traces: tuple[str, ...]
@@ -37,7 +37,7 @@ class BenchArgs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BenchOutput(msgspec.Struct, frozen=True, kw_only=True):
-    """How to print the answer, and where else to write it."""
+    """The output format and files."""
 
     is_json: bool = False
     json_file: str | None = None
@@ -48,27 +48,27 @@ class BenchOutput(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def files(self) -> tuple[str, ...]:
-        """Return all files that are to be written."""
+        """Return all output paths."""
         named = (self.json_file, self.curve, self.placements)
         return (*(path for path in named if path is not None), *self.plots)
 
 
 def execute(question: BenchArgs, view: BenchOutput) -> int:
-    """Print the answer, write what is asked for, and return the exit code."""
-    # What would fail at the end is told before the work is done.
+    """Run the benchmark, write its output and return the exit code."""
+    # Fail before the benchmark runs rather than after it.
     for path in view.files:
         check_writable(path)
     if view.plots:
         plot.require_matplotlib()
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    with open_reporter(view.verbosity) as onlooker:
-        request, sweeping = _request(question, view)
+    with open_reporter(view.verbosity) as reporter:
+        request, runner = _request(question, view)
         try:
-            outcome = run(request, sweeping, onlooker=onlooker)
-        except (sweep.DaskUnreachableError, sweep.WorkerDiedError) as fault:
-            raise CommandError(str(fault), UNREACHABLE) from fault
-        onlooker.progress.begin("Writing")
+            outcome = run(request, runner, onlooker=reporter)
+        except (sweep.DaskUnreachableError, sweep.WorkerDiedError) as error:
+            raise CommandError(str(error), UNREACHABLE) from error
+        reporter.progress.begin("Writing")
         _write(outcome, view)
     _print(outcome, view, took_s=clock.monotonic_s() - started_s)
     return FAILED if outcome.report.fails else 0
@@ -81,8 +81,8 @@ def _request(question: BenchArgs, view: BenchOutput) -> tuple[BenchRequest, swee
         recording = bench_trace.load_recording(question.replay)
         if question.is_checked:
             traces = [_with_placements(each, question.replay) for each in traces]
-    many = len(traces) * len(question.policies) * (1 if recording else len(question.seeds))
-    sweeping, done_by = _sweep(question, many)
+    job_count = len(traces) * len(question.policies) * (1 if recording else len(question.seeds))
+    runner, done_by = _sweep(question, job_count)
     wanted = JobOutputs(
         has_steps=view.curve is not None,
         has_cells=view.placements is not None or recording is not None,
@@ -99,7 +99,7 @@ def _request(question: BenchArgs, view: BenchOutput) -> tuple[BenchRequest, swee
         wanted=wanted,
         done_by=done_by,
     )
-    return request, sweeping
+    return request, runner
 
 
 def _with_placements(trace: BenchTrace, prefix: str) -> BenchTrace:

@@ -1,4 +1,4 @@
-"""A benchmark for people: the answer first, then a table a trace, the checks, and what was run."""
+"""Text output of `springtide bench`: summary, a table per trace, checks and footer."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -24,7 +24,7 @@ HEADERS: Final = (
 )
 NARROW: Final = 110
 DELAY_MIN: Final = 1.2
-"""Below this other work does not change what is told."""
+"""The ratio of wall time to CPU time above which contention is reported."""
 AT_LEGEND: Final = "AT 100%: GPUs that are allocated when the pods so far ask for 100% of all."
 FRAGMENT_LEGEND: Final = (
     "FRAGMENT: idle GPUs that typical pods cannot use, at the end. Both in % of all GPUs."
@@ -38,18 +38,17 @@ COLOURS: Final = {"passed": "green", "failed": "red", "skipped": "yellow"}
 
 
 class BenchStyle(msgspec.Struct, frozen=True, kw_only=True):
-    """How wide to print; no width means lines of any length."""
+    """Layout options; a `width` of None disables wrapping."""
 
     width: int | None = None
 
     @property
     def is_narrow(self) -> bool:
-        """Return whether there is no place for what matters least."""
+        """Return whether optional columns should be dropped."""
         return self.width is not None and self.width < NARROW
 
 
 def render(report: BenchReport, took_s: float, style: BenchStyle) -> str:
-    """Return the whole text."""
     traces = dict.fromkeys(each.trace for each in report.spreads)
     sections: tuple[Sequence[str], ...] = (
         [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
@@ -62,9 +61,6 @@ def render(report: BenchReport, took_s: float, style: BenchStyle) -> str:
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-# Traces
-
-
 def _trace(report: BenchReport, trace: str, style: BenchStyle) -> list[str]:
     run = next(each for each in report.runs if each.trace == trace)
     spreads = [each for each in report.spreads if each.trace == trace]
@@ -72,7 +68,7 @@ def _trace(report: BenchReport, trace: str, style: BenchStyle) -> list[str]:
     shown = [
         index
         for index, cells in enumerate(zip(*rows, strict=True))
-        # A column that says nothing anywhere is left out, and what matters least where it is narrow.
+        # Drop empty columns, and the latency column on narrow terminals.
         if any(cells) and not (style.is_narrow and HEADERS[index] == TIMES)
     ]
     lines = table(
@@ -131,7 +127,7 @@ def _legend(report: BenchReport, style: BenchStyle) -> list[str]:
 
 
 def _contention_note(report: BenchReport, style: BenchStyle) -> list[str]:
-    """Return that other work kept the runs waiting, if it did."""
+    """Return a note if CPU contention slowed the runs."""
     clock_s = sum(each.schedule_s for each in report.runs)
     processor_s = sum(each.cpu_s for each in report.runs)
     if clock_s < DELAY_MIN * processor_s:
@@ -141,9 +137,6 @@ def _contention_note(report: BenchReport, style: BenchStyle) -> list[str]:
         "long by the clock as in time of the processor, so PODS/S would be higher on a quiet machine."
     )
     return paragraph(told, width=style.width)
-
-
-# Checks
 
 
 def _checks(checks: Sequence[CheckReport], style: BenchStyle) -> list[str]:

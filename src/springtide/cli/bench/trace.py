@@ -1,6 +1,7 @@
-"""Where the files of a benchmark are: those that are named, else those that come with the source.
+"""Locates benchmark input: explicit paths, or the trace in the source checkout.
 
-The public trace is no part of an installed package: its licence goes with the source, and few need it.
+The public trace is not installed with the package: its licence ships with the source, and few users
+need it.
 """
 
 import sys
@@ -26,31 +27,30 @@ PLACEMENTS: Final = "_placements.csv"
 
 
 class TraceNotFoundError(SpringtideError):
-    """A file that comes with the source was asked for where there is no source."""
+    """A bundled trace was requested outside a source checkout."""
 
 
 def load_nodes(path: str | None) -> InputSource:
-    """Return the list of nodes."""
     return _file(str(_bundled() / NODES) if path is None else path)
 
 
 def load_traces(names: Sequence[str], paths: Sequence[str]) -> list[BenchTrace]:
-    """Return the lists of pods: those of the paths, else those of the names."""
+    """Load the pod lists at `paths`, or else the bundled ones with these names."""
     if not paths:
         folder = _bundled()
         return [
             BenchTrace(name=name, pods=_file(str(folder / f"{PODS}{name}.csv"))) for name in names
         ]
-    called = [Path(path).stem.removeprefix(PODS) for path in paths]
-    is_told_apart = len(set(called)) == len(called)
+    stems = [Path(path).stem.removeprefix(PODS) for path in paths]
+    are_unique = len(set(stems)) == len(stems)
     return [
-        BenchTrace(name=name if is_told_apart else path, pods=_file(path))
-        for name, path in zip(called, paths, strict=True)
+        BenchTrace(name=name if are_unique else path, pods=_file(path))
+        for name, path in zip(stems, paths, strict=True)
     ]
 
 
 def load_recording(prefix: str) -> RecordedOrder:
-    """Return the order and the ranks that were recorded under a prefix."""
+    """Load the arrival order and node ranks recorded under a prefix."""
     found = _prefix(prefix)
     return RecordedOrder(
         name=found.name,
@@ -60,9 +60,10 @@ def load_recording(prefix: str) -> RecordedOrder:
 
 
 def load_placements(prefix: str, trace: str) -> InputSource | None:
-    """Return the placements that were recorded of a trace beside the order, None if there are none.
+    """Load the placements recorded for a trace under this order, if any.
 
-    The part of the prefix before its first `_` is the trace of the order; others stand beside it.
+    The prefix starts with the order's own trace name and `_`. Files for other traces replace that
+    part.
     """
     found = _prefix(prefix)
     owner, _, rest = found.name.partition("_")
@@ -77,7 +78,7 @@ def load_placements(prefix: str, trace: str) -> InputSource | None:
 
 
 def _prefix(prefix: str) -> Path:
-    """Return the prefix as it is if there are such files, else among those that come with the source."""
+    """Resolve a prefix to local files, or else to a bundled recording."""
     given = Path(prefix)
     if Path(f"{prefix}{ARRIVALS}").exists() or given.name != prefix:
         return given

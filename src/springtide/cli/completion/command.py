@@ -1,4 +1,4 @@
-"""`springtide completion`: its help and its argument. The scripts are in `completing`."""
+"""Options of `springtide completion`."""
 
 from typing import Final
 
@@ -26,7 +26,7 @@ Exit codes: 0 printed, 2 wrong usage.
 @click.pass_context
 def completion(ctx: click.Context, *, shell: str) -> None:
     """Print the script."""
-    # Imported here, because other commands and help do not need it.
+    # Imported late to keep start-up fast.
     from springtide.cli.completion import run  # noqa: PLC0415
 
     click.echo(run.script(shell, ctx.find_root().command), nl=False)

@@ -1,8 +1,6 @@
-"""Completion of command lines: scripts for shells, their questions, and those of kubectl.
+"""Completion for bash, zsh, fish and kubectl.
 
-The candidates are click's, from the same definitions as the help texts: commands, options, choices,
-chains, files. The scripts are click's too, but for the places named below where they lose part of
-a candidate.
+Candidates and scripts come from click, with fixes where its scripts drop part of a candidate.
 """
 
 from collections.abc import Sequence
@@ -23,23 +21,22 @@ PLUGIN: Final = "kubectl springtide"
 
 UNKNOWN: Final = 1
 
-# Of the directives of Cobra's protocol: what the shell is to do with the candidates.
+# Shell directives of Cobra's completion protocol.
 FILES: Final = 0
 NO_FILES: Final = 4
 FOLDERS: Final = 16
 
 
 class BashCompleter(BashComplete):
-    """Completion for bash, which takes an option and its value at `=` for three words."""
+    """Completion for bash, which splits `--option=value` into three words."""
 
     def get_completion_args(self) -> tuple[list[str], str]:
-        """Return the words before the one to complete, and that one."""
         words, incomplete = super().get_completion_args()
         return [word for word in words if word != "="], incomplete
 
 
 class FishCompleter(FishComplete):
-    """Completion for fish, with candidates and descriptions that hold commas."""
+    """Completion for fish that allows commas in candidates and descriptions."""
 
     source_template = FishComplete.source_template.replace(
         'string split ","', 'string split --max 1 ","'
@@ -54,25 +51,25 @@ _SHELLS: Final[dict[str, type[ShellComplete]]] = {
 
 
 def script(shell: str, command: click.Command) -> str:
-    """Return what makes the shell complete the program's command lines."""
-    # Not the class's own source: for bash it starts one to look at its version.
+    """Return a shell's completion script."""
+    # Bypass BashComplete.source, which starts bash to check its version.
     return ShellComplete.source(_SHELLS[shell](command, {}, PROGRAM, VARIABLE))
 
 
 def print_completions(command: click.Command, instruction: str) -> int:
-    """Print what a script asks for, and return the exit code."""
+    """Handle a request from a completion script and return the exit code."""
     shell, _, _ = instruction.partition("_")
     if shell not in _SHELLS:
         return UNKNOWN
-    made = _SHELLS[shell](command, {}, PROGRAM, VARIABLE)
-    click.echo(made.complete().encode())
+    completer = _SHELLS[shell](command, {}, PROGRAM, VARIABLE)
+    click.echo(completer.complete().encode())
     return 0
 
 
 def candidates(command: click.Command, words: Sequence[str]) -> str:
-    """Return the answer to kubectl about words of which the last is incomplete.
+    """Complete the last word in Cobra's format, for kubectl.
 
-    One candidate a line, with its description behind a tab, and at the end the directive.
+    Each line is a candidate with a tab-separated description; the last is the directive.
     """
     *before, incomplete = [*words] or [""]
     found = ShellComplete(command, {}, PLUGIN, VARIABLE).get_completions(before, incomplete)

@@ -1,7 +1,4 @@
-"""`springtide extender`: its options. What it does is in `extending`, imported when it runs.
-
-The options are HAMi's, as its chart passes them, beside a few of ours; a file may say the same.
-"""
+"""Options of `springtide extender`: HAMi's flags, as its chart passes them, and our own."""
 
 from __future__ import annotations
 
@@ -35,18 +32,16 @@ FALSE: Final = ("0", "f", "F", "FALSE", "false", "False")
 
 
 class GoBoolParam(click.ParamType[bool]):
-    """Yes or no, as Go's flags take it: `--x`, `--x=true`, `--x=false`."""
+    """A boolean in Go's flag syntax: `--x`, `--x=true` or `--x=false`."""
 
     name = "switch"
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        """Return what stands for the value in help texts."""
         return "[=true|false]"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> bool:
-        """Return the value, or end with a usage error."""
         if str(value) not in (*TRUE, *FALSE):
             self.fail(f"{value!r} is neither true nor false.", param, ctx)
         return str(value) in TRUE
@@ -69,7 +64,7 @@ def _switch(name: str, text: str) -> Callable[..., Any]:
 
 
 def _ignored(name: str, *, is_switch: bool = False) -> Callable[..., Any]:
-    """Return an option of HAMi's that changes nothing here."""
+    """Return a hidden HAMi flag that is accepted and ignored."""
     if is_switch:
         return click.option(
             name, type=GoBoolParam(), default=None, is_flag=False, flag_value="true", hidden=True
@@ -186,7 +181,6 @@ IGNORED_SWITCHES: Final = (
 
 
 def extender_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Give the command all of its options."""
     accepted = [_ignored(name) for name in IGNORED_FLAGS]
     switches = [_ignored(name, is_switch=True) for name in IGNORED_SWITCHES]
     for option in reversed((*OURS, *SIMULATION, *HAMI, *accepted, *switches)):
@@ -199,7 +193,7 @@ def extender_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
 @verbose_option
 def extender(*, config: str, verbosity: int, **options: Any) -> None:
     """Serve as the options say, until told to stop."""
-    # Imported here, because help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.extender import run  # noqa: PLC0415
 
     given = {name: value for name, value in options.items() if value not in (None, ())}

@@ -1,4 +1,4 @@
-"""What `springtide extender` does: reads its configuration, connects, and serves until told to stop."""
+"""Runs `springtide extender`: loads the configuration, connects and serves."""
 
 import asyncio
 import os
@@ -58,11 +58,11 @@ _FIELDS: Final = {
     "legacy_metrics": "legacy_metrics",
     "device_config_file": "device_config_file",
 }
-"""The options that are a field of the document by another name at most."""
+"""Options that map directly to a configuration field."""
 
 
 class ExtenderSetup(NamedTuple):
-    """Everything that is needed to serve."""
+    """The validated configuration of an extender."""
 
     live: DeviceScheduler
     settings: ExtenderSettings
@@ -71,11 +71,11 @@ class ExtenderSetup(NamedTuple):
 
 
 def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
-    """Serve until told to stop, or end the command."""
-    del verbosity  # Every decision is told in any case.
+    """Serve until SIGTERM or SIGINT. Raises `CommandError`."""
+    del verbosity  # Every decision is always logged.
     origin, document = _document(path, options)
     if document.simulation is not None:
-        # It is checked also where another process serves it.
+        # Validate the section here even if a subprocess serves it.
         config = _device_config(document, origin)
         plan = simulation_server.prepare(document, origin=origin, config=config, options=options)
         if options.get("simulation_only"):
@@ -122,29 +122,26 @@ async def _serve(
             freezing.cancel()
 
 
-# ---------------------------------------------------------------------------- configuration
-
-
 def _document(config: str, options: Mapping[str, Any]) -> tuple[Origin, ExtenderDocument]:
-    """Return what the file says, with what the options say in its place."""
+    """Return the configuration file with the command-line overrides applied."""
     origin, document = (
         _file(config) if config else (Origin(source=COMMAND_LINE), ExtenderDocument())
     )
-    said = {field: options[name] for name, field in _FIELDS.items() if name in options}
+    overrides = {field: options[name] for name, field in _FIELDS.items() if name in options}
     if "node_label_selector" in options:
-        said["node_selector"] = _labels(options["node_label_selector"])
+        overrides["node_selector"] = _labels(options["node_label_selector"])
     if options.get("kube_timeout", "0") != "0":
         timeout = str(options["kube_timeout"])
-        said["request_timeout"] = f"{timeout}s" if timeout.isdecimal() else timeout
-    if "device_config_file" in said:
-        said["device_config"] = None
-    # Faults of options are told as theirs, not as those of the file.
+        overrides["request_timeout"] = f"{timeout}s" if timeout.isdecimal() else timeout
+    if "device_config_file" in overrides:
+        overrides["device_config"] = None
+    # Validate the flags separately, so that errors are not attributed to the file.
     parse_timeouts(
-        msgspec.structs.replace(ExtenderDocument(), **said), origin=Origin(source=COMMAND_LINE)
+        msgspec.structs.replace(ExtenderDocument(), **overrides), origin=Origin(source=COMMAND_LINE)
     )
     merged = msgspec.structs.replace(
         document,
-        **said,
+        **overrides,
         tls=_tls(document.tls, options),
         access=_override(document.access, options, {"access_mode": "mode"}),
         simulation=simulation_server.merge_options(
@@ -175,8 +172,8 @@ def _tls(tls: TlsEntry, options: Mapping[str, Any]) -> TlsEntry:
 
 
 def _override(part: PartT, options: Mapping[str, Any], names: Mapping[str, str]) -> PartT:
-    said = {field: options[name] for name, field in names.items() if name in options}
-    return msgspec.structs.replace(part, **said)
+    overrides = {field: options[name] for name, field in names.items() if name in options}
+    return msgspec.structs.replace(part, **overrides)
 
 
 def _labels(text: str) -> dict[str, str]:
@@ -194,7 +191,7 @@ def _labels(text: str) -> dict[str, str]:
 def _prepare(
     document: ExtenderDocument, origin: Origin, options: Mapping[str, Any]
 ) -> ExtenderSetup:
-    whereabouts = setup.HostEnvironment(
+    environment = setup.HostEnvironment(
         pod_name=os.environ.get("POD_NAME", ""),
         pod_namespace=os.environ.get("POD_NAMESPACE", ""),
         host=socket.gethostname(),
@@ -203,17 +200,17 @@ def _prepare(
     )
     config, config_source = _device_config(document, origin)
     try:
-        settings = setup.build_settings(document, config, origin=origin, whereabouts=whereabouts)
+        settings = setup.build_settings(document, config, origin=origin, whereabouts=environment)
         live = setup.build_scheduler(
             document,
             config,
             origin=origin,
             config_source=config_source,
-            whereabouts=whereabouts,
+            whereabouts=environment,
         )
-        candidacy = setup.leader_election_config(document, origin=origin, whereabouts=whereabouts)
-    except (InvalidDocumentError, setup.InvalidSetupError) as fault:
-        raise CommandError(str(fault), USAGE) from fault
+        candidacy = setup.leader_election_config(document, origin=origin, whereabouts=environment)
+    except (InvalidDocumentError, setup.InvalidSetupError) as error:
+        raise CommandError(str(error), USAGE) from error
     access = kube.ConnectionOptions(
         kubeconfig=options.get("kubeconfig", ""),
         context=options.get("context", ""),

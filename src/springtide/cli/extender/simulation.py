@@ -1,8 +1,7 @@
-"""What `springtide extender` does for simulations: alone with --simulation-only, else in a process beside it.
+"""Starts the simulation service, alone or as a subprocess of the extender.
 
-Beside a live scheduler they run in a process of their own: a question about thousands of nodes would else
-keep live calls waiting. That process gets the configuration on its standard input, gives way where there are
-too few cores, and ends when the one that started it is gone.
+A separate process keeps large simulations from delaying scheduling. It reads its configuration from
+standard input, runs at low priority and exits with its parent.
 """
 
 import asyncio
@@ -45,7 +44,6 @@ from springtide.wire.origin import Origin
 NAME_BYTES: Final = 16
 PARENT_CHECK_S: Final = 1.0
 NICENESS: Final = 10
-"""How much a simulation beside a live scheduler gives way to it."""
 
 _TLS: Final = {
     "simulation_cert_file": "cert_file",
@@ -62,7 +60,7 @@ DeviceConfig = Mapping[str, object] | None
 
 
 class SimulationSetup(NamedTuple):
-    """Everything that is needed to serve."""
+    """The validated configuration of a simulation server."""
 
     entry: SimulationEntry
     settings: simulation.SimulationSettings
@@ -76,13 +74,13 @@ class SimulationSetup(NamedTuple):
 def merge_options(
     entry: SimulationEntry | None, options: Mapping[str, Any], *, is_alone: bool
 ) -> SimulationEntry | None:
-    """Return the section with what the options say in its place; None if nothing asks for it."""
+    """Apply command-line overrides to the section; return None if simulation is off."""
     tls = {field: options[name] for name, field in _TLS.items() if name in options}
-    said = {field: options[name] for name, field in _FIELDS.items() if name in options}
-    if entry is None and not (tls or said or is_alone):
+    overrides = {field: options[name] for name, field in _FIELDS.items() if name in options}
+    if entry is None and not (tls or overrides or is_alone):
         return None
     entry = entry or SimulationEntry()
-    return replace(entry, **said, tls=replace(entry.tls, **tls))
+    return replace(entry, **overrides, tls=replace(entry.tls, **tls))
 
 
 def prepare(
@@ -92,18 +90,18 @@ def prepare(
     config: tuple[DeviceConfig, str],
     options: Mapping[str, Any],
 ) -> SimulationSetup:
-    """Return what is needed to simulate, or end the command."""
+    """Validate the configuration and load its files. Raises `CommandError`."""
     entry = document.simulation
     assert entry is not None
     try:
         check_simulation(entry, origin=origin)
         times = parse_timeouts(document, origin=origin)
-        # Who started this process has waited by then until it is known that both end.
+        # The parent has already waited out the shutdown delay for both processes.
         leave_s = 0.0 if "simulation_parent" in options else times.leave_s
         settings = simulation.build_settings(entry, origin=origin, leave_s=leave_s)
         policies = setup.parse_policies(document, origin=origin)
-    except InvalidDocumentError as fault:
-        raise CommandError(str(fault), USAGE) from fault
+    except InvalidDocumentError as error:
+        raise CommandError(str(error), USAGE) from error
     profiles = _profiles(entry)
     make = simulation.context_factory(
         config[0], policies, node_selector=document.node_selector, bounds=settings.bounds
@@ -130,13 +128,13 @@ def prepare(
 def _validate_profiles(
     make: ContextFactory, profiles: tuple[DeviceProfile, ...], config_source: str
 ) -> None:
-    """End the command where rules cannot be made of what is configured, or not of all of it."""
+    """Fail on an invalid device configuration or a profile with an unknown vendor."""
     try:
-        made = make(profiles)
-    except DeviceConfigError as fault:
-        raise CommandError(f"{config_source}: {fault}", USAGE) from fault
-    if made.left_out:
-        names = ", ".join(each.name for each in made.left_out)
+        context = make(profiles)
+    except DeviceConfigError as error:
+        raise CommandError(f"{config_source}: {error}", USAGE) from error
+    if context.left_out:
+        names = ", ".join(each.name for each in context.left_out)
         raise CommandError(
             f"The device profiles {names} name a vendor that the device configuration does not know. "
             "Correct spec.devices[].vendor, or configure the vendor.",
@@ -145,7 +143,7 @@ def _validate_profiles(
 
 
 def serve(plan: SimulationSetup, *, parent: int | None) -> None:
-    """Simulate alone until told to stop, or until the process that started this one is gone."""
+    """Serve until SIGTERM or SIGINT, or until the `parent` process exits."""
     if parent is not None:
         os.nice(NICENESS)
     run_server(partial(_serve, plan, parent))
@@ -190,7 +188,7 @@ async def _serve(plan: SimulationSetup, parent: int | None, log: Log) -> None:
 async def run_subprocess(
     document: ExtenderDocument, options: Mapping[str, Any], log: Log
 ) -> AsyncIterator[None]:
-    """Keep a process that simulates running while the block is entered, if one is configured."""
+    """Supervise a simulation subprocess during the block, if one is configured."""
     if document.simulation is None:
         yield
         return
@@ -204,15 +202,15 @@ async def run_subprocess(
     def ended(code: int, wait_s: float) -> None:
         log("simulation_ended", is_fault=True, code=code, again_s=wait_s)
 
-    keeping = asyncio.create_task(
+    supervision = asyncio.create_task(
         supervisor.supervise(command, msgspec.json.encode(document), ended=ended)
     )
     try:
         yield
     finally:
-        keeping.cancel()
+        supervision.cancel()
         with suppress(asyncio.CancelledError):
-            await keeping
+            await supervision
 
 
 async def _watch_parent(parent: int | None, stop: asyncio.Event) -> None:
@@ -236,11 +234,11 @@ def _watches(entry: SimulationEntry) -> bool:
 
 
 def _profiles(entry: SimulationEntry) -> tuple[DeviceProfile, ...]:
-    """Return the profiles in the files, or end the command."""
+    """Load the profile files. Raises `CommandError`."""
     try:
         found = documents.decode(files.read(entry.profile_files, sys.stdin.buffer))
-    except DocumentError as fault:
-        raise CommandError(str(fault), USAGE) from fault
+    except DocumentError as error:
+        raise CommandError(str(error), USAGE) from error
     if entry.profile_files and not found.profiles:
         raise CommandError(
             f"{', '.join(entry.profile_files)}: there is no DeviceProfile; give one, or leave "

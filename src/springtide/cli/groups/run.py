@@ -27,9 +27,9 @@ def print_groups(
     output: Literal["yaml", "json"],
     verbosity: int,
 ) -> None:
-    """Print the document, or raise `Ended` if there is no group or a pool definition is invalid."""
-    with open_reporter(verbosity) as onlooker:
-        found = read_input(paths, cluster, clock=MachineClock(), onlooker=onlooker)
+    """Print the document. Raises `CommandError` without groups or for an invalid pool."""
+    with open_reporter(verbosity) as reporter:
+        found = read_input(paths, cluster, clock=MachineClock(), onlooker=reporter)
         discovery = discover(found, label=label)
     warn(problem_reports((*found.problems, *discovery.problems)))
     if discovery.problems:

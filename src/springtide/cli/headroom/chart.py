@@ -1,4 +1,4 @@
-"""What each pool's devices hold, as bars of text: memory, cores, and how many have how much free."""
+"""Text bar charts of each pool's device memory, cores and free-memory histogram."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -12,7 +12,7 @@ EMPTY: Final = "░"
 BAR: Final = 40
 BAR_MIN: Final = 10
 LABEL_WIDTH: Final = 40
-"""Columns of a line beside the bar."""
+"""Columns reserved for the text around a bar."""
 BINS: Final = ("none free", "up to 1/4", "up to 1/2", "up to 3/4", "nearly all", "all free")
 
 
@@ -43,6 +43,6 @@ def _used(name: str, used: int, total: int, of: str, *, size: int) -> str:
 def _histogram(devices: DevicesReport, size: int) -> Iterator[str]:
     most = max(devices.free_memory, default=0)
     for name, count in zip(BINS, devices.free_memory, strict=True):
-        # What is there is to be seen, however little it is.
+        # Keep small nonzero counts visible.
         length = max(round(count * size / most), 1) if count else 0
         yield f"  {name:<10}  {FULL * length}{' ' if length else ''}{count}"

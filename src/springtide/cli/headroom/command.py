@@ -1,7 +1,4 @@
-"""`springtide headroom`: its options.
-
-Everything behind the options is in `headroom_answer`, which is imported when the command runs.
-"""
+"""Options of `springtide headroom`."""
 
 import os
 from typing import Final, Literal, cast
@@ -137,9 +134,9 @@ def headroom(
     """Answer for the input that the options name."""
     if chart and output not in TABLE_FORMATS:
         ctx.fail(f"--chart draws for people and does not go with -o {output}; write --svg FILE.")
-    # No linear algebra is done here, and its library's threads take longer to start than the answer.
+    # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.headroom import run  # noqa: PLC0415
 
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)

@@ -1,4 +1,4 @@
-"""Headroom as CSV, one line an ask and pool, and as names, for programs and spreadsheets."""
+"""CSV and name output of `springtide headroom`."""
 
 import csv
 import io
@@ -16,7 +16,7 @@ COLUMNS: Final = (
 
 
 def as_csv(report: HeadroomReport, *, has_headers: bool) -> str:
-    """Return every ask in all pools together and in each one, with its first limit."""
+    """Return a total row and a row per pool for each query, with its main limit."""
     buffer = io.StringIO()
     writer = csv.writer(buffer, lineterminator="\n")
     if has_headers:
@@ -27,7 +27,7 @@ def as_csv(report: HeadroomReport, *, has_headers: bool) -> str:
 
 
 def as_names(report: HeadroomReport) -> str:
-    """Return the asks of which more fit as resource names, one a line."""
+    """Return the queries with headroom as resource names, one per line."""
     return "\n".join(
         f"ask.springtide.io/{escape_controls(ask.name)}" for ask in report.asks if ask.more
     )

@@ -1,4 +1,4 @@
-"""What `springtide headroom` does once its options are read: read, answer, print."""
+"""Runs `springtide headroom` and prints its report."""
 
 import sys
 from typing import Literal, assert_never
@@ -26,8 +26,6 @@ __all__ = ["HeadroomArgs", "HeadroomOutput", "QueryKind", "build_report", "execu
 
 
 class HeadroomArgs(msgspec.Struct, frozen=True, kw_only=True):
-    """What to read, and what to answer for."""
-
     paths: tuple[str, ...]
     asks: tuple[str, ...] = ()
     manifests: tuple[str, ...] = ()
@@ -43,8 +41,6 @@ class HeadroomArgs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HeadroomOutput(msgspec.Struct, frozen=True, kw_only=True):
-    """How to print the answer."""
-
     output: Literal["table", "wide", "json", "yaml", "csv", "name"]
     has_headers: bool
     has_warnings: bool
@@ -54,7 +50,7 @@ class HeadroomOutput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def execute(question: HeadroomArgs, view: HeadroomOutput) -> HeadroomReport:
-    """Print the answer and return it."""
+    """Print and return the report."""
     with open_reporter(view.verbosity) as onlooker:
         report, times = build_report(question, onlooker)
     print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
@@ -70,7 +66,7 @@ def execute(question: HeadroomArgs, view: HeadroomOutput) -> HeadroomReport:
 def build_report(
     question: HeadroomArgs, onlooker: Reporter = NULL_REPORTER
 ) -> tuple[HeadroomReport, table.HeadroomTimings]:
-    """Return the answer, and how long it took."""
+    """Return the report and its timings."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
     given = decode(read(question.manifests, sys.stdin.buffer))

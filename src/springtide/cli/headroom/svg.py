@@ -1,7 +1,6 @@
-"""The chart of headroom as one SVG file: readable on light and dark ground, with nothing from outside.
+"""The headroom chart as a self-contained SVG for light and dark themes.
 
-For every type of devices in a pool two bars, how much memory and how many cores are in use, and
-beside them how many devices have how much memory free.
+Each device type of a pool gets bars for memory and cores, and a histogram of free memory.
 """
 
 from collections.abc import Iterator
@@ -42,7 +41,6 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 }
 
 
 def render(report: HeadroomReport) -> str:
-    """Return the document."""
     blocks = [(pool, devices) for pool in report.pools for devices in pool.devices]
     height = TOP + BLOCK * max(len(blocks), 1)
     size = f'width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"'
@@ -79,12 +77,12 @@ def _block(pool: PoolReport, devices: DevicesReport, top: int) -> Iterator[str]:
 
 def _bar(name: str, used: int, total: int, of: str, *, top: int) -> Iterator[str]:
     share = min(used / total, 1.0) if total else 0.0
-    told = f"{used * 100 // total}%{f' of {of}' if of else ''}" if total else "none"
+    text = f"{used * 100 // total}%{f' of {of}' if of else ''}" if total else "none"
     filled = _Box(BAR_LEFT, top, round(BAR_WIDTH * share), BAR_HEIGHT)
     yield _text(24, top + 14, name)
     yield _rect(_Box(BAR_LEFT, top, BAR_WIDTH, BAR_HEIGHT), "rest")
-    yield _rect(filled, name, title=f"{name}: {told} in use")
-    yield _text(BAR_LEFT + BAR_WIDTH + 8, top + 14, told.partition(" ")[0])
+    yield _rect(filled, name, title=f"{name}: {text} in use")
+    yield _text(BAR_LEFT + BAR_WIDTH + 8, top + 14, text.partition(" ")[0])
 
 
 def _histogram(devices: DevicesReport, top: int) -> Iterator[str]:
@@ -105,7 +103,7 @@ def _histogram(devices: DevicesReport, top: int) -> Iterator[str]:
 
 
 class _Box(NamedTuple):
-    """Where a rectangle is: its upper left corner and its size."""
+    """A rectangle's upper left corner and size."""
 
     x: int
     y: int

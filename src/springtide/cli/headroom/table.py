@@ -1,7 +1,4 @@
-"""Headroom for people: the answer first, then pools, asks of pods, the ladder, and what was read.
-
-`wide` holds back nothing; otherwise long lists end in how many more there are.
-"""
+"""Text output of `springtide headroom`. Long lists are truncated unless `-o wide`."""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -28,14 +25,12 @@ MIB_PER_GIB: Final = 1024
 
 
 class HeadroomTimings(msgspec.Struct, frozen=True, kw_only=True):
-    """How long the parts of the work took."""
-
     reading_s: float
     answering_s: float
 
 
 class HeadroomStyle(msgspec.Struct, frozen=True, kw_only=True):
-    """How much to print and how wide; no width means lines of any length."""
+    """Layout options; a `width` of None disables wrapping."""
 
     is_wide: bool = False
     has_headers: bool = True
@@ -44,11 +39,11 @@ class HeadroomStyle(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_narrow(self) -> bool:
-        """Return whether there is no place for what matters least."""
+        """Return whether optional columns should be dropped."""
         return self.width is not None and self.width < NARROW
 
     def most(self, count: int) -> int | None:
-        """Return how many of a list to print, None for all."""
+        """Return the item limit of a list, or None for no limit."""
         return None if self.is_wide else count
 
 
@@ -59,7 +54,7 @@ def render(
     *,
     chart: Sequence[str] = (),
 ) -> str:
-    """Return the whole text, with the lines of a chart if there are any."""
+    """Render the report, including the `chart` lines."""
     sections: tuple[Sequence[str], ...] = (
         [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
         _queries(report, "Given", style),
@@ -73,9 +68,6 @@ def render(
         _footer(report, times, style),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
-
-
-# Gangs
 
 
 def _gangs(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
@@ -95,9 +87,6 @@ def _gangs(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
     headers = ["GANG THAT WAITS", "AT LEAST", "FIT NOW", "SO IT"]
     lines = _table(headers, rows, style, colour="cyan")
     return [*lines, f"{more} more gangs; -o wide tells all of them."] if more else lines
-
-
-# Pools
 
 
 def _pools(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
@@ -125,12 +114,12 @@ def _pool_rows(pool: PoolReport) -> list[tuple[str, ...]]:
 
 
 def model(devices: DevicesReport) -> str:
-    """Return the type without the family's name that plugins put before it."""
+    """Strip the family prefix that device plugins add to a type."""
     return devices.type.removeprefix(f"{devices.family}-") or devices.family
 
 
 def gib(mib: int) -> str:
-    """Return MiB as GiB with as few digits as tell them."""
+    """Format MiB as GiB, with one decimal below 10."""
     return f"{mib / MIB_PER_GIB:.0f}" if mib >= 10 * MIB_PER_GIB else f"{mib / MIB_PER_GIB:.1f}"
 
 
@@ -145,15 +134,12 @@ def _percentage(used: int, total: int, of: str) -> str:
     return f"{used * 100 // total}%" + (f" of {of}" if of else "")
 
 
-# Asks
-
-
 _TITLES: Final = {"Given": "ASK", "Pods": "PODS LIKE", "Ladder": "A POD WITH"}
 
 
 def _queries(report: HeadroomReport, source: Source, style: HeadroomStyle) -> list[str]:
     asks = [ask for ask in report.asks if ask.source == source]
-    is_of_pods, is_parted = source == "Pods", len(report.pools) > 1
+    is_of_pods, has_pools = source == "Pods", len(report.pools) > 1
     counts_pods = is_of_pods and not style.is_narrow
     columns = [
         (_TITLES[source], [_title(ask) for ask in asks]),
@@ -161,7 +147,7 @@ def _queries(report: HeadroomReport, source: Source, style: HeadroomStyle) -> li
         *([("ASK", [ask.text for ask in asks])] if is_of_pods else ()),
         ("MORE", [_more(ask) for ask in asks]),
         ("ON ONE NODE", [_on_one_node(ask, style) for ask in asks]),
-        *([("WHERE", [_where(ask, style) for ask in asks])] if is_parted else ()),
+        *([("WHERE", [_where(ask, style) for ask in asks])] if has_pools else ()),
         ("WHAT ENDS IT", [_limits(ask, style) for ask in asks]),
     ]
     headers = [header for header, _ in columns]
@@ -193,14 +179,14 @@ def _where(ask: AskReport, style: HeadroomStyle) -> str:
     found = sorted((pool for pool in ask.pools if pool.more), key=lambda pool: -pool.more)
     shown = found[: style.most(POOLS_MAX)]
     parts = [f"{pool.pool} {pool.more}" for pool in shown]
-    left_out = len(found) - len(shown)
-    return ", ".join([*parts, f"and {left_out} more"] if left_out else parts)
+    omitted = len(found) - len(shown)
+    return ", ".join([*parts, f"and {omitted} more"] if omitted else parts)
 
 
 def _limits(ask: AskReport, style: HeadroomStyle) -> str:
     if ask.denied:
         return f"denied: {ask.denied}"
-    # Nodes that could never take such a pod do not end anything, unless nothing else does.
+    # Nodes that could never fit the pod are shown only if there is no other limit.
     full = [_limit(each) for each in ask.limits if not each.is_lasting]
     never = [_limit(each) for each in ask.limits if each.is_lasting]
     if not style.is_wide:
@@ -214,7 +200,7 @@ def _limit(limit: LimitReport) -> str:
 
 
 def _ladder(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
-    """Return a row a device type with a column a step; `wide` tells every step apart."""
+    """Return a matrix of device types by size; `-o wide` gives each size a row."""
     steps = [ask for ask in report.asks if ask.source == "Ladder"]
     if style.is_wide or not all(ask.device for ask in steps):
         return _queries(report, "Ladder", style)
@@ -228,9 +214,6 @@ def _ladder(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
     whole = "1"
     headers = [f"{whole} WHOLE" if each == whole else each for each in headers]
     return _table(headers, rows, style, colour="green")
-
-
-# The rest
 
 
 def _omitted(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
@@ -253,7 +236,7 @@ def _footer(report: HeadroomReport, times: HeadroomTimings, style: HeadroomStyle
 def _table(
     headers: Sequence[str], rows: Iterable[Sequence[str]], style: HeadroomStyle, *, colour: str
 ) -> list[str]:
-    """Return the lines of a table, none at all without rows."""
+    """Render a table, or nothing if it has no rows."""
     given = list(rows)
     if not given:
         return []
@@ -261,5 +244,5 @@ def _table(
     lines = table(
         headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
     )
-    left_out = len(given) - len(shown)
-    return [*lines, f"... and {left_out} more; -o wide lists them."] if left_out else lines
+    omitted = len(given) - len(shown)
+    return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines

@@ -1,4 +1,4 @@
-"""Reports as JSON, as YAML and as names, for programs."""
+"""Machine-readable output: JSON, YAML and resource names."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal
@@ -10,7 +10,7 @@ from springtide.apps.plan.report import PlanReport
 from springtide.base.escaping import escape_controls, escape_lines
 
 INDENT: Final = 2
-# Long enough that no sentence is broken; the C library takes no infinity.
+# Disables line folding; libyaml does not accept infinity.
 LINE_MAX: Final = 1_000_000
 
 
@@ -47,9 +47,9 @@ def as_documents(
     *,
     is_compact: bool = False,
 ) -> str:
-    """Return objects as documents of YAML, or as JSON, in a List if there are several.
+    """Format objects as YAML documents, or as JSON, wrapping several in a List.
 
-    If compact, what holds nothing but values stands in one line, such as a device's scores.
+    `is_compact` uses flow style for collections of scalars.
     """
     if output == "yaml":
         dumped = (
@@ -73,7 +73,7 @@ def as_documents(
 
 
 def as_names(report: PlanReport) -> str:
-    """Return the groups to grow as resource names, one a line."""
+    """Return the groups to scale up as resource names, one per line."""
     return "\n".join(
         f"nodegroup.springtide.io/{escape_controls(group.name)}"
         for group in report.groups

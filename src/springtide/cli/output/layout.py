@@ -1,7 +1,7 @@
-"""Text in columns and paragraphs. Without a width nothing is wrapped: programs read lines.
+"""Tables and paragraphs. Without a width nothing is wrapped, which suits pipes.
 
-Lines carry colour; whoever writes them to something that is no terminal removes it. Control characters
-in the given text are escaped, so apply colour afterwards.
+Lines contain colour codes, which the writer strips for non-terminals. Control characters in the
+given text are escaped, so apply colour afterwards.
 """
 
 import textwrap
@@ -14,7 +14,7 @@ from springtide.base.escaping import escape_controls
 
 GAP: Final = "  "
 WORD_MIN: Final = 16
-"""Words up to this long are never broken."""
+"""Words up to this length are never broken."""
 
 
 def table(
@@ -25,7 +25,7 @@ def table(
     first_colour: str | None = None,
     has_headers: bool = True,
 ) -> list[str]:
-    """Return the lines of a table; what is too wide is wrapped inside its column."""
+    """Render a table, wrapping cells within their columns."""
     shown = [list(headers), *rows] if has_headers else list(rows)
     shown = [[escape_controls(cell) for cell in row] for row in shown]
     widths = _widths(shown, width)
@@ -68,33 +68,33 @@ def _line(
 
 
 def _widths(rows: Sequence[Sequence[str]], width: int | None) -> list[int]:
-    """Return the columns' widths: their longest cell, the widest columns cut until all fit.
+    """Return the column widths, shrinking the widest until the table fits.
 
-    Long words are broken in two where that makes the table fit. Where it does not, words stay whole
-    and the table too wide: a name in many pieces is worse to read than a line that goes on.
+    Long words are split in two only if that makes it fit: an overlong line is easier to read than a
+    name in many pieces.
     """
     columns = list(zip(*rows, strict=True))
     widths = [max(map(len, column)) for column in columns]
     if width is None:
         return widths
     least = [max(map(_widest, column)) for column in columns]
-    room = width - len(GAP) * (len(widths) - 1)
-    whole = _shrink(widths, least, room)
-    halves = _shrink(whole, [max(min(size, WORD_MIN), -(-size // 2)) for size in least], room)
-    return halves if sum(halves) <= room else whole
+    available = width - len(GAP) * (len(widths) - 1)
+    whole = _shrink(widths, least, available)
+    halves = _shrink(whole, [max(min(size, WORD_MIN), -(-size // 2)) for size in least], available)
+    return halves if sum(halves) <= available else whole
 
 
 def _widest(cell: str) -> int:
-    """Return how wide the widest word of a cell is; the first one stands behind its indent."""
+    """Return the length of a cell's longest word, counting the first one's indent."""
     indent = len(cell) - len(cell.lstrip())
     first, *others = cell.split() or [""]
     return max([indent + len(first), *map(len, others)])
 
 
-def _shrink(widths: Sequence[int], least: Sequence[int], room: int) -> list[int]:
-    """Return the widths, the widest ones cut until they fit the room or are as small as may be."""
+def _shrink(widths: Sequence[int], least: Sequence[int], available: int) -> list[int]:
+    """Shrink the widest columns until they fit or reach their minimum."""
     cut = list(widths)
-    for _ in range(sum(widths) - room):
+    for _ in range(sum(widths) - available):
         loose = [index for index, size in enumerate(cut) if size > least[index]]
         if not loose:
             break

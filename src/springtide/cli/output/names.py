@@ -1,7 +1,6 @@
-"""Many pod names as few words: replicas of one workload are told by their numbers.
+"""Abbreviates lists of pod names for tables; JSON output has every name.
 
-`train-0 … train-7` become `train-[0-7]`; names that end in what Kubernetes makes up become
-`web-7d9f-*`. This is for reading only: the JSON has every name.
+`train-0 … train-7` becomes `train-[0-7]`, and generated names become `web-7d9f-*`.
 """
 
 import re
@@ -15,13 +14,13 @@ import msgspec
 TERMS_MAX: Final = 3
 COLLAPSED_MIN: Final = 3
 RANGES_MAX: Final = 6
-# The letters and digits of names that Kubernetes makes up: no vowels, nothing easily misread.
+# The alphabet of Kubernetes' generated name suffixes.
 _GENERATED: Final = re.compile(r"(?P<stem>.+)-[bcdfghjklmnpqrstvwxz2456789]{5}")
 _NUMBERED: Final = re.compile(r"(?P<stem>.+)-(?P<digits>[0-9]{1,9})")
 
 
 class _Name(msgspec.Struct, frozen=True, kw_only=True):
-    """A name in its parts: `stem`, digits if it ends in a number, and whether a made-up end follows."""
+    """A name split into stem, ordinal digits and the presence of a generated suffix."""
 
     stem: str
     digits: str = ""
@@ -29,34 +28,34 @@ class _Name(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NamePattern(msgspec.Struct, frozen=True, kw_only=True):
-    """One word, and how many names it stands for."""
+    """A name or pattern, and the number of names that it covers."""
 
     text: str
     count: int
 
 
 def workload(name: str) -> str:
-    """Return the name without what tells replicas apart."""
+    """Strip the ordinal and generated suffix from a name."""
     return _parse(name).stem
 
 
 def workloads(names: Iterable[str]) -> str:
-    """Return how many pods of which workloads these are: `2 of team/train, 1 of team/web`."""
+    """Count pods by workload: `2 of team/train, 1 of team/web`."""
     counts = Counter(workload(name) for name in names)
     return ", ".join(f"{count} of {name}" for name, count in counts.items())
 
 
 def abbreviate(names: Sequence[str], *, terms_max: int | None = TERMS_MAX) -> str:
-    """Return the names in few words, the last of which may say how many are left out."""
+    """Format names as patterns, truncating with `and N more`."""
     terms = collapse_names(names)
     if terms_max is None or len(terms) <= terms_max + 1:
         return " ".join(term.text for term in terms)
-    left_out = sum(term.count for term in terms[terms_max:])
-    return " ".join([*(term.text for term in terms[:terms_max]), f"and {left_out} more"])
+    omitted = sum(term.count for term in terms[terms_max:])
+    return " ".join([*(term.text for term in terms[:terms_max]), f"and {omitted} more"])
 
 
 def collapse_names(names: Sequence[str]) -> list[NamePattern]:
-    """Return the terms that stand for these names, in the order of first appearance."""
+    """Return the patterns that cover these names, in order of first appearance."""
     alike: dict[tuple[str, bool, bool], list[str]] = {}
     for name in names:
         parsed = _parse(name)
@@ -79,7 +78,7 @@ def _terms(names: Sequence[str]) -> list[NamePattern]:
 
 
 def _ranges(numbers: Sequence[str]) -> list[str]:
-    """Return the numbers as ranges, none if some are padded with zeros to another width."""
+    """Return the numbers as ranges, or nothing if their zero padding is inconsistent."""
     width = len(numbers[0]) if any(digits[0] == "0" != digits for digits in numbers) else 0
     if width and any(len(digits) != width for digits in numbers):
         return []
@@ -97,10 +96,10 @@ def _parse(name: str) -> _Name:
     numbered = _NUMBERED.fullmatch(name)
     if numbered is not None:
         return _Name(stem=numbered["stem"], digits=numbered["digits"])
-    made_up = _GENERATED.fullmatch(name)
-    if made_up is None:
+    generated = _GENERATED.fullmatch(name)
+    if generated is None:
         return _Name(stem=name)
-    inner = _NUMBERED.fullmatch(made_up["stem"])
+    inner = _NUMBERED.fullmatch(generated["stem"])
     if inner is not None:
         return _Name(stem=inner["stem"], digits=inner["digits"], has_made_up_end=True)
-    return _Name(stem=made_up["stem"], has_made_up_end=True)
+    return _Name(stem=generated["stem"], has_made_up_end=True)

@@ -1,8 +1,7 @@
-"""How far long work is, in one line of the terminal that is gone when the work is done.
+"""A transient progress line on standard error.
 
-Nothing is shown in the first second, nor ever where standard error is no terminal. The work only
-leaves a note of what it does; a thread of its own looks at the note a few times a second, so that
-the line also stands while one step takes long, and the work never waits for the terminal.
+It appears after one second, and only on a terminal. A background thread polls the state, so the
+line updates during long steps and the work never blocks on the terminal.
 """
 
 import os
@@ -22,14 +21,14 @@ QUIET_S: Final = 1.0
 INTERVAL_S: Final = 0.2
 WIDTH_MIN: Final = 20
 WIDTH_UNKNOWN: Final = 80
-# Back to the first column, and everything behind it erased.
+# Carriage return, then erase to the end of the line.
 ERASE: Final = "\r\x1b[K"
 READING: Final = "Reading the input"
 _MEGA: Final = 1_000_000
 
 
 class ProgressState:
-    """What is being done, as the last one to say so put it."""
+    """The current activity and its pod counts."""
 
     def __init__(self) -> None:
         self._doing = ""
@@ -37,26 +36,26 @@ class ProgressState:
         self._total = 0
 
     def begin(self, doing: str) -> None:
-        """Note what is being done from now on."""
+        """Start a new activity."""
         self._doing, self._done, self._total = doing, 0, 0
 
     def placed(self, done: int, total: int) -> None:
-        """Note how many of the pods have a place by now."""
+        """Record how many pods have been placed."""
         self._done, self._total = done, total
 
     def text(self, width: int) -> str:
-        """Return the note as one line that is narrower than the width, nothing if there is none."""
+        """Return the line, truncated below `width`, or an empty string if idle."""
         if not self._doing:
             return ""
-        told = escape_controls(self._doing)
+        text = escape_controls(self._doing)
         if self._total:
-            told += f", {self._done:,} of {self._total:,} pods placed"
-        # A full line would move the cursor on.
-        return f"{told[: width - 2]}…"
+            text += f", {self._done:,} of {self._total:,} pods placed"
+        # A full line would wrap the cursor.
+        return f"{text[: width - 2]}…"
 
 
 class ProgressLine(ProgressState):
-    """The note, shown on a terminal while it is entered."""
+    """Displays the progress state. Use it as a context manager."""
 
     def __init__(self, stream: TextIO, *, is_shown: bool = True) -> None:
         super().__init__()
@@ -91,7 +90,7 @@ class ProgressLine(ProgressState):
             if shown:
                 self._write(ERASE)
         except (OSError, ValueError):
-            # A terminal that went away needs no progress.
+            # The terminal was closed.
             return
 
     def _write(self, text: str) -> None:
@@ -101,19 +100,18 @@ class ProgressLine(ProgressState):
 
 
 def terminal_progress(*, is_wanted: bool) -> ProgressLine:
-    """Return the progress of this process, shown where it is wanted and somebody can see it."""
+    """Return a progress line that is shown only if standard error is a terminal."""
     is_seen = sys.stderr is not None and sys.stderr.isatty()
     return ProgressLine(sys.stderr, is_shown=is_wanted and is_seen)
 
 
 def reading_message(sources: Sequence[InputSource]) -> str:
-    """Return that these sources are read."""
     size_mb = sum(len(each.data) for each in sources) / _MEGA
     return f"Reading {size_mb:,.0f} MB" if size_mb >= 1 else READING
 
 
 def columns(stream: TextIO) -> int:
-    """Return how wide the terminal is now, since it may have been resized."""
+    """Return the current terminal width, which can change during a run."""
     try:
         found = os.get_terminal_size(stream.fileno()).columns
     except (OSError, ValueError):
@@ -123,6 +121,6 @@ def columns(stream: TextIO) -> int:
 
 @contextmanager
 def open_reporter(verbosity: int = 0) -> Iterator[Reporter]:
-    """Give the onlooker of this process; lines of events say themselves how far the work is."""
+    """Yield a command's reporter. Verbose logs replace the progress line."""
     with terminal_progress(is_wanted=not verbosity) as progress:
         yield Reporter(progress, verbose_logger(verbosity))

@@ -1,4 +1,4 @@
-"""Where text goes: how wide it may be, whether it may have colour, which characters it may have."""
+"""Detects the width, colour support and encoding of standard output."""
 
 import os
 import re
@@ -14,7 +14,7 @@ WIDTH_MIN: Final = 40
 WIDTH_UNKNOWN: Final = 80
 _STYLE: Final = re.compile(r"(\x1b\[(?:0|1|3[1-6])m)")
 _CLEAR: Final = "\x1b[H\x1b[2J\x1b[3J"
-# For terminals that cannot show the sign itself.
+# ASCII fallbacks.
 _PLAIN: Final = {"→": "->", "×": "x", "–": "-", "’": "'", "█": "#", "░": "."}
 
 
@@ -46,7 +46,6 @@ class Terminal(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def standard_output() -> Terminal:
-    """Return what standard output of this process can show."""
     is_terminal = sys.stdout.isatty()
     wants_colour = not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
     return Terminal(

@@ -1,7 +1,7 @@
-"""What is told beside the answer on standard error: one line an event, as far as -v asks for it.
+"""Verbose logging (`-v`) to standard error.
 
-A line is the event's name and its facts as `name=value`; values with anything but plain characters
-are quoted as JSON strings, so that programs can take lines apart.
+Each line is an event name followed by `name=value` pairs. Values with special characters are quoted
+as JSON strings.
 """
 
 import re
@@ -20,18 +20,16 @@ _PLAIN: Final = r"[\w.:/@%+\[\]<>()*,-]+"
 
 
 class VerbosityParam(click.ParamType[int]):
-    """A number from 0 to 9, with or without the sign that kubectl's users write before it."""
+    """A level from 0 to 9. kubectl's `-v=4` form is accepted."""
 
     name = "level"
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        """Return what stands for the value in help texts."""
         return "0..9"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> int:
-        """Return the level, or end with a usage error."""
         text = str(value).removeprefix("=")
         if not text.isdecimal() or int(text) > LEVEL_MAX:
             self.fail(f"{text!r} is no level of verbosity. Write a number from 0 to 9.", param, ctx)
@@ -39,7 +37,7 @@ class VerbosityParam(click.ParamType[int]):
 
 
 def verbose_option(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Give a command the option -v; it takes the level as `verbosity`."""
+    """Add `-v`, passed to the command as `verbosity`."""
     return click.option(
         "-v",
         "--v",
@@ -53,13 +51,12 @@ def verbose_option(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
 
 
 class StderrLogger:
-    """Prints what is told up to a level."""
+    """Prints events up to a verbosity level."""
 
     def __init__(self, verbosity: int) -> None:
         self._verbosity = verbosity
 
     def __call__(self, level: LogLevel, event: str, **facts: str | float) -> None:
-        """Print one event."""
         if self.hears(level):
             write_error(format_event(event, facts))
 
@@ -69,12 +66,10 @@ class StderrLogger:
 
 
 def verbose_logger(verbosity: int) -> VerboseLogger:
-    """Return what takes events at this level of verbosity."""
     return StderrLogger(verbosity) if verbosity >= LogLevel.DECISION else NullLogger()
 
 
 def format_event(event: str, facts: dict[str, str | float]) -> str:
-    """Return an event as one line."""
     return " ".join([event, *(f"{name}={_value(value)}" for name, value in facts.items())])
 
 
@@ -82,7 +77,7 @@ def _value(value: str | float) -> str:
     text = str(value)
     if re.fullmatch(_PLAIN, text, re.ASCII):
         return text
-    # Only who asks for it pays for loading it.
+    # Imported late to keep start-up fast.
     import json  # noqa: PLC0415
 
     return json.dumps(text, ensure_ascii=False)

@@ -1,7 +1,4 @@
-"""`springtide plan`: its options, and the exit code that its answer means.
-
-Everything behind the options is in `planning`, which is imported when the command runs.
-"""
+"""Options and exit codes of `springtide plan`."""
 
 import os
 from typing import Final, Literal
@@ -204,9 +201,9 @@ def plan(
     """Plan for the input that the options name."""
     if not call_extenders:
         _require_call_extenders(ctx, "extender_budget", "extender_max_calls", "extender_strict_tls")
-    # No linear algebra is done here, and its library's threads take longer to start than the plan.
+    # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.plan import run  # noqa: PLC0415
 
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
@@ -248,7 +245,7 @@ def plan(
 
 
 def _require_call_extenders(ctx: click.Context, *parameters: str) -> None:
-    """End with a usage error if one of these options is given, which only count for calls."""
+    """Reject these options, which have no effect without `--call-extenders`."""
     for name in parameters:
         if ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             option = f"--{name.replace('_', '-')}"

@@ -1,4 +1,4 @@
-"""What `springtide plan` does once its options are read: read, plan, print."""
+"""Runs `springtide plan` and prints its report."""
 
 from typing import Literal, assert_never
 
@@ -28,8 +28,6 @@ from springtide.state.reporter import Reporter
 
 
 class PlanArgs(msgspec.Struct, frozen=True, kw_only=True):
-    """What to read, and how to decide."""
-
     paths: tuple[str, ...]
     expanders: tuple[str, ...]
     seed: int
@@ -55,8 +53,6 @@ class PlanArgs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OutputOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """How to print the answer."""
-
     output: Literal["table", "wide", "json", "yaml", "name"]
     has_headers: bool
     has_warnings: bool
@@ -64,10 +60,10 @@ class OutputOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def execute(question: PlanArgs, view: OutputOptions) -> PlanReport:
-    """Print the answer and return it."""
+    """Print and return the report."""
     clock = MachineClock()
-    with open_reporter(view.verbosity) as onlooker:
-        report, times = _build_report(question, clock, onlooker)
+    with open_reporter(view.verbosity) as reporter:
+        report, times = _build_report(question, clock, reporter)
     print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
     terminal = standard_output()
     text = _render(report, times, view, terminal)
@@ -141,7 +137,7 @@ def _quotas(question: PlanArgs) -> tuple[CapacityQuota, ...]:
     limits = {CPU: question.cores_total_max, MEMORY: question.memory_total_max_gib << 30}
     given = {name: limit for name, limit in limits.items() if limit}
     for name, limit in question.others_total_max:
-        # Of several limits of one thing the tightest holds.
+        # The lowest limit for a resource wins.
         given[name] = min(limit, given.get(name, limit))
     return (CapacityQuota(limits=tuple(given.items())),) if given else ()
 

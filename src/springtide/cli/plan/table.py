@@ -1,7 +1,4 @@
-"""The report for people: the answer first, then why this, why not the others, what is left.
-
-`wide` holds back nothing; otherwise long lists end in how many more there are.
-"""
+"""Text output of `springtide plan`. Long lists are truncated unless `-o wide`."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
@@ -19,18 +16,16 @@ from springtide.state.report import NotEvaluated, ProblemReport
 ROWS_MAX: Final = 20
 INDENT: Final = "  "
 CLAIMS: Final = "volumes.persistentVolumeClaim"
-"""Looked at, unless the input lacks what it takes."""
+"""Evaluated unless the input lacks the storage objects."""
 
 
 class CommandTimings(msgspec.Struct, frozen=True, kw_only=True):
-    """How long the parts of the work took."""
-
     reading_s: float
     planning_s: float
 
 
 class TableStyle(msgspec.Struct, frozen=True, kw_only=True):
-    """How much to print and how wide; no width means lines of any length."""
+    """Layout options; a `width` of None disables wrapping."""
 
     is_wide: bool = False
     has_headers: bool = True
@@ -39,12 +34,11 @@ class TableStyle(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def rows_max(self) -> int | None:
-        """Return how many rows a section may have."""
+        """Return the row limit of a section, or None for no limit."""
         return None if self.is_wide else ROWS_MAX
 
 
 def render(report: PlanReport, times: CommandTimings, style: TableStyle) -> str:
-    """Return the whole text."""
     sections = (
         _summary(report, style),
         _scale_ups(report, style),
@@ -58,9 +52,6 @@ def render(report: PlanReport, times: CommandTimings, style: TableStyle) -> str:
         _footer(report, times, style),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
-
-
-# What to do
 
 
 def _summary(report: PlanReport, style: TableStyle) -> list[str]:
@@ -83,7 +74,7 @@ def _scale_ups(report: PlanReport, style: TableStyle) -> list[str]:
 
 
 def _new_nodes(report: PlanReport, style: TableStyle) -> list[str]:
-    """Say which pods run on which new node, where there is more than one to tell apart."""
+    """List the pods on each new node, if any group adds more than one."""
     if all(len(group.nodes) <= 1 for group in report.groups):
         return []
     rows = [row for group in report.groups for row in _node_rows(group.nodes, style)]
@@ -128,9 +119,6 @@ def _gangs(report: PlanReport, style: TableStyle) -> list[str]:
     return rows_table(("GANG", "WOULD RUN", "AT LEAST", "WHY"), rows, style)
 
 
-# What is left
-
-
 def _stuck(report: PlanReport, style: TableStyle) -> Iterator[list[str]]:
     shown = report.stuck[: style.rows_max]
     for item in shown:
@@ -138,10 +126,10 @@ def _stuck(report: PlanReport, style: TableStyle) -> Iterator[list[str]]:
             *_coloured(paragraph(_stuck_text(item, style), width=style.width)),
             *_stuck_verdicts(item, report, style),
         ]
-    left_out = report.stuck[len(shown) :]
-    if left_out:
-        pods = sum(len(item.pods) for item in left_out)
-        text = f"{pods} more pods in {len(left_out)} further kinds fit nowhere; -o wide lists them."
+    omitted = report.stuck[len(shown) :]
+    if omitted:
+        pods = sum(len(item.pods) for item in omitted)
+        text = f"{pods} more pods in {len(omitted)} further kinds fit nowhere; -o wide lists them."
         yield paragraph(text, width=style.width)
 
 
@@ -176,7 +164,6 @@ def _stuck_verdicts(item: StuckReport, report: PlanReport, style: TableStyle) ->
 def indented_table(
     headers: Sequence[str], rows: Sequence[Sequence[str]], style: TableStyle
 ) -> list[str]:
-    """Return the lines of a table, set in."""
     narrower = style.width if style.width is None else style.width - len(INDENT)
     return [INDENT + line for line in rows_table(headers, rows, replace(style, width=narrower))]
 
@@ -196,7 +183,7 @@ def _skipped(report: PlanReport, style: TableStyle) -> list[str]:
 
 
 def remarks(items: Sequence[NotEvaluated], notes: Sequence[str], style: TableStyle) -> list[str]:
-    """Return a sentence for each field that was not looked at and could matter, and the notes."""
+    """Return a remark for each relevant unevaluated field, followed by the notes."""
     evaluated = (_not_evaluated(item) for item in items if style.is_wide or item.is_required)
     return [*evaluated, *notes]
 
@@ -241,7 +228,7 @@ def footer(
     *,
     did: str,
 ) -> list[str]:
-    """Return how much was read, how many problems it has, and how long it took."""
+    """Return the object count, problem count and timings."""
     read = f"Read {objects} {'object' if objects == 1 else 'objects'} in {times.reading_s:.2f} s"
     text = f"{read}{_problem_count(problems, style)}. {did} in {times.planning_s:.2f} s."
     return paragraph(text, width=style.width)
@@ -255,9 +242,6 @@ def _problem_count(problems: Sequence[ProblemReport], style: TableStyle) -> str:
     return f" ({what})" if style.has_warnings else f" ({what}; --warnings says more)"
 
 
-# Words
-
-
 def _pods(names: Sequence[str], style: TableStyle) -> str:
     return " ".join(names) if style.is_wide else abbreviate(names)
 
@@ -269,7 +253,7 @@ def rows_table(
     *,
     colour: str | None = None,
 ) -> list[str]:
-    """Return the lines of a table, none at all without rows, and no more than the style wants."""
+    """Render a table truncated to the style's limit, or nothing if it has no rows."""
     given = list(rows)
     if not given:
         return []
@@ -277,5 +261,5 @@ def rows_table(
     lines = table(
         headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
     )
-    left_out = len(given) - len(shown)
-    return [*lines, f"... and {left_out} more; -o wide lists them."] if left_out else lines
+    omitted = len(given) - len(shown)
+    return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines

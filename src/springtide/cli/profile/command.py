@@ -1,7 +1,4 @@
-"""`springtide profile`: captured, checked and listed, with their options and exit codes.
-
-Everything behind the options is in `profiling`, which is imported when a command runs.
-"""
+"""Options and exit codes of `springtide profile`."""
 
 import os
 from collections.abc import Callable
@@ -78,7 +75,6 @@ def profile() -> None:
 
 
 def _input_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Give a command the options that say what to read."""
     paths = click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
     return paths(filename_option(groups_option(command)))
 
@@ -154,7 +150,7 @@ def capture(
 ) -> None:
     """Capture what the options name."""
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
 
     source = run.ProfileInput(paths=to_read, cluster=live)
@@ -181,7 +177,7 @@ def check(
 ) -> None:
     """Check what the options name."""
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
 
     source = run.ProfileInput(paths=to_read, cluster=live)
@@ -208,7 +204,7 @@ def listed(
 ) -> None:
     """List what the options name."""
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
 
     source = run.ProfileInput(paths=to_read, cluster=live)
@@ -218,8 +214,8 @@ def listed(
 def _read(
     ctx: click.Context, named: tuple[str, ...], groups: tuple[str, ...], cluster: ClusterOptions
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
-    """Return the paths to read, and the cluster if it is to be read."""
-    # No linear algebra is done here, and its library's threads take longer to start than the answer.
+    """Return the paths to read, and the cluster if it is selected."""
+    # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     to_read, live = resolve_inputs(ctx, named, cluster)
     return (*to_read, *groups), live

@@ -1,4 +1,4 @@
-"""What the commands of `springtide profile` do once their options are read: read, answer, print."""
+"""Runs the `springtide profile` commands and prints their results."""
 
 from collections.abc import Mapping
 from typing import Final, Literal, assert_never
@@ -27,14 +27,12 @@ RESOURCE: Final = "deviceprofile.springtide.io"
 
 
 class ProfileInput(msgspec.Struct, frozen=True, kw_only=True):
-    """What to read."""
-
     paths: tuple[str, ...]
     cluster: ClusterOptions | None
 
 
 class ProfileOutput(msgspec.Struct, frozen=True, kw_only=True):
-    """How to print the answer; the fields are the options."""
+    """Output options, named like the click parameters."""
 
     output: Literal["table", "wide", "json", "yaml", "name"]
     warnings: bool = False
@@ -49,7 +47,7 @@ def capture(
     output: Literal["yaml", "json"],
     verbosity: int = 0,
 ) -> bool:
-    """Print what was captured, and return whether there is one of all nodes."""
+    """Print the captured profiles; return whether every node set produced one."""
     clock = MachineClock()
     with open_reporter(verbosity) as onlooker:
         found = read_input(source.paths, source.cluster, clock=clock, onlooker=onlooker)
@@ -74,7 +72,7 @@ def capture(
 
 
 def check(source: ProfileInput, view: ProfileOutput) -> ProfilesReport:
-    """Print how profiles compare with their nodes, and return it."""
+    """Print and return the comparison of profiles with their nodes."""
     report, times = _report_with_warnings(source, view)
     if not report.profiles:
         raise CommandError(
@@ -85,7 +83,7 @@ def check(source: ProfileInput, view: ProfileOutput) -> ProfilesReport:
 
 
 def list_all(source: ProfileInput, view: ProfileOutput) -> ProfilesReport:
-    """Print which profiles there are, and return it."""
+    """Print and return the list of profiles."""
     report, times = _report_with_warnings(source, view)
     _print(report, times, view, is_check=False)
     return report
@@ -102,7 +100,7 @@ def _report_with_warnings(
 
 
 def build_report(source: ProfileInput, onlooker: Reporter) -> tuple[ProfilesReport, CommandTimings]:
-    """Return the answer, and how long it took."""
+    """Return the report and its timings."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
     found = read_input(source.paths, source.cluster, clock=clock, onlooker=onlooker)
@@ -140,7 +138,7 @@ def _print(
 
 
 def _names(report: ProfilesReport, *, is_check: bool) -> str:
-    """Return the profiles as resource names, one a line; a check names those that are not as they should be."""
+    """Return one resource name per line; for a check, only the failing profiles."""
     return "\n".join(
         f"{RESOURCE}/{each.name}"
         for each in report.profiles

@@ -1,4 +1,4 @@
-"""Device profiles for people: one line each and, if they are checked, the nodes that differ."""
+"""Text output of `springtide profile list` and `check`."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -18,7 +18,7 @@ _NODES: Final = ("NODE", "PROFILE", "STATUS", "WHY")
 
 
 def render_list(report: ProfilesReport, times: CommandTimings, style: TableStyle) -> str:
-    """Return the profiles, one a line."""
+    """Render one row per profile."""
     headers = (*_LISTED, *_MORE) if style.is_wide else _LISTED
     sections = (
         [] if report.profiles else paragraph(report.summary, width=style.width),
@@ -29,7 +29,7 @@ def render_list(report: ProfilesReport, times: CommandTimings, style: TableStyle
 
 
 def render_check(report: ProfilesReport, times: CommandTimings, style: TableStyle) -> str:
-    """Return the profiles with what is wrong with them, and the nodes that differ."""
+    """Render the profiles and the nodes that differ from them."""
     summary = paragraph(report.summary, width=style.width)
     rows = (
         (each.name, each.devices, _count(each), each.verdict.value, _capitalize(each.why))
@@ -64,7 +64,7 @@ def _count(each: ProfileReport) -> str:
 
 
 def _nodes(report: ProfilesReport, style: TableStyle) -> Iterator[tuple[str, ...]]:
-    """Yield the nodes that are not just as promised; `wide` has all of them."""
+    """Yield the nodes that do not match exactly, or all with `-o wide`."""
     for profile in report.profiles:
         for node in profile.nodes:
             if style.is_wide or node.verdict not in _GOOD:

@@ -1,7 +1,4 @@
-"""`springtide replay`: its options, and the exit code that its answer means.
-
-Everything behind the options is in `replay_answer`, which is imported when the command runs.
-"""
+"""Options and exit codes of `springtide replay`."""
 
 from __future__ import annotations
 
@@ -60,20 +57,18 @@ POLICY_HINT: Final = (
 
 
 class PolicyPairParam(click.ParamType[str]):
-    """A policy for nodes and one for devices with a slash between them, or what is recorded."""
+    """`NODE_POLICY/DEVICE_POLICY`, or `recorded`."""
 
     name = "policy"
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        """Return what stands for the value in help texts."""
         return "NODES/DEVICES"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> str:
-        """Return the name, or end with a usage error."""
         if value not in POLICIES:
-            # One word is near to any policy that has it.
+            # A single word is equally close to every pair that contains it.
             close = did_you_mean(str(value), POLICIES if "/" in str(value) else (RECORDED,))
             self.fail(f"{value!r} is no policy.{close or f' {POLICY_HINT}'}", param, ctx)
         return str(value)
@@ -81,7 +76,6 @@ class PolicyPairParam(click.ParamType[str]):
     def shell_complete(
         self, ctx: click.Context, param: click.Parameter, incomplete: str
     ) -> list[CompletionItem[str]]:
-        """Return the policies whose names begin so."""
         from click.shell_completion import CompletionItem  # noqa: PLC0415 - seldom needed
 
         return [CompletionItem(name) for name in POLICIES if name.startswith(incomplete)]
@@ -168,9 +162,9 @@ def replay(
     files = _trace(ctx, trace, pods, is_other=bool(named) or is_live)
     if with_departures and files is None:
         ctx.fail("--with-departures needs --trace: only a trace says when pods went.")
-    # No linear algebra is done here, and its library's threads take longer to start than the answer.
+    # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.replay import run  # noqa: PLC0415
 
     to_read, live = (named, None) if files else resolve_inputs(ctx, named, cluster)
@@ -198,7 +192,7 @@ def replay(
 def _trace(
     ctx: click.Context, nodes: str | None, pods: str | None, *, is_other: bool
 ) -> tuple[str, str] | None:
-    """Return the two files of the trace, None if there is none, or end with a usage error."""
+    """Validate `--trace` and `--pods`; return both paths, or None if neither is set."""
     if nodes is None and pods is None:
         return None
     if nodes is None or pods is None:

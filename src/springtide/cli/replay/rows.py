@@ -1,4 +1,4 @@
-"""A replay as CSV, one line a pod that differs and policy, and as names, for programs."""
+"""CSV and name output of `springtide replay`."""
 
 import csv
 import io
@@ -12,7 +12,7 @@ COLUMNS: Final = ("order", "pod", "created", "change", "policy", "node", "device
 
 
 def as_csv(report: ReplayReport, *, has_headers: bool) -> str:
-    """Return where every pod that differs goes, under each policy and as recorded."""
+    """Return one row per differing pod and policy."""
     buffer = io.StringIO()
     writer = csv.writer(buffer, lineterminator="\n")
     if has_headers:
@@ -23,7 +23,7 @@ def as_csv(report: ReplayReport, *, has_headers: bool) -> str:
 
 
 def as_names(report: ReplayReport) -> str:
-    """Return the pods that differ as `why` takes them, one a line."""
+    """Return the differing pods, one per line, in the form that `why` accepts."""
     return "\n".join(f"pod/{escape_controls(each.pod)}" for each in report.differences)
 
 

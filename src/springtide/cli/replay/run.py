@@ -1,4 +1,4 @@
-"""What `springtide replay` does once its options are read: read, replay, print."""
+"""Runs `springtide replay` and prints its report."""
 
 import sys
 from collections.abc import Mapping
@@ -23,7 +23,7 @@ from springtide.wire.trace import read_nodes, read_pods
 
 
 class ReplayArgs(msgspec.Struct, frozen=True, kw_only=True):
-    """What to read, and what to compare; `trace` are the files of nodes and pods."""
+    """Parsed arguments. `trace` holds the paths of the node and pod files."""
 
     paths: tuple[str, ...] = ()
     cluster: ClusterOptions | None = None
@@ -35,8 +35,6 @@ class ReplayArgs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReplayOutput(msgspec.Struct, frozen=True, kw_only=True):
-    """How to print the answer."""
-
     output: Literal["table", "wide", "json", "yaml", "csv", "name"]
     limit: int | None = None
     has_headers: bool = True
@@ -45,7 +43,7 @@ class ReplayOutput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def execute(question: ReplayArgs, view: ReplayOutput) -> ReplayReport:
-    """Print the answer and return it."""
+    """Print and return the report."""
     with open_reporter(view.verbosity) as onlooker:
         report, times = build_report(question, onlooker)
     if view.has_warnings:
@@ -60,16 +58,16 @@ def execute(question: ReplayArgs, view: ReplayOutput) -> ReplayReport:
 def build_report(
     question: ReplayArgs, onlooker: Reporter = NULL_REPORTER
 ) -> tuple[ReplayReport, table.ReplayTimings]:
-    """Return the answer, and how long it took."""
+    """Return the report and its timings."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    found, stays = _read(question, clock, onlooker)
+    found, lifetimes = _read(question, clock, onlooker)
     read_s = clock.monotonic_s()
     request = ReplayRequest(
         policy=question.policy,
         against=question.against,
         is_devices_only=question.is_devices_only,
-        stays=stays,
+        stays=lifetimes,
     )
     report = run(found, request, clock=clock, onlooker=onlooker)
     times = table.ReplayTimings(
@@ -88,9 +86,11 @@ def _read(
         return found, {}
     onlooker.progress.begin(READING)
     nodes, pods = (read((path,), sys.stdin.buffer)[0] for path in question.trace)
-    came = read_pods(pods.data, source=pods.name)
-    found = trace.as_input(read_nodes(nodes.data, source=nodes.name), came)
-    return found, trace.pod_lifetimes(came, source=pods.name) if question.has_departures else {}
+    trace_pods = read_pods(pods.data, source=pods.name)
+    found = trace.as_input(read_nodes(nodes.data, source=nodes.name), trace_pods)
+    return found, trace.pod_lifetimes(
+        trace_pods, source=pods.name
+    ) if question.has_departures else {}
 
 
 def _render(

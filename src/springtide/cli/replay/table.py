@@ -1,7 +1,4 @@
-"""A replay for people: the answer first, then the policies side by side, and the pods that differ.
-
-`wide` holds back nothing; otherwise long lists end in how many more there are.
-"""
+"""Text output of `springtide replay`. Long lists are truncated unless `-o wide`."""
 
 from collections.abc import Callable, Sequence
 from typing import Final
@@ -30,20 +27,18 @@ NODES_MAX: Final = 5
 REJECTIONS_MAX: Final = 1
 NARROW: Final = 100
 NAME_MAX: Final = 16
-"""On narrow terminals longer names of policies are broken at their slash."""
+"""On narrow terminals, longer policy names wrap at the slash."""
 
 Row = tuple[str, ...]
 
 
 class ReplayTimings(msgspec.Struct, frozen=True, kw_only=True):
-    """How long the parts of the work took."""
-
     reading_s: float
     replaying_s: float
 
 
 class ReplayStyle(msgspec.Struct, frozen=True, kw_only=True):
-    """How much to print and how wide; no width means lines of any length."""
+    """Layout options; a `width` of None disables wrapping."""
 
     is_wide: bool = False
     limit: int | None = None
@@ -52,12 +47,11 @@ class ReplayStyle(msgspec.Struct, frozen=True, kw_only=True):
     width: int | None = None
 
     def most(self, count: int) -> int | None:
-        """Return how many of a list to print, None for all."""
+        """Return the item limit of a list, or None for no limit."""
         return None if self.is_wide else count
 
     @property
     def is_narrow(self) -> bool:
-        """Return whether there is no place for what matters least."""
         return self.width is not None and self.width < NARROW
 
     @property
@@ -67,7 +61,6 @@ class ReplayStyle(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def render(report: ReplayReport, times: ReplayTimings, style: ReplayStyle) -> str:
-    """Return the whole text."""
     sections: tuple[Sequence[str], ...] = (
         [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
         _runs(report, style),
@@ -78,9 +71,6 @@ def render(report: ReplayReport, times: ReplayTimings, style: ReplayStyle) -> st
         _footer(report, times, style),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
-
-
-# Policies
 
 
 def _runs(report: ReplayReport, style: ReplayStyle) -> list[str]:
@@ -114,7 +104,7 @@ def _row(title: str, runs: Sequence[RunReport], cell: Callable[[RunReport], str]
 
 
 def _reasons(runs: Sequence[RunReport], style: ReplayStyle) -> list[Row]:
-    """Return a row for each reason for which pods are refused, the most frequent first."""
+    """Return one row per rejection reason, the most frequent first."""
     counts = [{each.reason: each.pods for each in run.reasons} for run in runs]
     reasons = sorted(
         {reason for each in counts for reason in each},
@@ -122,10 +112,10 @@ def _reasons(runs: Sequence[RunReport], style: ReplayStyle) -> list[Row]:
     )
     shown = reasons[: style.most(REASONS_MAX)]
     rows = [(f"  {reason}", *(str(each.get(reason, 0)) for each in counts)) for reason in shown]
-    left_out = reasons[len(shown) :]
-    if left_out:
-        sums = (sum(each.get(reason, 0) for reason in left_out) for each in counts)
-        rows.append((f"  {len(left_out)} other reasons", *map(str, sums)))
+    omitted = reasons[len(shown) :]
+    if omitted:
+        sums = (sum(each.get(reason, 0) for reason in omitted) for each in counts)
+        rows.append((f"  {len(omitted)} other reasons", *map(str, sums)))
     return rows
 
 
@@ -158,7 +148,7 @@ def _fragmentation(family: FamilyReport) -> str:
 
 
 def _percentage(part: int, whole: int, of: str) -> str:
-    """Return the part in tenths of a per cent, which is what policies often differ by."""
+    """Format a percentage with one decimal, since policies often differ by that little."""
     return f"{part * 100 / whole:.1f}%{of}" if whole else "none"
 
 
@@ -174,16 +164,13 @@ def _emptied(report: ReplayReport, style: ReplayStyle) -> list[str]:
 
 def _nodes(names: Sequence[str], style: ReplayStyle) -> str:
     shown = names[: style.most(NODES_MAX)]
-    left_out = len(names) - len(shown)
-    return " ".join([*shown, f"and {left_out} more"] if left_out else shown)
-
-
-# Pods
+    omitted = len(names) - len(shown)
+    return " ".join([*shown, f"and {omitted} more"] if omitted else shown)
 
 
 def _differences(report: ReplayReport, style: ReplayStyle) -> list[str]:
     shown = report.differences[: style.rows_max]
-    left_out = len(report.differences) - len(shown)
+    omitted = len(report.differences) - len(shown)
     runs = report.runs if style.is_wide else report.runs[:2]
     lines: list[str] = []
     if shown:
@@ -194,8 +181,8 @@ def _differences(report: ReplayReport, style: ReplayStyle) -> list[str]:
             first_colour="cyan",
             has_headers=style.has_headers,
         )
-    if left_out:
-        lines.append(f"... and {left_out} more; --limit or -o wide lists them.")
+    if omitted:
+        lines.append(f"... and {omitted} more; --limit or -o wide lists them.")
     return lines
 
 
@@ -207,10 +194,10 @@ def _decision(decision: DecisionReport, style: ReplayStyle) -> str:
     if decision.node:
         given = devices(decision.devices)
         return f"{decision.node} [{given}]" if given else decision.node
-    refusals = decision.refusals[: style.most(REJECTIONS_MAX)]
-    if not refusals[0].nodes:
-        return refusals[0].reason
-    return f"refused: {', '.join(map(_rejection, refusals))}"
+    rejections = decision.refusals[: style.most(REJECTIONS_MAX)]
+    if not rejections[0].nodes:
+        return rejections[0].reason
+    return f"refused: {', '.join(map(_rejection, rejections))}"
 
 
 def _rejection(limit: LimitReport) -> str:
@@ -230,9 +217,6 @@ def _skipped(report: ReplayReport, style: ReplayStyle) -> list[str]:
     )
 
 
-# The rest
-
-
 def _remarks(report: ReplayReport, style: ReplayStyle) -> list[str]:
     sentences = remarks(report.not_evaluated, report.input.notes, _table_style(style))
     return [line for text in sentences for line in paragraph(text, width=style.width)]
@@ -244,7 +228,7 @@ def _footer(report: ReplayReport, times: ReplayTimings, style: ReplayStyle) -> l
 
 
 def _table_style(style: ReplayStyle) -> PlanStyle:
-    """Return what the parts that a plan has too need to know of the style."""
+    """Convert the style for the sections shared with `plan`."""
     return PlanStyle(
         is_wide=style.is_wide,
         has_headers=style.has_headers,

@@ -1,4 +1,4 @@
-"""What `springtide replicas adapter` does: reads its configuration, connects, and serves until told to stop."""
+"""Implementation of `springtide replicas adapter`."""
 
 from contextlib import AsyncExitStack
 from functools import partial
@@ -26,14 +26,13 @@ from springtide.wire.origin import Origin
 
 
 def serve(config: str, *, kubeconfig: str, context: str) -> None:
-    """Serve until told to stop, or end the command."""
     origin, document = _document(config)
     try:
         chosen = adapter_settings(document, origin=origin)
         access = prometheus_config(document.prometheus, origin=origin)
         other = None if document.upstream is None else _upstream_config(document.upstream, origin)
-    except InvalidDocumentError as fault:
-        raise CommandError(str(fault), USAGE) from fault
+    except InvalidDocumentError as error:
+        raise CommandError(str(error), USAGE) from error
     cluster = kube.ConnectionOptions(
         kubeconfig=kubeconfig, context=context, timeout_s=chosen.deadlines.request_s
     )

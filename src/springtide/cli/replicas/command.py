@@ -1,4 +1,4 @@
-"""`springtide replicas`: its options. What it does is in `adapting`, imported when it runs."""
+"""The `springtide replicas` group. Implementations are imported lazily for a fast --help."""
 
 from __future__ import annotations
 
@@ -66,8 +66,6 @@ def replicas() -> None:
 )
 @click.option("--context", default="", metavar="NAME", help="The context of the kubeconfig.")
 def adapter(*, config: str, kubeconfig: str, context: str) -> None:
-    """Serve as the configuration says, until told to stop."""
-    # Imported here, because help does not need it.
     from springtide.cli.replicas import adapter as adapter_server  # noqa: PLC0415
 
     adapter_server.serve(config, kubeconfig=kubeconfig, context=context)
@@ -83,8 +81,6 @@ for _each in MEMBER_COMMANDS:
 )
 @click.option("--config", required=True, metavar="FILE", help="A ReplicasExecutorConfiguration.")
 def execute(*, config: str) -> None:
-    """Execute as the configuration says, until told to stop."""
-    # Imported here, because help does not need it.
     from springtide.cli.replicas import executor  # noqa: PLC0415
 
     executor.serve(config)
@@ -97,8 +93,6 @@ def execute(*, config: str) -> None:
 )
 @click.option("--context", default="", metavar="NAME", help="The context of the kubeconfig.")
 def guard(*, config: str, kubeconfig: str, context: str) -> None:
-    """Serve as the configuration says, until told to stop."""
-    # Imported here, because help does not need it.
     from springtide.cli.replicas import guard as guard_server  # noqa: PLC0415
 
     guard_server.serve(config, kubeconfig=kubeconfig, context=context)

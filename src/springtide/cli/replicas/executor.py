@@ -1,4 +1,4 @@
-"""What `springtide replicas execute` does: reads its configuration, and executes until told to stop."""
+"""Implementation of `springtide replicas execute`."""
 
 import asyncio
 import signal
@@ -62,24 +62,23 @@ ExecutorConfig = (
 
 
 def serve(config: str) -> None:
-    """Execute until told to stop, or end the command."""
     origin, value = read_config_document(config)
     try:
         document = read_executor(value, origin=origin)
-        found = executor_settings(document, origin=origin)
-        chosen = _executor_config(document, found, origin)
+        settings = executor_settings(document, origin=origin)
+        chosen = _executor_config(document, settings, origin)
         # Members would inherit a raised open file limit.
-        run_server(partial(_serve, document, origin, found, chosen), open_files=0)
-    except InvalidDocumentError as fault:
-        raise CommandError(str(fault), USAGE) from fault
-    except (StateDirectoryError, GenerationFileError, ListenError) as fault:
-        raise CommandError(str(fault), USAGE) from fault
+        run_server(partial(_serve, document, origin, settings, chosen), open_files=0)
+    except InvalidDocumentError as error:
+        raise CommandError(str(error), USAGE) from error
+    except (StateDirectoryError, GenerationFileError, ListenError) as error:
+        raise CommandError(str(error), USAGE) from error
 
 
 async def _serve(
     document: ExecutorDocument,
     origin: Origin,
-    found: ExecutorSettings,
+    settings: ExecutorSettings,
     chosen: ExecutorConfig,
     log: Log,
 ) -> None:
@@ -90,9 +89,9 @@ async def _serve(
         listeners = stack.enter_context(open_listeners(document.bind_address))
         wishes = await _open_source(document, stack, origin, clock=clock, calendar=calendar)
         process = ExecutorServer(
-            await _open_executor(chosen, stack, found),
+            await _open_executor(chosen, stack, settings),
             wishes,
-            settings=found,
+            settings=settings,
             applied=GenerationFile(folder),
             clock=clock,
             log=log,
@@ -132,8 +131,8 @@ async def _open_source(
         calendar=calendar,
         age_s_max=seconds(source.etcd.max_age, (*path, "maxAge"), origin=origin),
     )
-    following = asyncio.create_task(_watch_store(wishes, JsonLogger(calendar)))
-    stack.callback(following.cancel)
+    watch_task = asyncio.create_task(_watch_store(wishes, JsonLogger(calendar)))
+    stack.callback(watch_task.cancel)
     return wishes
 
 
@@ -148,7 +147,7 @@ async def _watch_store(wishes: StoreSource, log: Log) -> None:
 
 
 async def _open_executor(
-    chosen: ExecutorConfig, stack: AsyncExitStack, found: ExecutorSettings
+    chosen: ExecutorConfig, stack: AsyncExitStack, settings: ExecutorSettings
 ) -> Executor:
     match chosen:
         case ProcessExecutorConfig():
@@ -161,7 +160,7 @@ async def _open_executor(
             return await stack.enter_async_context(WebhookExecutor(chosen))
         case KubeScaleEntry():
             access = kube.ConnectionOptions(
-                kubeconfig=chosen.kubeconfig, context=chosen.context, timeout_s=found.timeout_s
+                kubeconfig=chosen.kubeconfig, context=chosen.context, timeout_s=settings.timeout_s
             )
             connection = await stack.enter_async_context(await kube.connect(access))
             return KubeScaleExecutor(
@@ -172,10 +171,9 @@ async def _open_executor(
 
 
 def _executor_config(
-    document: ExecutorDocument, found: ExecutorSettings, origin: Origin
+    document: ExecutorDocument, settings: ExecutorSettings, origin: Origin
 ) -> ExecutorConfig:
-    """Return the one executor that is configured."""
-    given, timeout_s = document.executor, found.timeout_s
+    given, timeout_s = document.executor, settings.timeout_s
     if given.process is not None:
         folder = Path(document.state_directory) / "members"
         return _process_config(given.process, folder, timeout_s)

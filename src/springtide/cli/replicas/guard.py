@@ -1,4 +1,4 @@
-"""What `springtide replicas guard` does: reads its configuration, connects, and serves until told to stop."""
+"""Implementation of `springtide replicas guard`."""
 
 from contextlib import AsyncExitStack
 from functools import partial
@@ -18,14 +18,13 @@ from springtide.wire.errors import InvalidDocumentError
 
 
 def serve(config: str, *, kubeconfig: str, context: str) -> None:
-    """Serve until told to stop, or end the command."""
     origin, value = read_config_document(config)
     try:
         document = read_guard(value, origin=origin)
         chosen = guard_settings(document, origin=origin)
         access = prometheus_config(document.prometheus, origin=origin)
-    except InvalidDocumentError as fault:
-        raise CommandError(str(fault), USAGE) from fault
+    except InvalidDocumentError as error:
+        raise CommandError(str(error), USAGE) from error
     cluster = kube.ConnectionOptions(
         kubeconfig=kubeconfig, context=context, timeout_s=chosen.deadlines.request_s
     )

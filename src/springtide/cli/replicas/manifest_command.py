@@ -1,4 +1,4 @@
-"""`springtide replicas manifest`: its options. What it does is in `manifesting`, imported when it runs."""
+"""Options and help of `springtide replicas manifest`."""
 
 from typing import Any, Final
 
@@ -191,14 +191,13 @@ REPLICAS_MAX: Final = 2**31 - 1
     help="Write one file for each object into this folder, and the patch into patch below it.",
 )
 def manifest(**wanted: Any) -> None:
-    """Print what the options ask for."""
     if wanted["patch"] and wanted["check"]:
         raise click.UsageError("--patch and --check exclude each other: give one.")
     if wanted["output_dir"] and (wanted["patch"] or wanted["check"]):
         raise click.UsageError(
             "--output-dir has the patch anyway: give neither --patch nor --check."
         )
-    # Imported here, because help does not need it.
+    # Imported lazily to keep --help fast.
     from springtide.cli.replicas import manifest_run  # noqa: PLC0415
 
     manifest_run.run(wanted)

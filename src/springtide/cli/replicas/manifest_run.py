@@ -1,4 +1,4 @@
-"""What `springtide replicas manifest` does once its options are read: read, check, compose, write."""
+"""Implementation of `springtide replicas manifest`."""
 
 import re
 import sys
@@ -45,8 +45,6 @@ _PEM: Final = b"-----BEGIN CERTIFICATE-----"
 
 
 class ManifestInput(msgspec.Struct, frozen=True, kw_only=True):
-    """The configuration, and where it stands."""
-
     document: ReplicasDocument
     settings: ReplicaSettings
     origin: Origin
@@ -55,7 +53,7 @@ class ManifestInput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run(wanted: Mapping[str, Any]) -> None:
-    """Print what the options ask for, and what is wrong on standard error."""
+    """Write the requested output, and print findings to standard error."""
     given = _configuration(wanted["config"])
     settings, origin = given.settings, given.origin
     named = [wanted[each] for each in ("workload", "hpa") if wanted[each]]
@@ -70,10 +68,10 @@ def run(wanted: Mapping[str, Any]) -> None:
         _write(settings, choices, wanted)
 
 
-def _output_kind(wanted: Mapping[str, Any]) -> ManifestOutput:
-    if wanted["check"]:
+def _output_kind(options: Mapping[str, Any]) -> ManifestOutput:
+    if options["check"]:
         return ManifestOutput.NOTHING
-    return ManifestOutput.PATCH if wanted["patch"] else ManifestOutput.OBJECTS
+    return ManifestOutput.PATCH if options["patch"] else ManifestOutput.OBJECTS
 
 
 def _configuration(path: str) -> ManifestInput:
@@ -102,41 +100,41 @@ def _read_one(path: str) -> Sequence[InputSource]:
     return found
 
 
-def _choices(wanted: Mapping[str, Any], given: ManifestInput) -> ManifestOptions:
-    fallback = wanted["tolerance_fallback"]
+def _choices(options: Mapping[str, Any], given: ManifestInput) -> ManifestOptions:
+    fallback = options["tolerance_fallback"]
     store, process = given.document.store, given.document.process
     cluster = None if store is None else store.kubernetes
     is_elsewhere = store is not None and cluster is None
     application = given.document.application
-    port = "" if wanted["prestop_port"] else process.metrics_bind_address.rpartition(":")[2]
+    port = "" if options["prestop_port"] else process.metrics_bind_address.rpartition(":")[2]
     return ManifestOptions(
-        namespace=wanted["namespace"],
-        selector=_selector(wanted["selector"], "--selector"),
+        namespace=options["namespace"],
+        selector=_selector(options["selector"], "--selector"),
         met_by=_selector("" if cluster is None else cluster.selector, "store.kubernetes.selector"),
         in_cluster=given.settings.is_coordinated or not is_elsewhere,
-        reaches=store is None or process.prestop_on_metrics or bool(wanted["prestop_port"]),
-        service_account=wanted["service_account"],
-        container=wanted["container"],
+        reaches=store is None or process.prestop_on_metrics or bool(options["prestop_port"]),
+        service_account=options["service_account"],
+        container=options["container"],
         is_sidecar=bool(application.ready or application.stateful or application.events),
-        app_containers=tuple(dict.fromkeys(wanted["app_container"])),
+        app_containers=tuple(dict.fromkeys(options["app_container"])),
         prestop_number=int(port) if port.isdecimal() else 0,
-        uses_custom_metrics=wanted["metrics_api"] == "custom",
-        ordinals_start=wanted["ordinals_start"],
-        kubernetes=_version(wanted["kubernetes_version"]),
+        uses_custom_metrics=options["metrics_api"] == "custom",
+        ordinals_start=options["ordinals_start"],
+        kubernetes=_version(options["kubernetes_version"]),
         fallback=None if fallback is None else ToleranceFallback(fallback),
-        floor=wanted["floor"],
+        floor=options["floor"],
         scale_down=ScaleDownBehavior(
-            is_allowed=wanted["allow_scale_down"],
-            window_s=wanted["scale_down_window"],
-            pods=wanted["scale_down_pods"],
-            period_s=wanted["scale_down_period"],
+            is_allowed=options["allow_scale_down"],
+            window_s=options["scale_down_window"],
+            pods=options["scale_down_pods"],
+            period_s=options["scale_down_period"],
         ),
-        metrics_port=wanted["metrics_port"],
-        prestop_port=wanted["prestop_port"],
-        stop_s=wanted["stop_time"],
+        metrics_port=options["metrics_port"],
+        prestop_port=options["prestop_port"],
+        stop_s=options["stop_time"],
         grace_s_min=given.grace_s_min,
-        monitor_labels=dict(map(_label, wanted["monitor_label"])),
-        ca_bundle=_read_ca_bundle(wanted["ca_bundle"]),
+        monitor_labels=dict(map(_label, options["monitor_label"])),
+        ca_bundle=_read_ca_bundle(options["ca_bundle"]),
     )
 
 
@@ -145,8 +143,8 @@ def _selector(text: str, name: str) -> Document:
         return {}
     try:
         return selector_object(parse_selector(text))
-    except (MalformedSelectorError, UnrepresentableError) as fault:
-        raise CommandError(f"{name}: {fault}", USAGE) from fault
+    except (MalformedSelectorError, UnrepresentableError) as error:
+        raise CommandError(f"{name}: {error}", USAGE) from error
 
 
 def _version(text: str) -> KubernetesVersion:
@@ -186,28 +184,28 @@ def _print_warnings(given: ManifestInput) -> None:
 
 
 def _report_findings(found: Iterable[LintFinding], printed: ManifestOutput) -> None:
-    """Say what was found, and end the command if anything must not stay so."""
-    stopping = 0
+    """Print the findings, and fail if any of them blocks the output."""
+    errors = 0
     for each in found:
-        stops = each.stops(printed)
-        stopping += stops
-        write_error(f"{'Error' if stops else 'Warning'}: {each}")
-    if stopping:
-        what = "this is" if stopping == 1 else f"these {stopping} faults are"
+        is_error = each.stops(printed)
+        errors += is_error
+        write_error(f"{'Error' if is_error else 'Warning'}: {each}")
+    if errors:
+        what = "this is" if errors == 1 else f"these {errors} faults are"
         raise CommandError(f"Nothing can be relied on until {what} mended.", USAGE)
 
 
-def _write(settings: ReplicaSettings, choices: ManifestOptions, wanted: Mapping[str, Any]) -> None:
-    output: Literal["yaml", "json"] = wanted["output"]
-    if wanted["patch"]:
+def _write(settings: ReplicaSettings, choices: ManifestOptions, options: Mapping[str, Any]) -> None:
+    output: Literal["yaml", "json"] = options["output"]
+    if options["patch"]:
         standard_output().write(formats.as_documents((build_patch(settings, choices),), output))
         return
-    documents = compose(settings, choices, without=wanted["without"])
-    folder = wanted["output_dir"]
+    documents = compose(settings, choices, without=options["without"])
+    folder = options["output_dir"]
     if not folder:
         standard_output().write(formats.as_documents(documents, output))
         return
-    # kubectl does not look into folders in a folder, so that no patch is applied as an object.
+    # kubectl does not recurse by default, so it will not apply the patch as an object.
     _write_files(f"{folder}/{PATCHES}", (build_patch(settings, choices),), output)
     _write_files(folder, documents, output)
     write_error(f"Wrote {len(documents)} objects and a patch to {folder}.")

@@ -1,4 +1,4 @@
-"""What the commands that ask one member do: they call it, and print what it says."""
+"""Implementation of the commands that call a running member."""
 
 import asyncio
 import getpass
@@ -30,7 +30,7 @@ from springtide.replicas.wire.sidecar_api import (
 FAILED: Final = 1
 WATCH_S: Final = 1.0
 WAIT_S: Final = 5.0
-"""So much longer than the member a command waits for the answer of its hook."""
+"""Added to the preStop timeout, so that the member responds first."""
 _EXIT_CODES: Final = {
     400: USAGE,
     401: DENIED,
@@ -42,7 +42,6 @@ _EXIT_CODES: Final = {
 
 
 def show_status(asked: MemberConnection, *, output: str, is_watched: bool) -> None:
-    """Print the status of a member, once or whenever it changes."""
     try:
         asyncio.run(_show(asked, output, is_watched=is_watched))
     except KeyboardInterrupt:
@@ -51,7 +50,6 @@ def show_status(asked: MemberConnection, *, output: str, is_watched: bool) -> No
 
 
 def show_members(asked: MemberConnection, *, output: str, service: str, mode: str) -> None:
-    """Print the members that a member knows."""
     query = urlencode({"mode": mode, "service": service})
     body = _call(asked, "GET", f"/v1/members?{query}")
     found = msgspec.json.decode(body, type=list[MemberPage])
@@ -62,46 +60,43 @@ def show_members(asked: MemberConnection, *, output: str, service: str, mode: st
 
 
 def show_configuration(asked: MemberConnection) -> None:
-    """Print the settings that a member goes by."""
     _print([msgspec.json.format(_call(asked, "GET", "/v1/configuration"), indent=2).decode()])
 
 
 def order(asked: MemberConnection, replicas: int | None, *, is_forced: bool) -> None:
-    """Order a number of replicas, or take the order back."""
+    """Set a replica override, or clear it with None."""
     _post(asked, "/v1/replicas", OrderAsked(replicas=replicas, force=is_forced))
 
 
 def schedule(asked: MemberConnection, *, start_s: float, end_s: float, scaling_s: float) -> None:
-    """Let the running round come later."""
+    """Postpone the current round."""
     wanted = ScheduleAsked(start_seconds=start_s, end_seconds=end_s, scaling_seconds=scaling_s)
     _post(asked, "/v1/schedule", wanted)
 
 
 def shutdown(asked: MemberConnection, *, in_s: float) -> None:
-    """Let a member leave."""
     _post(asked, "/v1/shutdown", ShutdownAsked(in_seconds=in_s))
 
 
 def release(asked: MemberConnection, index: int, *, operator: str) -> None:
-    """Give up what protects a number."""
+    """Remove scale-down protection from a member index."""
     name = operator or getpass.getuser()
     _post(asked, "/v1/release-protection", ReleaseAsked(index=index, operator=name))
 
 
 def thaw(asked: MemberConnection, *, operator: str) -> None:
-    """Let a workload shrink again."""
+    """Resume scale-down after a serving pod was deleted."""
     _post(asked, "/v1/thaw", ThawAsked(operator=operator or getpass.getuser()))
 
 
 def recovered(asked: MemberConnection, *, holds_state: bool) -> None:
-    """Say what a restarted member has recovered."""
     _post(asked, "/v1/recovered", RecoveredAsked(holds_state=holds_state))
 
 
 def prestop(asked: MemberConnection, *, timeout_s: float) -> None:
-    """Let a member leave, and wait until it holds nothing; ends with 1 if it still does."""
-    patient = asked._replace(timeout_s=timeout_s + WAIT_S)
-    status, body = _request(patient, "GET", f"/hpa/prestop?timeout={timeout_s:g}")
+    """Drain the member and wait; exit with 1 on timeout."""
+    extended = asked._replace(timeout_s=timeout_s + WAIT_S)
+    status, body = _request(extended, "GET", f"/hpa/prestop?timeout={timeout_s:g}")
     text = body.decode("utf-8", "replace").strip()
     if status == 504:  # noqa: PLR2004
         raise CommandError(text, FAILED)
@@ -109,12 +104,14 @@ def prestop(asked: MemberConnection, *, timeout_s: float) -> None:
     _print([text])
 
 
-async def _show(asked: MemberConnection, output: str, *, is_watched: bool) -> None:
+async def _show(connection: MemberConnection, output: str, *, is_watched: bool) -> None:
     terminal = standard_output()
     before: list[str] = []
-    async with CallbackClient(timeout_s=asked.timeout_s, token_file=asked.token_file) as calling:
+    async with CallbackClient(
+        timeout_s=connection.timeout_s, token_file=connection.token_file
+    ) as client:
         while True:
-            lines = await _status(calling, asked, output, width=terminal.width)
+            lines = await _status(client, connection, output, width=terminal.width)
             if not is_watched:
                 terminal.write("\n".join(lines))
                 return
@@ -128,14 +125,14 @@ async def _show(asked: MemberConnection, output: str, *, is_watched: bool) -> No
 
 
 async def _status(
-    calling: CallbackClient, asked: MemberConnection, output: str, *, width: int | None
+    client: CallbackClient, connection: MemberConnection, output: str, *, width: int | None
 ) -> list[str]:
     try:
-        status, body = await calling.answered("GET", f"{asked.url.rstrip('/')}/v1/status")
-    except HttpError as fault:
-        raise CommandError(_unreachable(asked, fault), UNREACHABLE) from fault
+        status, body = await client.answered("GET", f"{connection.url.rstrip('/')}/v1/status")
+    except HttpError as error:
+        raise CommandError(_unreachable(connection, error), UNREACHABLE) from error
     _raise_for_status(status, body.decode("utf-8", "replace").strip())
-    page = _decode_status(body, asked)
+    page = _decode_status(body, connection)
     if output == "json":
         return [as_json(page)]
     if output == "yaml":
@@ -143,43 +140,44 @@ async def _status(
     return status_lines(page, now_s=time.time_ns() / 1e9, width=width)
 
 
-def _decode_status(body: bytes, asked: MemberConnection) -> StatusPage:
+def _decode_status(body: bytes, connection: MemberConnection) -> StatusPage:
     try:
         return msgspec.json.decode(body, type=StatusPage)
-    except msgspec.DecodeError as fault:
+    except msgspec.DecodeError as error:
         raise CommandError(
-            f"{asked.url} answers, but not as a member does ({fault}). Correct --url.", UNREACHABLE
-        ) from fault
+            f"{connection.url} answers, but not as a member does ({error}). Correct --url.",
+            UNREACHABLE,
+        ) from error
 
 
-def _post(asked: MemberConnection, path: str, body: msgspec.Struct) -> None:
-    found = _call(asked, "POST", path, msgspec.json.encode(body))
+def _post(connection: MemberConnection, path: str, body: msgspec.Struct) -> None:
+    found = _call(connection, "POST", path, msgspec.json.encode(body))
     _print([msgspec.json.decode(found, type=Said).message])
 
 
-def _call(asked: MemberConnection, method: str, path: str, body: bytes = b"") -> bytes:
-    status, found = _request(asked, method, path, body)
+def _call(connection: MemberConnection, method: str, path: str, body: bytes = b"") -> bytes:
+    status, found = _request(connection, method, path, body)
     _raise_for_status(status, found.decode("utf-8", "replace").strip())
     return found
 
 
 def _request(
-    asked: MemberConnection, method: str, path: str, body: bytes = b""
+    connection: MemberConnection, method: str, path: str, body: bytes = b""
 ) -> tuple[int, bytes]:
     async def answered() -> tuple[int, bytes]:
         async with CallbackClient(
-            timeout_s=asked.timeout_s, token_file=asked.token_file
-        ) as calling:
-            return await calling.answered(method, asked.url.rstrip("/") + path, body)
+            timeout_s=connection.timeout_s, token_file=connection.token_file
+        ) as client:
+            return await client.answered(method, connection.url.rstrip("/") + path, body)
 
     try:
         return asyncio.run(answered())
-    except HttpError as fault:
-        raise CommandError(_unreachable(asked, fault), UNREACHABLE) from fault
+    except HttpError as error:
+        raise CommandError(_unreachable(connection, error), UNREACHABLE) from error
 
 
-def _unreachable(asked: MemberConnection, fault: HttpError) -> str:
-    return f"The member at {asked.url} cannot be asked: {fault}. Start it, or correct --url."
+def _unreachable(connection: MemberConnection, error: HttpError) -> str:
+    return f"The member at {connection.url} cannot be asked: {error}. Start it, or correct --url."
 
 
 def _raise_for_status(status: int, text: str) -> None:

@@ -1,7 +1,4 @@
-"""Commands of one member: running it beside its application, and asking one that runs.
-
-What they do is in `membering` and `replica_calls`, imported when a command runs.
-"""
+"""Commands that run or call one member. Their implementations are imported lazily."""
 
 from __future__ import annotations
 
@@ -88,7 +85,6 @@ def run(
     pod_ip: str,
     number: int,
 ) -> None:
-    """Run until told to stop and drained."""
     from springtide.cli.replicas import sidecar  # noqa: PLC0415
     from springtide.replicas.member.factory import PodEnvironment  # noqa: PLC0415
 
@@ -115,11 +111,10 @@ def run(
     help="How it is shown.",
 )
 def status(*, url: str, token_file: str, request_timeout: float, watch: bool, output: str) -> None:
-    """Show what one member knows."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
-    asked = MemberConnection(url, token_file, request_timeout)
-    member_client.show_status(asked, output=output, is_watched=watch)
+    connection = MemberConnection(url, token_file, request_timeout)
+    member_client.show_status(connection, output=output, is_watched=watch)
 
 
 @click.command("members", help=MEMBERS_HELP, short_help="Show who may serve.")
@@ -143,17 +138,15 @@ def status(*, url: str, token_file: str, request_timeout: float, watch: bool, ou
 def members(
     *, url: str, token_file: str, request_timeout: float, service: str, mode: str, output: str
 ) -> None:
-    """Show the members."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
-    asked = MemberConnection(url, token_file, request_timeout)
-    member_client.show_members(asked, output=output, service=service, mode=mode)
+    connection = MemberConnection(url, token_file, request_timeout)
+    member_client.show_members(connection, output=output, service=service, mode=mode)
 
 
 @click.command("configuration", help=CONFIGURATION_HELP, short_help="Show the settings in use.")
 @member_options
 def configuration(*, url: str, token_file: str, request_timeout: float) -> None:
-    """Show the settings."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     member_client.show_configuration(MemberConnection(url, token_file, request_timeout))
@@ -164,7 +157,6 @@ def configuration(*, url: str, token_file: str, request_timeout: float) -> None:
 @member_options
 @click.option("--force", is_flag=True, help="Does not wait for windows.")
 def order(*, number: str, url: str, token_file: str, request_timeout: float, force: bool) -> None:
-    """Order a number."""
     if number != "none" and not number.isdecimal():
         raise click.UsageError(f'"{number}" is no number of replicas; write one, or none.')
     from springtide.cli.replicas import member_client  # noqa: PLC0415
@@ -192,11 +184,10 @@ def schedule(
     end: float,
     scaling: float,
 ) -> None:
-    """Let the round come later."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
-    asked = MemberConnection(url, token_file, request_timeout)
-    member_client.schedule(asked, start_s=start, end_s=end, scaling_s=scaling)
+    connection = MemberConnection(url, token_file, request_timeout)
+    member_client.schedule(connection, start_s=start, end_s=end, scaling_s=scaling)
 
 
 @click.command("shutdown", help=SHUTDOWN_HELP, short_help="Let this member leave.")
@@ -205,7 +196,6 @@ def schedule(
     "--in", "in_s", default=0.0, type=_SECONDS, metavar="SECONDS", help="Until it leaves."
 )
 def shutdown(*, url: str, token_file: str, request_timeout: float, in_s: float) -> None:
-    """Let it leave."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     member_client.shutdown(MemberConnection(url, token_file, request_timeout), in_s=in_s)
@@ -220,7 +210,6 @@ def shutdown(*, url: str, token_file: str, request_timeout: float, in_s: float) 
 def release_protection(
     *, index: int, url: str, token_file: str, request_timeout: float, operator: str
 ) -> None:
-    """Give it up."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     member_client.release(
@@ -232,7 +221,6 @@ def release_protection(
 @member_options
 @click.option("--operator", default="", help="Who answers for it; else this user.")
 def thaw(*, url: str, token_file: str, request_timeout: float, operator: str) -> None:
-    """Let it shrink."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     member_client.thaw(MemberConnection(url, token_file, request_timeout), operator=operator)
@@ -244,7 +232,6 @@ def thaw(*, url: str, token_file: str, request_timeout: float, operator: str) ->
     "--holds-state/--holds-nothing", required=True, default=None, help="What this run has."
 )
 def recovered(*, url: str, token_file: str, request_timeout: float, holds_state: bool) -> None:
-    """Say it."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     member_client.recovered(
@@ -263,7 +250,6 @@ def recovered(*, url: str, token_file: str, request_timeout: float, holds_state:
     help="For how long the drain is waited for.",
 )
 def prestop(*, url: str, token_file: str, request_timeout: float, timeout: float) -> None:
-    """Leave and wait."""
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     member_client.prestop(MemberConnection(url, token_file, request_timeout), timeout_s=timeout)

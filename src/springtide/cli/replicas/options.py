@@ -1,4 +1,4 @@
-"""Options of the commands that ask one member."""
+"""Connection options shared by the commands that call a member."""
 
 from collections.abc import Callable
 from typing import NamedTuple, TypeVar
@@ -9,15 +9,12 @@ ResultT = TypeVar("ResultT")
 
 
 class MemberConnection(NamedTuple):
-    """Which member is asked, and how it knows us."""
-
     url: str
     token_file: str = ""
     timeout_s: float = 10.0
 
 
 def member_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    """Add the options that say which member is asked."""
     for option in (
         click.option(
             "--request-timeout",

@@ -1,4 +1,4 @@
-"""What `springtide replicas run` does: reads its configuration, joins the store, and serves until it is drained."""
+"""Implementation of `springtide replicas run`."""
 
 import asyncio
 from contextlib import AsyncExitStack
@@ -29,61 +29,58 @@ from springtide.runtime.service import open_listeners
 from springtide.wire.errors import InvalidDocumentError
 
 NOT_DRAINED: Final = 1
-"""The exit code of a member that ended while it still held something."""
+"""Exit code of a member that stopped before it finished draining."""
 
 Configured = MemberConfiguration
 configured = read_configuration
 
 
 def run(config: str, here: PodEnvironment) -> None:
-    """Run one member until it is told to stop and drained, or end the command."""
     try:
-        found = configured(config)
-    except InvalidDocumentError as fault:
-        raise CommandError(str(fault), USAGE) from fault
+        loaded = configured(config)
+    except InvalidDocumentError as error:
+        raise CommandError(str(error), USAGE) from error
     try:
-        was_drained = run_server(partial(_run, config, found, here))
-    except (InvalidDocumentError, ListenError, http.HttpConfigError) as fault:
-        raise CommandError(str(fault), USAGE) from fault
-    except store.StoreDeniedError as fault:
-        raise CommandError(str(fault), DENIED) from fault
-    except store.StoreError as fault:
-        raise CommandError(str(fault), UNREACHABLE) from fault
+        was_drained = run_server(partial(_run, config, loaded, here))
+    except (InvalidDocumentError, ListenError, http.HttpConfigError) as error:
+        raise CommandError(str(error), USAGE) from error
+    except store.StoreDeniedError as error:
+        raise CommandError(str(error), DENIED) from error
+    except store.StoreError as error:
+        raise CommandError(str(error), UNREACHABLE) from error
     if not was_drained:
         raise CommandError("This member ended while it still held something.", NOT_DRAINED)
 
 
-async def _run(config: str, found: Configured, here: PodEnvironment, log: Log) -> bool:
+async def _run(config: str, loaded: Configured, here: PodEnvironment, log: Log) -> bool:
     machine = SystemServices(
         clock=MachineClock(), calendar=MachineWallClock(), rng=SeededRng(random_seed()), log=log
     )
-    found.log_warnings(log)
-    document, origin = found.document, found.origin
+    loaded.log_warnings(log)
+    document, origin = loaded.document, loaded.origin
     entry = document.application
     timeout_s = parse_ms(entry.timeout, origin, ("application", "timeout")) / 1000
     with open_listeners(
         document.process.bind_address, document.process.metrics_bind_address
     ) as listeners:
         async with AsyncExitStack() as stack:
-            calling = CallbackClient(timeout_s=timeout_s, token_file=entry.token_file)
-            application = ApplicationClient(
-                entry, await stack.enter_async_context(calling), log=log
-            )
+            client = CallbackClient(timeout_s=timeout_s, token_file=entry.token_file)
+            application = ApplicationClient(entry, await stack.enter_async_context(client), log=log)
             controller = await stack.enter_async_context(
-                open_controller(document, found.settings, here, machine=machine, origin=origin)
+                open_controller(document, loaded.settings, here, machine=machine, origin=origin)
             )
             application.join(controller, timeout_s=timeout_s)
-            surface = _handlers(controller, found, machine)
+            handlers = _handlers(controller, loaded, machine)
             process = SidecarServer(
-                controller, application, surface, grace_s=found.grace_s, log=log
+                controller, application, handlers, grace_s=loaded.grace_s, log=log
             )
 
             def show(running: Configured) -> None:
-                surface.configuration = running.value
-                surface.registry = _registry(controller, running.settings)
+                handlers.configuration = running.value
+                handlers.registry = _registry(controller, running.settings)
 
             reloading = asyncio.create_task(
-                watch_configuration(config, found, controller, on_reload=show, log=log)
+                watch_configuration(config, loaded, controller, on_reload=show, log=log)
             )
             try:
                 return await process.run(listeners)
@@ -92,13 +89,13 @@ async def _run(config: str, found: Configured, here: PodEnvironment, log: Log) -
 
 
 def _handlers(
-    controller: ReplicaController, found: Configured, machine: SystemServices
+    controller: ReplicaController, loaded: Configured, machine: SystemServices
 ) -> SidecarHandlers:
-    entry = found.document.process
+    entry = loaded.document.process
     return SidecarHandlers(
         controller,
-        found.value,
-        registry=_registry(controller, found.settings),
+        loaded.value,
+        registry=_registry(controller, loaded.settings),
         token_file=entry.token_file,
         prestop_on_metrics=entry.prestop_on_metrics,
         log=machine.log,
@@ -106,7 +103,7 @@ def _handlers(
 
 
 def _registry(controller: ReplicaController, settings: ReplicaSettings) -> CollectorRegistry:
-    """Return what this member knows; of the application's load a process beside it knows nothing."""
+    """Build the registry. A sidecar cannot measure its application's load."""
     return build_registry(
         settings,
         controller.identity,

@@ -1,4 +1,4 @@
-"""A member's status for people: its labels, its round, what it goes by, and who else is there."""
+"""Renders a member's status for the terminal."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -15,7 +15,7 @@ _LABEL_WIDTH: Final = 10
 
 
 def status_lines(page: StatusPage, *, now_s: float, width: int | None) -> list[str]:
-    """Return the lines of a status; times are told as from now."""
+    """Render the status, with times relative to `now_s`."""
     lines = [
         *_head(page),
         "",
@@ -31,13 +31,12 @@ def status_lines(page: StatusPage, *, now_s: float, width: int | None) -> list[s
     if page.complaints:
         lines += ["", click.style("Complaints, the latest last:", bold=True)]
         for each in page.complaints:
-            told = f"{_ago(each.at, now_s)} ago: {each.message}"
-            lines += paragraph(told, width=width, indent="  ")
+            rendered = f"{_ago(each.at, now_s)} ago: {each.message}"
+            lines += paragraph(rendered, width=width, indent="  ")
     return lines
 
 
 def members_table(members: Sequence[MemberPage], *, width: int | None) -> list[str]:
-    """Return the table of members."""
     rows = [
         [
             each.name,
@@ -53,14 +52,14 @@ def members_table(members: Sequence[MemberPage], *, width: int | None) -> list[s
 
 
 def _head(page: StatusPage) -> list[str]:
-    place = "leads" if page.is_leader else f"follows {page.leader}" if page.leader else "no leader"
+    role = "leads" if page.is_leader else f"follows {page.leader}" if page.leader else "no leader"
     index = "no index" if page.index is None else f"index {page.index}"
     facts = [
         click.style(page.name, bold=True),
         index,
         f"Target {_yes(is_so=page.is_target)}",
         f"Ready {_yes(is_so=page.is_ready)}",
-        place,
+        role,
     ]
     if page.mode != "active":
         facts.append(f"mode {page.mode}")
@@ -79,8 +78,8 @@ def _round(page: StatusPage, now_s: float) -> list[str]:
     lines = [f"Round     {found.generation}   {_phase(found)}   {change} replicas"]
     times = (("start", found.start), ("end", found.end), ("scaling", found.scaling))
     if found.phase != "Done":
-        told = "   ".join(f"{name} {_until(text, now_s)}" for name, text in times)
-        lines.append(f"          {told}")
+        rendered = "   ".join(f"{name} {_until(text, now_s)}" for name, text in times)
+        lines.append(f"          {rendered}")
     return lines
 
 
@@ -122,17 +121,18 @@ def _reason(page: StatusPage, width: int | None) -> list[str]:
 
 
 def _labeled_paragraph(
-    name: str, words: str, width: int | None, *, is_fault: bool = False
+    name: str, message: str, width: int | None, *, is_fault: bool = False
 ) -> list[str]:
-    """Return a sentence beside what it is about; nothing where nothing is said."""
-    if not words:
+    """Wrap text next to a label; return no lines for empty text."""
+    if not message:
         return []
     inner = None if width is None else width - _LABEL_WIDTH
-    told = [
-        click.style(each, fg="red" if is_fault else None) for each in paragraph(words, width=inner)
+    rendered = [
+        click.style(each, fg="red" if is_fault else None)
+        for each in paragraph(message, width=inner)
     ]
-    names = [name, *[""] * len(told)]
-    return [f"{left:{_LABEL_WIDTH}}{right}" for left, right in zip(names, told, strict=False)]
+    names = [name, *[""] * len(rendered)]
+    return [f"{left:{_LABEL_WIDTH}}{right}" for left, right in zip(names, rendered, strict=False)]
 
 
 def _inputs(inputs: Sequence[InputPage], now_s: float, width: int | None) -> list[str]:

@@ -1,4 +1,4 @@
-"""`springtide snapshot`: its options. What it does is in `snapshotting`, imported when it runs."""
+"""Options of `springtide snapshot`."""
 
 from typing import Final
 
@@ -70,7 +70,7 @@ def snapshot(
     if anonymise and keep_arguments:
         raise click.UsageError("--anonymise and --keep-arguments exclude each other: give one.")
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    # Imported here, because help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.snapshot import run  # noqa: PLC0415
 
     run.save(

@@ -1,4 +1,4 @@
-"""What `springtide snapshot` does once its options are read: read, take out, write."""
+"""Runs `springtide snapshot` and writes its output."""
 
 import gzip
 import os
@@ -19,14 +19,12 @@ from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.source import InputSource
 
 KEY_VARIABLE: Final = "SPRINGTIDE_ANONYMISE_KEY"
-"""Whoever sets it gets the same made-up names again, in later snapshots too."""
+"""Set it to get the same pseudonyms in later snapshots."""
 
 KEY_BYTES: Final = 32
 
 
 class SnapshotArgs(msgspec.Struct, frozen=True, kw_only=True):
-    """What to read, what to keep of it and where to put it."""
-
     paths: tuple[str, ...]
     cluster: ClusterOptions | None
     output: str
@@ -36,7 +34,7 @@ class SnapshotArgs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def save(order: SnapshotArgs) -> None:
-    """Write the snapshot, and say on standard error what it holds and what it does not."""
+    """Write the snapshot, and print a summary to standard error."""
     snapshot = run(
         _sources(order),
         SnapshotOptions(
@@ -49,9 +47,11 @@ def save(order: SnapshotArgs) -> None:
     if order.output == STDIN:
         sys.stdout.buffer.write(escape_lines(snapshot.data.decode()).encode())
     else:
-        is_packed = order.output.endswith(".gz")
-        # Without the time of day, the same cluster gives the same file.
-        write(order.output, gzip.compress(snapshot.data, mtime=0) if is_packed else snapshot.data)
+        is_compressed = order.output.endswith(".gz")
+        # Omit the timestamp, so that the output is reproducible.
+        write(
+            order.output, gzip.compress(snapshot.data, mtime=0) if is_compressed else snapshot.data
+        )
     for note in snapshot.notes:
         write_error(note)
     write_error(_summary(snapshot, order.output))
@@ -61,14 +61,14 @@ def _sources(order: SnapshotArgs) -> list[InputSource]:
     files = read(order.paths, sys.stdin.buffer)
     if order.cluster is None:
         return files
-    # Only what talks to a cluster loads what it takes to do so.
+    # Imported late: the Kubernetes client is slow to load.
     from springtide.cli import cluster_input  # noqa: PLC0415
 
-    with open_reporter(order.verbosity) as onlooker:
-        harvest = cluster_input.read(order.cluster, RESOURCES, onlooker=onlooker)
-    for note in cluster_input.notes(harvest):
+    with open_reporter(order.verbosity) as reporter:
+        dump = cluster_input.read(order.cluster, RESOURCES, onlooker=reporter)
+    for note in cluster_input.notes(dump):
         write_error(f"Warning: {note}")
-    return [*files, *harvest.sources]
+    return [*files, *dump.sources]
 
 
 def _key() -> bytes:

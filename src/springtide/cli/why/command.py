@@ -1,7 +1,4 @@
-"""`springtide why`: its options, and the exit code that its answer means.
-
-Everything behind the options is in `explaining`, which is imported when the command runs.
-"""
+"""Options and exit codes of `springtide why`."""
 
 import os
 from typing import Final, Literal
@@ -118,15 +115,15 @@ def why(
     """Explain the pods that the options name."""
     if pods and selector:
         ctx.fail("Name pods or give -l, not both: -l asks about all pods with these labels.")
-    # No linear algebra is done here, and its library's threads take longer to start than the answer.
+    # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported here, because it takes longer than all of click and help does not need it.
+    # Imported late to keep --help fast.
     from springtide.cli.why import run  # noqa: PLC0415
 
     is_alone = not filenames and not groups
     if server:
         _check_server_options(ctx, is_alone=is_alone, has_pods=bool(pods))
-    # People who name a pod and nothing else mean the cluster that they work with.
+    # A pod name without other input refers to the current cluster.
     if server or (pods and is_alone and not is_piped()):
         to_read: tuple[str, ...] = filenames
         live: ClusterOptions | None = cluster
@@ -160,7 +157,7 @@ def why(
 
 
 def _check_server_options(ctx: click.Context, *, is_alone: bool, has_pods: bool) -> None:
-    """End with a usage error where an extender cannot be asked what the options say."""
+    """Reject options that cannot be combined with `--server`."""
     if not has_pods:
         ctx.fail("Name the pods: an extender answers about pods by their names.")
     if not is_alone or _has_local_options(ctx):
@@ -171,7 +168,7 @@ def _check_server_options(ctx: click.Context, *, is_alone: bool, has_pods: bool)
 
 
 def _has_local_options(ctx: click.Context) -> bool:
-    """Return whether options say how to look at the cluster, which an extender does in its own way."""
+    """Return whether any option requires local evaluation instead of an extender."""
     return any(
         ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in _LOCAL_OPTIONS
     )

@@ -1,7 +1,7 @@
-"""Asks a running extender why pods have no node, instead of reading the whole cluster.
+"""Queries a running extender's `/v1/why` instead of reading the whole cluster.
 
-It is found by the label that HAMi's chart and ours give its Service, or named by its address. Where nobody
-answers who knows the question, the caller reads the cluster; a named one has to answer.
+The extender is found by the Service label of HAMi's chart and ours, or given by `--server`. If
+discovery fails, the caller reads the cluster; if `--server` fails, so does the command.
 """
 
 from typing import Final
@@ -30,21 +30,19 @@ _ERROR: Final = msgspec.json.Decoder(_ErrorBody)
 
 
 class ExtenderAddress(msgspec.Struct, frozen=True, kw_only=True):
-    """An extender by its address, whose certificate is checked unless that is to be skipped."""
-
     url: str
     skips_verification: bool = False
 
 
 class RemoteWhyQuery(msgspec.Struct, frozen=True, kw_only=True):
-    """Which pods, and whether every node is to be told by itself."""
+    """The pods to explain. `tells_all_nodes` reports every node separately."""
 
     names: PodSelection
     tells_all_nodes: bool = False
 
     @property
     def query(self) -> list[tuple[str, str]]:
-        """Return it as an extender takes it."""
+        """Return the URL query parameters."""
         query = [("pod", each) for each in self.names.pods]
         if self.names.namespace:
             query.append(("namespace", self.names.namespace))
@@ -56,8 +54,8 @@ class RemoteWhyQuery(msgspec.Struct, frozen=True, kw_only=True):
 def query_cluster(
     cluster: ClusterOptions, asked: RemoteWhyQuery, *, onlooker: Reporter
 ) -> WhyReport | None:
-    """Return the answer of the extender of a cluster, None if there is none that answers."""
-    # Only what talks to a cluster loads what it takes to do so.
+    """Query the cluster's extender; return None if none responds."""
+    # Imported late: the Kubernetes client is slow to load.
     from springtide.edge import kube  # noqa: PLC0415
     from springtide.wire.config.extender import WHY_ACCOUNT  # noqa: PLC0415
 
@@ -65,24 +63,24 @@ def query_cluster(
     access = kube.ConnectionOptions(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
-    page = kube.ServiceProxyRequest(
+    request = kube.ServiceProxyRequest(
         selector=SELECTOR, path=PATH, query=asked.query, account=WHY_ACCOUNT
     )
     try:
-        answer = kube.get_via_proxy(
-            access, page, accepts=lambda each: _is_final(each.status, each.body)
+        response = kube.get_via_proxy(
+            access, request, accepts=lambda each: _is_final(each.status, each.body)
         )
-    except (kube.ClusterError, msgspec.MsgspecError) as fault:
-        onlooker.tell(LogLevel.DECISION, "extender_not_asked", why=str(fault))
+    except (kube.ClusterError, msgspec.MsgspecError) as error:
+        onlooker.tell(LogLevel.DECISION, "extender_not_asked", why=str(error))
         return None
-    if answer is None:
+    if response is None:
         onlooker.tell(LogLevel.DECISION, "extender_not_asked", why="None of the cluster answers.")
         return None
-    return _decode_report(answer.status, answer.body)
+    return _decode_report(response.status, response.body)
 
 
 def query_server(server: ExtenderAddress, asked: RemoteWhyQuery, *, timeout_s: float) -> WhyReport:
-    """Return the answer of one extender, or end the command."""
+    """Query one extender by URL. Raises `CommandError`."""
     from springtide.edge import http  # noqa: PLC0415 - as above
     from springtide.model.scheduler_config import ExtenderTLSConfig  # noqa: PLC0415
 
@@ -90,23 +88,23 @@ def query_server(server: ExtenderAddress, asked: RemoteWhyQuery, *, timeout_s: f
     url = f"{server.url.rstrip('/')}{PATH}"
     try:
         found = http.http_get(url, asked.query, tls=tls, timeout_s=timeout_s or None)
-    except http.HttpConfigError as fault:
-        raise CommandError(f"--server: {fault}", USAGE) from fault
-    except http.HttpError as fault:
+    except http.HttpConfigError as error:
+        raise CommandError(f"--server: {error}", USAGE) from error
+    except http.HttpError as error:
         raise CommandError(
-            f"{fault}. Check that the extender is up and its address.", UNREACHABLE
-        ) from fault
+            f"{error}. Check that the extender is up and its address.", UNREACHABLE
+        ) from error
     if not _is_final(found.status, found.body):
-        said = (
+        message = (
             _error_message(found.body)
             or f"{url} answered with {found.status}, as no extender of ours does."
         )
-        raise CommandError(said, UNREACHABLE)
+        raise CommandError(message, UNREACHABLE)
     return _decode_report(found.status, found.body)
 
 
 def _is_final(status: int, body: bytes) -> bool:
-    """Return whether this is the answer: a report, or a sentence about a question that is wrong."""
+    """Return whether the response is a report or a definitive client error."""
     if status == _OK:
         return _is_report(body)
     return status in _CLIENT_ERRORS and bool(_error_message(body))

@@ -1,4 +1,4 @@
-"""What `springtide why` does once its options are read: read, explain, print."""
+"""Runs `springtide why` and prints its report."""
 
 from typing import assert_never
 
@@ -27,7 +27,7 @@ __all__ = ["OutputOptions", "WhyArgs", "execute"]
 
 
 class WhyArgs(msgspec.Struct, frozen=True, kw_only=True):
-    """What to read, and whom to ask about; an extender that knows is asked before a cluster is read."""
+    """Parsed arguments. With `asks_extender`, a running extender is tried first."""
 
     paths: tuple[str, ...]
     pods: tuple[str, ...]
@@ -46,9 +46,9 @@ class WhyArgs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def execute(question: WhyArgs, view: OutputOptions) -> WhyReport:
-    """Print the answer and return it."""
-    with open_reporter(view.verbosity) as onlooker:
-        report, times = _explain(question, MachineClock(), onlooker)
+    """Print and return the report."""
+    with open_reporter(view.verbosity) as reporter:
+        report, times = _explain(question, MachineClock(), reporter)
     print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
     terminal = standard_output()
     text = _render(report, times, view, terminal)
@@ -61,9 +61,11 @@ def _explain(
     question: WhyArgs, clock: Clock, onlooker: Reporter
 ) -> tuple[WhyReport, CommandTimings]:
     started_s = clock.monotonic_s()
-    told = _query_extender(question, onlooker)
-    if told is not None:
-        return told, CommandTimings(reading_s=clock.monotonic_s() - started_s, planning_s=0.0)
+    remote_report = _query_extender(question, onlooker)
+    if remote_report is not None:
+        return remote_report, CommandTimings(
+            reading_s=clock.monotonic_s() - started_s, planning_s=0.0
+        )
     found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
     found = resolve_groups(found, label=question.group_by_label)
     read_s = clock.monotonic_s()
@@ -73,18 +75,18 @@ def _explain(
 
 
 def _query_extender(question: WhyArgs, onlooker: Reporter) -> WhyReport | None:
-    """Return what a running extender answers, None if none is to be asked or answers."""
+    """Return a running extender's report, or None to evaluate locally."""
     if question.cluster is None or not question.asks_extender:
         return None
-    asked = remote.RemoteWhyQuery(
+    query = remote.RemoteWhyQuery(
         names=_pod_selection(question), tells_all_nodes=question.tells_all_nodes
     )
     if not question.server:
-        return remote.query_cluster(question.cluster, asked, onlooker=onlooker)
+        return remote.query_cluster(question.cluster, query, onlooker=onlooker)
     server = remote.ExtenderAddress(
         url=question.server, skips_verification=question.skips_verification
     )
-    return remote.query_server(server, asked, timeout_s=question.cluster.timeout_s)
+    return remote.query_server(server, query, timeout_s=question.cluster.timeout_s)
 
 
 def _pod_selection(question: WhyArgs) -> PodSelection:

@@ -1,7 +1,4 @@
-"""The answer about pods for people: whether it fits, what every node says, and what would help.
-
-`wide` holds back nothing; otherwise long lists end in how many more there are.
-"""
+"""Text output of `springtide why`. Long lists are truncated unless `-o wide`."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -29,14 +26,13 @@ DEVICE_HEADERS: Final = ("NODE", "DEVICE", "TYPE", "FREE MIB", "CORES", "SLOTS",
 
 
 def render(report: WhyReport, times: CommandTimings, style: TableStyle) -> str:
-    """Return the whole text."""
-    asked = [each for each in report.pods if each.verdicts or not each.fits]
-    settled = [each for each in report.pods if each not in asked]
+    detailed = [each for each in report.pods if each.verdicts or not each.fits]
+    settled = [each for each in report.pods if each not in detailed]
     if len(report.pods) == 1:
-        asked, settled = settled + asked, []
-    shown = asked[: style.rows_max]
-    left_out = sum(len(each.pods) for each in asked[len(shown) :])
-    more = f"{left_out} more pods; -o wide tells all of them." if left_out else ""
+        detailed, settled = settled + detailed, []
+    shown = detailed[: style.rows_max]
+    omitted = sum(len(each.pods) for each in detailed[len(shown) :])
+    more = f"{omitted} more pods; -o wide tells all of them." if omitted else ""
     sections = (
         [] if report.pods else ["There is no pending pod to explain."],
         *(lines for each in shown for lines in _pod(each, style)),
@@ -53,7 +49,7 @@ def render(report: WhyReport, times: CommandTimings, style: TableStyle) -> str:
 
 
 def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:
-    """Yield the sections about one pod, or about several that get the same answer."""
+    """Yield the sections for one pod, or for several with the same explanation."""
     yield _headline(item, style)
     yield _verdicts(item, style)
     yield _devices(item, style)
@@ -63,7 +59,7 @@ def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:
 
 
 def _settled(items: Sequence[PodWhy], style: TableStyle) -> list[str]:
-    """Return a table of pods that need no node, because they have one or have ended."""
+    """Return a table of the pods that are scheduled or finished."""
     rows = [
         (_pod_names(each, style), each.answer.removeprefix("It ").rstrip(".")) for each in items
     ]
@@ -76,8 +72,8 @@ def _pod_names(item: PodWhy, style: TableStyle) -> str:
 
 def _headline(item: PodWhy, style: TableStyle) -> list[str]:
     each = "" if len(item.pods) == 1 else ": each"
-    says = item.answer.removeprefix("It ")
-    lines = paragraph(f"{_pod_names(item, style)}{each} {says}", width=style.width)
+    headline = item.answer.removeprefix("It ")
+    lines = paragraph(f"{_pod_names(item, style)}{each} {headline}", width=style.width)
     return [click.style(line, bold=True) for line in lines]
 
 
@@ -92,7 +88,7 @@ def _verdicts(item: PodWhy, style: TableStyle) -> list[str]:
 
 
 def _row_style(item: PodWhy, style: TableStyle) -> TableStyle:
-    """Return the style without a limit on rows where every node was asked for."""
+    """Remove the row limit for `--all-nodes`."""
     is_whole = any(verdict.devices for verdict in item.verdicts)
     return replace(style, is_wide=True) if is_whole else style
 
@@ -133,14 +129,14 @@ def _changes(item: PodWhy, style: TableStyle) -> list[str]:
     lines = rows_table(("CHANGE", "WHAT WOULD HELP", "WHERE IT FITS THEN"), rows, style)
     if item.remedy:
         return paragraph(item.remedy, width=style.width)
-    takes_it = any(verdict.fits for verdict in item.verdicts)
-    if lines or takes_it or not item.verdicts:
+    has_fit = any(verdict.fits for verdict in item.verdicts)
+    if lines or has_fit or not item.verdicts:
         return lines
     return paragraph(NO_CHANGE, width=style.width)
 
 
 def _change_rows(changes: Sequence[ChangeReport], style: TableStyle) -> Iterator[tuple[str, str]]:
-    """Yield changes and where the pod fits then; groups that help like another in one line."""
+    """Yield each change with the node that then fits, collapsing similar scale-ups."""
     others = [each for each in changes if each.kind is ChangeKind.ADD_NODE][1:]
     rest = () if style.is_wide or len(others) < COLLAPSED_GROUPS_MIN else tuple(others)
     for each in changes:
@@ -165,12 +161,12 @@ def _groups(item: PodWhy, style: TableStyle) -> list[str]:
 
 def _messages(item: PodWhy, style: TableStyle) -> list[str]:
     source = "The scheduler says" if item.message else "The cluster's scheduler said last"
-    told = [(source, item.last_message)]
+    messages = [(source, item.last_message)]
     if not item.last_message or style.is_wide:
-        told.append(("Predicted scheduler message", item.message))
+        messages.append(("Predicted scheduler message", item.message))
     return [
         line
-        for what, text in told
+        for what, text in messages
         if text
         for line in paragraph(f"{what}: {text}", width=style.width, indent=INDENT)
     ]

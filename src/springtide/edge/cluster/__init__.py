@@ -1,8 +1,7 @@
-"""The `Cluster` port: what the processes of the product may see and do in a cluster.
+"""The `Cluster` protocol, with its object references, informer events and errors.
 
-`port` is the protocol, `kinds` says what is followed and what something is done to, `changes` what is
-told, `errors` what can go wrong. `edge.kube` implements it on a real API server; the tests hold each
-implementation to one suite. Importing it loads no client.
+`edge.kube` implements it for an API server, and one contract suite tests every implementation.
+Importing this package loads no client library.
 """
 
 from springtide.edge.cluster.changes import (

@@ -1,7 +1,7 @@
-"""What is told about the objects of one kind, in the order in which it became known.
+"""Informer events for one kind of object.
 
-Added, Updated and Deleted, applied to an empty dictionary, give what the server has, as of the latest
-Synced. A list after a gap is told as the differences that it shows: nothing is told twice.
+Applying Added, Updated and Deleted in order reproduces the server's state as of the latest Synced.
+A relist delivers only the differences.
 """
 
 from typing import Generic, TypeAlias, TypeVar
@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 
 class Added(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
-    """An object that was not there; `key` is its namespace and name."""
+    """A new object; `key` is `namespace/name`."""
 
     key: str
     uid: str
@@ -23,7 +23,7 @@ class Added(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
 
 
 class Updated(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
-    """An object that is known has changed, perhaps more than once."""
+    """A known object changed, possibly several times."""
 
     key: str
     uid: str
@@ -32,19 +32,16 @@ class Updated(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
 
 
 class Deleted(msgspec.Struct, frozen=True):
-    """An object that is known is no longer there.
-
-    One of the same name that came after it is Added, with another uid.
-    """
+    """A known object was deleted. A successor with its name is Added with another UID."""
 
     key: str
     uid: str
 
 
 class Skipped(msgspec.Struct, frozen=True, kw_only=True):
-    """A version of an object cannot be read; what is known of it, if anything, may be out of date.
+    """A version of an object cannot be decoded, so any cached copy may be stale.
 
-    It is Updated or Added once it can be read again, and Deleted only if it was Added.
+    Added or Updated follows once it decodes again. Deleted follows only if it was Added.
     """
 
     key: str
@@ -53,20 +50,20 @@ class Skipped(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Synced(msgspec.Struct, frozen=True):
-    """All that the server had at this version has been told; comes again with every bookmark."""
+    """Everything up to this resource version was delivered. Repeats with every bookmark."""
 
     version: str
 
 
 class Interrupted(msgspec.Struct, frozen=True):
-    """Nothing is being heard, after so many failures in a row; it is tried again, for ever."""
+    """The list or watch failed `failures` times in a row. It is retried indefinitely."""
 
     fault: ClusterError
     failures: int
 
 
 class Resumed(msgspec.Struct, frozen=True):
-    """The server answers again; what was missed comes next."""
+    """The connection has recovered; missed events follow."""
 
 
 InformerEvent: TypeAlias = (

@@ -1,57 +1,38 @@
-"""Faults of a cluster, sorted by what the caller can do about them.
+"""Cluster errors, grouped by what the caller can do.
 
-ClusterFault
-├── Unusable         the kubeconfig or its credentials cannot be used: correct them
-├── Unreachable      no whole answer came: check address, network and certificate
-│   ├── TimedOut     it took too long
-│   │   └── Silent   a watch from which nothing came: watch again
-│   └── Broken       a connection that stood was cut: ask once more
-├── Throttled        told to come back later: wait for `retry_after_s`
-│   └── BudgetSpent  a disruption budget forbids this eviction for now
-├── Failing          it answered with a fault of its own: wait, look at the server
-├── Denied           an operator must grant the right: do not retry
-│   └── Unknown      the credentials count for nothing: log in again
-├── NotServed        the server does not know this kind: go without it
-├── NotFound         there is no such object, or no longer: let go of it
-├── Conflict         the object is not what we took it for: read again, decide again
-│   └── AlreadyThere what was to be created exists
-├── Gone             the version or continuation is too old: list again
-├── Invalid          the server refuses what we sent: report it, or look at its admission
-└── Malformed        the server and we disagree about the format: is this an API server?
-
-Whether a write was applied is unknown after Unreachable and Failing; after all others it was not. Each
-message names the object and says what to do.
+After `ClusterUnreachableError` or `ApiServerError`, a write may or may not have been applied. After
+any other error it was not.
 """
 
 from springtide.base.errors import SpringtideError
 
 
 class ClusterError(SpringtideError):
-    """A cluster did not do what was asked of it; the message says what to do."""
+    """A cluster request failed. The message names the object and the remedy."""
 
 
 class KubeconfigError(ClusterError):
-    """There is no way to even try: the settings make no sense."""
+    """The kubeconfig or its credentials are unusable."""
 
 
 class ClusterUnreachableError(ClusterError):
-    """No connection, or it broke, or the time was up."""
+    """No complete response arrived. Check the address, network and certificates."""
 
 
 class ClusterTimeoutError(ClusterUnreachableError):
-    """The answer did not come in time."""
+    """The request timed out."""
 
 
 class WatchStalledError(ClusterTimeoutError):
-    """A watch that was accepted, from which nothing has come, not even a bookmark."""
+    """An open watch delivered nothing, not even a bookmark. Restart it."""
 
 
 class ConnectionLostError(ClusterUnreachableError):
-    """A connection that stood was cut; what was on its way may be asked for once more."""
+    """An established connection broke. The request can be retried."""
 
 
 class _RetryableError(ClusterError):
-    """It may pass; `retry_after_s` is None where the server does not say when."""
+    """A transient error. `retry_after_s` is None if the server gave no delay."""
 
     def __init__(self, message: str, retry_after_s: float | None = None) -> None:
         super().__init__(message)
@@ -59,35 +40,35 @@ class _RetryableError(ClusterError):
 
 
 class ThrottledError(_RetryableError):
-    """The server asks to come back later."""
+    """HTTP 429. Retry after `retry_after_s`."""
 
 
 class EvictionBlockedError(ThrottledError):
-    """The pod may not be disturbed as long as so few of its kind are healthy."""
+    """A PodDisruptionBudget currently forbids the eviction."""
 
 
 class ApiServerError(_RetryableError):
-    """The server could not do what it should."""
+    """HTTP 5xx. Retry with backoff."""
 
 
 class ForbiddenError(ClusterError):
-    """Whoever asks may not have it."""
+    """HTTP 403. Retrying does not help until the permission is granted."""
 
 
 class UnauthorizedError(ForbiddenError):
-    """The server does not accept who we say we are."""
+    """HTTP 401. The credentials must be renewed."""
 
 
 class NotServedError(ClusterError):
-    """The server has no such resource."""
+    """The server does not serve this resource."""
 
 
 class NotFoundError(ClusterError):
-    """The server has no such object."""
+    """The object does not exist."""
 
 
 class ConflictError(ClusterError):
-    """The object has changed, or is another one of the same name."""
+    """The object changed or was recreated. Read it and decide again."""
 
 
 class AlreadyExistsError(ConflictError):
@@ -95,12 +76,12 @@ class AlreadyExistsError(ConflictError):
 
 
 class GoneError(ClusterError):
-    """What a version or a continue token stands for is no longer there."""
+    """The resource version or continue token has expired. List again."""
 
 
 class InvalidObjectError(ClusterError):
-    """The server does not take what it was sent."""
+    """Validation or admission rejected the request."""
 
 
 class MalformedApiResponseError(ClusterError):
-    """What came is not what an API server sends."""
+    """The response is not in the format of the Kubernetes API."""

@@ -1,4 +1,4 @@
-"""What is followed and read in a cluster: kinds of objects, and what becomes of their bytes."""
+"""Resources with their decoders, watch scopes and object references."""
 
 from collections.abc import Callable
 from typing import Final, Generic, TypeVar
@@ -12,21 +12,21 @@ from springtide.wire.k8s.leases import decode_lease
 T = TypeVar("T")
 
 Decode = Callable[[msgspec.Raw], T]
-"""Makes a record of one object, or raises MalformedObject or an error of msgspec.
+"""Decodes one object, or raises a decoding error.
 
-It keeps what it needs and nothing of the bytes: what it returns is what a process holds for each object.
+The result is cached per object, so it must not retain the input bytes.
 """
 
 
 class TypedResource(msgspec.Struct, Generic[T], frozen=True):
-    """A kind of object as the caller wants to see it."""
+    """An API resource and the decoder for its objects."""
 
     resource: ApiResource
     decode: Decode[T]
 
 
 class WatchScope(msgspec.Struct, frozen=True, kw_only=True):
-    """Which objects of a kind: of one namespace or all, and those that selectors choose."""
+    """A namespace, label selector and field selector; empty values match everything."""
 
     namespace: str = ""
     labels: str = ""
@@ -37,10 +37,9 @@ ALL_OBJECTS: Final = WatchScope()
 
 
 class ObjectRef(msgspec.Struct, frozen=True, kw_only=True):
-    """One object that something is to be done to.
+    """A reference to an object.
 
-    With `uid` nothing is done to another object of the same name, with `version` nothing to one that
-    has changed since: both end in Conflict.
+    `uid` and `version` are optional preconditions; a mismatch raises `ConflictError`.
     """
 
     resource: ApiResource
@@ -55,7 +54,7 @@ class ObjectRef(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def raw(data: msgspec.Raw) -> bytes:
-    """Return the object as the server wrote it."""
+    """A decoder that returns a copy of the JSON."""
     return bytes(data)
 
 
@@ -79,10 +78,8 @@ CONFIG_MAP: Final = TypedResource(CONFIG_MAPS, decode_config_map)
 
 
 def node_ref(name: str, *, uid: str = "", version: str = "") -> ObjectRef:
-    """Return a node to do something to."""
     return ObjectRef(resource=NODES, name=name, uid=uid, version=version)
 
 
 def pod_ref(namespace: str, name: str, *, uid: str = "", version: str = "") -> ObjectRef:
-    """Return a pod to do something to."""
     return ObjectRef(resource=PODS, namespace=namespace, name=name, uid=uid, version=version)

@@ -1,7 +1,7 @@
-"""The port: what the processes may see and do in a cluster, whichever it is.
+"""The operations that Springtide performs on a cluster.
 
-Every method raises a ClusterFault. A write is tried once: whoever asks knows whether it still makes
-sense to try again, and it says by `uid` and `version` of its target to what it may be done.
+Methods raise `ClusterError`. Writes are not retried: the caller decides whether a retry still makes
+sense, and sets preconditions on the `ObjectRef`.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -21,11 +21,11 @@ from springtide.model.scale import WorkloadScale
 T = TypeVar("T")
 
 EventHandler: TypeAlias = Callable[[InformerEvent[T]], Awaitable[None]]
-"""Takes one change; as long as it waits, nothing more is read from the server."""
+"""Handles one event. The watch is not read until it returns, which gives backpressure."""
 
 
 class MetadataPatch(msgspec.Struct, frozen=True):
-    """Annotations and labels to set; None removes one, and those not named stay."""
+    """Annotations and labels to merge; None removes a key."""
 
     annotations: Mapping[str, str | None] = {}
     labels: Mapping[str, str | None] = {}
@@ -35,16 +35,14 @@ NO_GRACE: Final = 0
 
 
 class Cluster(Protocol):
-    """A cluster."""
-
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
-        """Tell what there is and then what changes, until cancelled; faults are told, not raised."""
+        """List and watch until cancelled. Errors are delivered as events, not raised."""
         ...
 
     async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
-        """Return one object as it is now, or raise MalformedObject where it cannot be decoded."""
+        """Get and decode one object."""
         ...
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
@@ -52,64 +50,64 @@ class Cluster(Protocol):
         ...
 
     async def patch_status(self, target: ObjectRef, status: Mapping[str, Any]) -> str:
-        """Merge fields into the status of an object that has one apart, and return its new version."""
+        """Merge-patch the status subresource and return the new resource version."""
         ...
 
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
-        """Put a taint on a node beside its others, in the place of one with the same key and effect."""
+        """Add a taint, replacing any with the same key and effect."""
         ...
 
     async def untaint(self, node: ObjectRef, taint: Taint) -> None:
-        """Take this very taint off a node; nothing is done where it is not there.
+        """Remove exactly this taint, if present.
 
-        Both raise Conflict if the node changes meanwhile.
+        Like `taint`, it raises `ConflictError` if the node changes concurrently.
         """
         ...
 
     async def bind(self, pod: ObjectRef, node: str) -> None:
-        """Give a pod its node; Conflict if it has one."""
+        """Bind a pod. Raises `ConflictError` if it is already bound."""
         ...
 
     async def evict(self, pod: ObjectRef) -> None:
-        """Ask for a pod to end, unless a disruption budget forbids it: BudgetSpent."""
+        """Evict a pod. Raises `EvictionBlockedError` if a disruption budget forbids it."""
         ...
 
     async def create_node(self, node: Node) -> ObjectRef:
-        """Create a node and return which one it is; AlreadyThere if its name is taken."""
+        """Create a node. Raises `AlreadyExistsError`."""
         ...
 
     async def delete(self, target: ObjectRef, *, grace_s: int | None = None) -> None:
-        """Delete an object; `grace_s` is the object's own where it is None."""
+        """Delete an object; `grace_s` overrides its grace period."""
         ...
 
     async def record(self, occurrence: KubeEvent) -> None:
-        """Create an event for people to read; AlreadyThere if its name is taken."""
+        """Create an event. Raises `AlreadyExistsError`."""
         ...
 
     async def recount(self, occurrence: KubeEvent) -> None:
-        """Say of an event that exists how often it has happened by now, and when last."""
+        """Update the count and last timestamp of an event."""
         ...
 
     async def read_lease(self, namespace: str, name: str) -> Lease:
-        """Return a lease as it is now."""
+        """Get a lease."""
         ...
 
     async def create_lease(self, lease: Lease) -> Lease:
-        """Create a lease and return it with its version; AlreadyThere if somebody was faster."""
+        """Create a lease and return it with its version. Raises `AlreadyExistsError`."""
         ...
 
     async def replace_lease(self, lease: Lease) -> Lease:
-        """Write the lease if its version still is the latest, and return it with the new one."""
+        """Update a lease if its version is current, and return the new one."""
         ...
 
     async def create_config_map(self, config: ConfigMap) -> ConfigMap:
-        """Create a ConfigMap and return it with its version; AlreadyThere if somebody was faster."""
+        """Create a ConfigMap and return it with its version. Raises `AlreadyExistsError`."""
         ...
 
     async def patch_data(self, target: ObjectRef, data: Mapping[str, str | None]) -> ConfigMap:
-        """Set texts of a ConfigMap, remove those that are None, leave the others, and return it as it is then."""
+        """Merge keys into a ConfigMap, where None removes one, and return the result."""
         ...
 
     async def read_scale(self, target: ObjectRef) -> WorkloadScale:
-        """Return how many pods a workload wants and has."""
+        """Get a workload's scale subresource."""
         ...

@@ -1,4 +1,4 @@
-"""Files: documents in files, in folders and on standard input, packed or not, and written ones."""
+"""Reads files, directories and standard input, and writes files atomically."""
 
 from springtide.edge.files.errors import (
     FileEmptyError,

@@ -1,19 +1,10 @@
-"""Faults of files, sorted by what the caller can do about them.
-
-FileFault
-├── Missing     nothing is there: correct the path
-├── Denied      the file may not be read: change its permissions
-├── Unreadable  it is there and cannot be read, or not unpacked: look at the file itself
-├── Empty       there is nothing in it: look at the command that wrote it
-├── TooLarge    more than can be read at once: split the input
-└── Unwritable  it cannot be written: choose another place
-"""
+"""File errors, grouped by what the caller can do."""
 
 from springtide.base.errors import SpringtideError
 
 
 class FileError(SpringtideError):
-    """A file or standard input cannot be read; `name` is what the caller called it."""
+    """A file cannot be read or written; `name` is the path as the user gave it."""
 
     def __init__(self, name: str, message: str) -> None:
         super().__init__(f"{name}: {message}")
@@ -21,23 +12,23 @@ class FileError(SpringtideError):
 
 
 class FileMissingError(FileError):
-    """There is no such file or folder."""
+    """The path does not exist."""
 
 
 class FilePermissionError(FileError):
-    """The file may not be read."""
+    """Permission to read the file is denied."""
 
 
 class FileUnreadableError(FileError):
-    """The file is there, but its content cannot be had."""
+    """The file cannot be read or decompressed."""
 
 
 class FileEmptyError(FileError):
-    """There is nothing to read."""
+    """The input is empty."""
 
 
 class FileTooLargeError(FileError):
-    """The content exceeds what is read into memory."""
+    """The input exceeds a size limit or the available memory."""
 
 
 class FileUnwritableError(FileError):

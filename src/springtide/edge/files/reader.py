@@ -1,9 +1,8 @@
-"""Reading documents into memory, named as the person named them.
+"""Reads input documents into memory.
 
-A folder stands for all documents below it, in the order of their paths; hidden files and folders
-are skipped. So are files of other types, which are reported if they look like manifests.
-Gzip data is decompressed, also from standard input.
-Paths are texts: loading `pathlib` costs a short command 10 ms.
+Directories are read recursively in path order, skipping hidden entries. Files with other suffixes
+are skipped too, and reported if they look like manifests. Gzip data is decompressed, also from
+standard input. Paths are strings, because importing `pathlib` costs 10 ms.
 """
 
 import io
@@ -41,7 +40,7 @@ _ARCHIVE: Final = rb"(?s)PK\x03\x04|\xfd7zXZ\x00|\x28\xb5\x2f\xfd|BZh\d1AY|.{256
 
 
 def read(paths: Sequence[str], stdin: BinaryIO) -> list[InputSource]:
-    """Return the content of every file named, or raise FileFault; `-` is standard input."""
+    """Read all paths; `-` is standard input. Raises `FileError`."""
     reader = _FileReader(stdin, named=paths)
     return [source for path in paths for source in reader.read(path)]
 
@@ -55,7 +54,7 @@ class _FileReader:
         self._bytes_left = STREAM_BYTES_MAX
 
     def read(self, path: str) -> list[InputSource]:
-        """Return the sources that one path stands for."""
+        """Read one file, directory or standard input."""
         if path == STDIN:
             source = InputSource(STDIN_NAME, self._content(STDIN, STDIN_NAME))
             return [
@@ -76,12 +75,12 @@ class _FileReader:
         try:
             with os.scandir(folder) as found:
                 entries = sorted(found, key=lambda entry: entry.name)
-        except OSError as fault:
-            raise _file_error(folder, fault) from fault
+        except OSError as error:
+            raise _file_error(folder, error) from error
         for entry in entries:
             if entry.name.startswith("."):
                 continue
-            # A link to a folder may lead back up.
+            # Following directory symlinks could loop.
             if entry.is_dir(follow_symlinks=False):
                 yield from self._walk(entry.path, root=root)
             elif entry.name.lower().endswith(SUFFIXES):
@@ -99,8 +98,8 @@ class _FileReader:
             data = self._drain(self._stdin, name) if path == STDIN else self._file(path)
             if data.startswith(_GZIP_MARK):
                 data = self._decompress(data, name)
-        except OSError as fault:
-            raise _file_error(name, fault) from fault
+        except OSError as error:
+            raise _file_error(name, error) from error
         except MemoryError:
             message = "it does not fit in memory. Raise the memory limit, or dump fewer kinds."
             raise FileTooLargeError(name, message) from None
@@ -122,15 +121,15 @@ class _FileReader:
             return file.read()
 
     def _decompress(self, data: bytes, name: str) -> bytes:
-        # Only packed input needs it, and every start would pay for loading it.
+        # Imported late to keep start-up fast.
         import gzip  # noqa: PLC0415
 
         try:
             with gzip.open(io.BytesIO(data)) as file:
                 return self._drain(file, name)
-        except (OSError, EOFError, zlib.error) as fault:
-            message = f"it is packed with gzip and cannot be unpacked: {fault}. Pack it again."
-            raise FileUnreadableError(name, message) from fault
+        except (OSError, EOFError, zlib.error) as error:
+            message = f"it is packed with gzip and cannot be unpacked: {error}. Pack it again."
+            raise FileUnreadableError(name, message) from error
 
     def _drain(self, stream: BinaryIO | io.BufferedIOBase, name: str) -> bytes:
         # In chunks, because read(n) reserves n bytes however few there are.
@@ -177,11 +176,11 @@ def _require_content(source: InputSource, remedy: str) -> InputSource:
     return source
 
 
-def _file_error(name: str, fault: OSError) -> FileError:
-    match fault:
+def _file_error(name: str, error: OSError) -> FileError:
+    match error:
         case FileNotFoundError() | NotADirectoryError():
             return FileMissingError(name, "there is no such file or folder; check the path.")
         case PermissionError():
             return FilePermissionError(name, "it may not be read; change its permissions.")
         case _:
-            return FileUnreadableError(name, f"it cannot be read: {fault.strerror or fault}.")
+            return FileUnreadableError(name, f"it cannot be read: {error.strerror or error}.")

@@ -1,4 +1,4 @@
-"""Writing one file whole: it is there as it should be, or as it was before."""
+"""Atomic file writes."""
 
 import os
 from collections.abc import Iterable
@@ -7,35 +7,35 @@ from springtide.edge.files.errors import FileUnwritableError
 
 
 def write(path: str, data: bytes) -> None:
-    """Put the data into the file, or raise Unwritable; a file that is there is replaced."""
+    """Create or replace a file. Raises `FileUnwritableError`."""
     write_parts(path, (data,))
 
 
 def write_parts(path: str, parts: Iterable[bytes]) -> None:
-    """Put the parts into the file one after the other, for data that is not to be had at once."""
-    beside = f"{path}.{os.getpid()}.part"
+    """Like `write`, for streamed data."""
+    temporary = f"{path}.{os.getpid()}.part"
     try:
-        with open(beside, "wb") as file:
+        with open(temporary, "wb") as file:
             file.writelines(parts)
-        os.replace(beside, path)
-    except BaseException as fault:
-        if os.path.exists(beside):
-            os.unlink(beside)
-        if not isinstance(fault, OSError):
+        os.replace(temporary, path)
+    except BaseException as error:
+        if os.path.exists(temporary):
+            os.unlink(temporary)
+        if not isinstance(error, OSError):
             raise
-        raise _unwritable(path, fault) from fault
+        raise _unwritable(path, error) from error
 
 
 def make_folder(path: str) -> None:
-    """Make the folder and those around it unless they are there, or raise Unwritable."""
+    """Create a directory and its parents if needed. Raises `FileUnwritableError`."""
     try:
         os.makedirs(path, exist_ok=True)
-    except OSError as fault:
-        raise _unwritable(path, fault) from fault
+    except OSError as error:
+        raise _unwritable(path, error) from error
 
 
 def check_writable(path: str) -> None:
-    """Raise Unwritable if writing the file is bound to fail, before the work for it is done."""
+    """Raise `FileUnwritableError` early if a later write is certain to fail."""
     folder = os.path.dirname(path) or os.curdir
     if os.path.isdir(path):
         raise FileUnwritableError(path, "it is a folder. Name a file.")
@@ -47,6 +47,6 @@ def check_writable(path: str) -> None:
         raise FileUnwritableError(path, "its folder may not be written to. Choose another place.")
 
 
-def _unwritable(path: str, fault: OSError) -> FileUnwritableError:
-    why = fault.strerror or fault
+def _unwritable(path: str, error: OSError) -> FileUnwritableError:
+    why = error.strerror or error
     return FileUnwritableError(path, f"it cannot be written: {why}. Choose another place.")

@@ -1,11 +1,8 @@
-"""Posting to one server, over connections that are kept, each call within its time.
+"""A synchronous client that POSTs batches to one server over keep-alive connections.
 
-The time bounds a call as a whole: connecting, sending, waiting and reading. Redirects are answers
-like any other; only 200 is success. A call whose connection broke is made once more, because a server
-may close a kept connection at any moment.
-
-Calls are made from code without an event loop; an exchange has its own, and at most so many calls on
-their way at once.
+The timeout covers a whole request. Only 200 is success, and redirects are not followed. A request
+on a broken connection is retried once, because servers can close idle connections at any time. The
+client runs its own event loop.
 """
 
 import asyncio
@@ -39,7 +36,7 @@ _BROKEN: Final = (httpx2.ReadError, httpx2.WriteError, httpx2.RemoteProtocolErro
 
 
 class HttpTarget(msgspec.Struct, frozen=True, kw_only=True):
-    """Where to post. `name` is the name that its certificate must have, if not the address's."""
+    """A URL and its TLS settings. `name` overrides the TLS server name."""
 
     url: str
     tls: ssl.SSLContext | None = None
@@ -48,10 +45,7 @@ class HttpTarget(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BatchClient:
-    """The calls of one server, to be closed at the end.
-
-    Raises Unusable where the environment names a proxy that cannot be one.
-    """
+    """Use it as a context manager. Raises `HttpConfigError` for an invalid proxy variable."""
 
     def __init__(self, server: HttpTarget) -> None:
         self._server = server
@@ -75,25 +69,25 @@ class BatchClient:
         self._runner.close()
 
     def post_all(self, bodies: Sequence[bytes], *, timeout_s: float) -> list[bytes | HttpError]:
-        """Post every body, at most CONCURRENCY_MAX at once, and return what came of each."""
+        """POST each body, up to `CONCURRENCY_MAX` at once; return the responses or errors."""
         return self._runner.run(self._posted_all(bodies, timeout_s))
 
     async def _posted_all(
         self, bodies: Sequence[bytes], timeout_s: float
     ) -> list[bytes | HttpError]:
-        turns = asyncio.Semaphore(CONCURRENCY_MAX)
+        slots = asyncio.Semaphore(CONCURRENCY_MAX)
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(self._outcome(body, timeout_s, turns)) for body in bodies]
+            tasks = [group.create_task(self._outcome(body, timeout_s, slots)) for body in bodies]
         return [task.result() for task in tasks]
 
     async def _outcome(
-        self, body: bytes, timeout_s: float, turns: asyncio.Semaphore
+        self, body: bytes, timeout_s: float, slots: asyncio.Semaphore
     ) -> bytes | HttpError:
-        async with turns:
+        async with slots:
             try:
                 return await self._post(body, timeout_s)
-            except HttpError as fault:
-                return fault
+            except HttpError as error:
+                return error
 
     async def _post(self, body: bytes, timeout_s: float) -> bytes:
         url = self._server.url
@@ -103,11 +97,11 @@ class BatchClient:
                     return await self._posted(body)
                 except _BROKEN:
                     return await self._posted(body)
-        except TimeoutError as fault:
-            raise HttpTimeoutError(url, timeout_s) from fault
-        except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
-            # A refused client certificate arrives as a bare error of the TLS layer.
-            raise HttpUnreachableError(url, describe_error(fault)) from fault
+        except TimeoutError as error:
+            raise HttpTimeoutError(url, timeout_s) from error
+        except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
+            # A rejected client certificate surfaces as a bare TLS error.
+            raise HttpUnreachableError(url, describe_error(error)) from error
 
     async def _posted(self, body: bytes) -> bytes:
         url = self._server.url
@@ -137,7 +131,7 @@ def _client(server: HttpTarget) -> httpx2.AsyncClient:
     )
     try:
         return new_client(_HEADERS, tls=server.tls, limits=limits)
-    except (ValueError, ImportError, httpx2.InvalidURL) as fault:
-        told = str(fault).rstrip(".")
-        why = f"The proxy that the environment names cannot be used: {told}. Correct {_PROXIES}."
-        raise HttpConfigError("", why) from fault
+    except (ValueError, ImportError, httpx2.InvalidURL) as error:
+        text = str(error).rstrip(".")
+        why = f"The proxy that the environment names cannot be used: {text}. Correct {_PROXIES}."
+        raise HttpConfigError("", why) from error

@@ -1,4 +1,4 @@
-"""Tokens that are kept in files and renewed there, as those of service accounts: read anew for every call."""
+"""Bearer tokens from files, read for every request so that rotation takes effect."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,13 +10,13 @@ TOKEN_BYTES_MAX: Final = 64 << 10
 
 
 def bearer(path: str) -> Mapping[str, str]:
-    """Return the header that shows the token of a file, none if no file is named; or raise Unusable."""
+    """Return the Authorization header, or none for an empty path. Raises `HttpConfigError`."""
     if not path:
         return {}
     try:
         with Path(path).open("rb") as file:
             token = file.read(TOKEN_BYTES_MAX).decode("ascii").strip()
-    except (OSError, UnicodeDecodeError) as fault:
-        why = f"The token in {path} cannot be read: {fault}. Mount it, or correct tokenFile."
-        raise HttpConfigError("", why) from fault
+    except (OSError, UnicodeDecodeError) as error:
+        why = f"The token in {path} cannot be read: {error}. Mount it, or correct tokenFile."
+        raise HttpConfigError("", why) from error
     return {"Authorization": f"Bearer {token}"}

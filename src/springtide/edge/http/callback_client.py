@@ -1,6 +1,6 @@
-"""Short calls of an application's own addresses: questions that are answered yes or no, and news.
+"""A client for an application's HTTP callbacks.
 
-Each call is tried once and within its time. Redirects are answers like any other, and so are errors.
+Each call is one attempt with a timeout. Redirects are not followed.
 """
 
 from typing import Final
@@ -22,39 +22,39 @@ _SUCCESS: Final = range(200, 300)
 
 
 class CallbackClient(HttpClientOwner):
-    """Calls one application, to be closed by leaving its block."""
+    """Use it as an async context manager."""
 
     def __init__(self, *, timeout_s: float, token_file: str = "") -> None:
         self._token_file = token_file
-        # Applications elsewhere are known by the certificates that everybody trusts.
+        # HTTPS servers are verified against the default CAs.
         super().__init__(httpx2.AsyncClient(headers=AGENT, timeout=timeout_s, mounts=LOOPBACK))
 
     async def yes_or_no(self, url: str) -> bool:
-        """Return whether the answer is `true` or `false`; raises HttpFault for any other."""
+        """GET a JSON boolean. Raises `HttpError` for any other response."""
         body = await self._called("GET", url, b"")
         try:
             return msgspec.json.decode(body, type=bool)
-        except msgspec.DecodeError as fault:
+        except msgspec.DecodeError as error:
             text = body[:80].decode("utf-8", "replace")
-            raise MalformedHttpResponseError(url, f'"{text}" is neither true nor false.') from fault
+            raise MalformedHttpResponseError(url, f'"{text}" is neither true nor false.') from error
 
     async def tell(self, url: str, news: bytes) -> None:
-        """Post news as JSON; raises HttpFault unless it is taken."""
+        """POST a JSON body. Raises `HttpError` unless the status is 2xx."""
         await self._called("POST", url, news)
 
     async def answered(self, method: str, url: str, body: bytes = b"") -> tuple[int, bytes]:
-        """Return what the server answers, whatever its status; raises Unreachable or TooLarge."""
+        """Return status and body. Raises `HttpUnreachableError` or `ResponseTooLargeError`."""
         headers = {"Content-Type": "application/json", **bearer(self._token_file)}
         try:
-            async with self._client.stream(method, url, content=body, headers=headers) as answer:
+            async with self._client.stream(method, url, content=body, headers=headers) as response:
                 found = bytearray()
-                async for part in answer.aiter_bytes():
+                async for part in response.aiter_bytes():
                     found += part
                     if len(found) > RESPONSE_BYTES_MAX:
                         raise ResponseTooLargeError(url, 1, verb=method.title())
-        except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
-            raise HttpUnreachableError(url, describe_error(fault), verb=method.title()) from fault
-        return answer.status_code, bytes(found)
+        except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
+            raise HttpUnreachableError(url, describe_error(error), verb=method.title()) from error
+        return response.status_code, bytes(found)
 
     async def _called(self, method: str, url: str, body: bytes) -> bytes:
         status, found = await self.answered(method, url, body)

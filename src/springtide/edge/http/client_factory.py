@@ -1,7 +1,7 @@
-"""Clients, all opened by the same rules, and what went wrong in them in words.
+"""Creates HTTP clients with common settings, and describes their errors.
 
-As in Go, proxies of the environment are not for this machine. Without settings of TLS nobody is trusted, which
-costs no time to set up. Redirects are not followed, so that no token goes anywhere else.
+As in Go, proxy variables do not apply to loopback. Without TLS settings no CA is trusted, which
+avoids loading a bundle. Redirects are not followed, so tokens cannot leak to other hosts.
 """
 
 import os
@@ -16,9 +16,9 @@ from springtide import __version__
 
 AGENT: Final = {"User-Agent": f"springtide/{__version__}"}
 LOOPBACK: Final = dict.fromkeys(("all://localhost", "all://127.0.0.1", "all://[::1]"))
-"""What is reached without a proxy, as a client wants it."""
+"""Client mounts that bypass the proxy."""
 NO_TIMEOUT: Final = httpx2.Timeout(None)
-"""For calls that are timed as a whole, not step by step."""
+"""For callers that apply one timeout to the whole request."""
 
 
 def new_client(
@@ -29,7 +29,7 @@ def new_client(
     timeout: httpx2.Timeout = NO_TIMEOUT,
     server_name: str = "",
 ) -> httpx2.AsyncClient:
-    """Return a client; raises ValueError, ImportError or InvalidURL for a proxy that cannot be one."""
+    """Create a client. An invalid proxy raises ValueError, ImportError or InvalidURL."""
 
     async def set_server_name(request: httpx2.Request) -> None:
         request.extensions["sni_hostname"] = server_name
@@ -45,7 +45,7 @@ def new_client(
 
 
 class HttpClientOwner:
-    """Has a client, to be closed by leaving its block."""
+    """Base class of async context managers that close their client on exit."""
 
     def __init__(self, client: httpx2.AsyncClient) -> None:
         self._client = client
@@ -63,7 +63,7 @@ class HttpClientOwner:
 
 
 def describe_error(fault: BaseException) -> str:
-    """Return what happened in the words of the lowest layer that has any."""
+    """Return the message of the innermost informative cause."""
     if isinstance(fault, httpx2.LocalProtocolError):
         # Its message quotes the header value, which may be a secret.
         return "the request is not valid HTTP; check headers and token files for line breaks"

@@ -1,37 +1,28 @@
-"""Faults of HTTP calls, sorted by what the caller can do about them.
-
-HttpFault
-├── Unreachable   no connection, or it broke: start the server, correct its address or certificate
-├── TimedOut      no whole answer came in time: call again later, or allow more time
-├── Refused       the server answered with another code than 200: ask whoever runs it
-├── TooLarge      the answer exceeds what is read into memory: ask for less
-├── Malformed     the answer is not what was asked for: correct what answers
-└── Unusable      certificates or a proxy with which no connection can be tried: correct the setting
-"""
+"""HTTP client errors, grouped by what the caller can do."""
 
 from springtide.base.errors import SpringtideError
 
 
 class HttpError(SpringtideError):
-    """A call was not answered as it should be."""
+    """An HTTP request failed."""
 
 
 class HttpUnreachableError(HttpError):
-    """The server could not be spoken to; the message keeps the words of the layer below."""
+    """The connection failed or broke; the message includes the underlying cause."""
 
     def __init__(self, url: str, why: str, *, verb: str = "Post") -> None:
         super().__init__(f'{verb} "{url}": {why}')
 
 
 class HttpTimeoutError(HttpError):
-    """The whole answer had not come when the time was up."""
+    """No complete response arrived before the timeout."""
 
     def __init__(self, url: str, timeout_s: float) -> None:
         super().__init__(f'Post "{url}": no answer within {timeout_s:g} s')
 
 
 class HttpStatusError(HttpError):
-    """The server answered with a status other than 200."""
+    """The server returned an unexpected status."""
 
     def __init__(self, url: str, status: int, *, verb: str = "Post") -> None:
         super().__init__(f'{verb} "{url}": code {status}')
@@ -39,21 +30,21 @@ class HttpStatusError(HttpError):
 
 
 class ResponseTooLargeError(HttpError):
-    """The answer is larger than what is read into memory."""
+    """The response exceeds the size limit."""
 
     def __init__(self, url: str, limit_mib: int, *, verb: str = "Post") -> None:
         super().__init__(f'{verb} "{url}": the answer is larger than {limit_mib} MiB')
 
 
 class MalformedHttpResponseError(HttpError):
-    """What was answered is something else than what was asked for."""
+    """The response body is not in the expected format."""
 
     def __init__(self, url: str, why: str, *, verb: str = "Get") -> None:
         super().__init__(f'{verb} "{url}": {why}')
 
 
 class HttpConfigError(HttpError):
-    """A setting cannot work; `field` is its name, if it is one of the configuration."""
+    """A TLS, token or proxy setting is unusable; `field` names it, if it is configured."""
 
     def __init__(self, field: str, why: str) -> None:
         super().__init__(f"{field}: {why}" if field else why)

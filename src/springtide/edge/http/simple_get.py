@@ -1,4 +1,4 @@
-"""Looks at one page of a server, within a time."""
+"""A synchronous GET with a timeout and a size limit."""
 
 import ssl
 from collections.abc import Sequence
@@ -14,8 +14,6 @@ RESPONSE_BYTES_MAX: Final = 64 << 20
 
 
 class GetResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What a server answered, whatever its status."""
-
     status: int
     body: bytes
 
@@ -23,7 +21,7 @@ class GetResponse(msgspec.Struct, frozen=True, kw_only=True):
 def http_get(
     url: str, query: Sequence[tuple[str, str]], *, tls: ssl.SSLContext, timeout_s: float | None
 ) -> GetResponse:
-    """Return what the server answers; raises Unreachable, TooLarge or Unusable."""
+    """Return the response, whatever its status. Raises `HttpError`."""
     try:
         with (
             httpx2.Client(verify=tls, timeout=timeout_s, mounts=LOOPBACK) as client,
@@ -35,7 +33,7 @@ def http_get(
                 if len(body) > RESPONSE_BYTES_MAX:
                     raise ResponseTooLargeError(url, RESPONSE_BYTES_MAX >> 20, verb="Get")
             return GetResponse(status=response.status_code, body=bytes(body))
-    except (httpx2.InvalidURL, httpx2.UnsupportedProtocol) as fault:
-        raise HttpConfigError("", f'"{url}" is no URL that can be asked: {fault}.') from fault
-    except (httpx2.RequestError, OSError) as fault:
-        raise HttpUnreachableError(url, describe_error(fault), verb="Get") from fault
+    except (httpx2.InvalidURL, httpx2.UnsupportedProtocol) as error:
+        raise HttpConfigError("", f'"{url}" is no URL that can be asked: {error}.') from error
+    except (httpx2.RequestError, OSError) as error:
+        raise HttpUnreachableError(url, describe_error(error), verb="Get") from error

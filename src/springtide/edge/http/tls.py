@@ -1,8 +1,7 @@
-"""By which certificates a client and a server know each other.
+"""Client TLS contexts with the semantics of kube-scheduler's extender `tlsConfig`.
 
-The settings are those of a scheduler extender, and mean what they mean to kube-scheduler: data goes
-before files, a CA that is given replaces those of the system, a client certificate counts only with
-its key, and at least TLS 1.2 is spoken.
+Inline data overrides files, a configured CA replaces the system's, a client certificate is used
+only with its key, and TLS 1.2 is the minimum.
 """
 
 import ssl
@@ -21,7 +20,7 @@ INSECURE_WITH_CA: Final = (
 
 
 def client_context(settings: ExtenderTLSConfig) -> ssl.SSLContext:
-    """Return how a client checks servers and shows itself, or raise Unusable."""
+    """Build a client context. Raises `HttpConfigError`."""
     has_ca = bool(settings.ca_data or settings.ca_file)
     if settings.insecure and has_ca:
         raise HttpConfigError("insecure", INSECURE_WITH_CA)
@@ -30,7 +29,7 @@ def client_context(settings: ExtenderTLSConfig) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.hostname_checks_common_name = False
-    # Any certificate among the trusted ones may be where trust begins, as in Go.
+    # As in Go, an intermediate certificate can be a trust anchor.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if settings.insecure:
         context.check_hostname = False
@@ -48,13 +47,13 @@ def _load_ca(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
     data = settings.ca_data or _content(field, settings.ca_file)
     try:
         context.load_verify_locations(cadata=data.decode("ascii"))
-    except (ssl.SSLError, UnicodeDecodeError) as fault:
+    except (ssl.SSLError, UnicodeDecodeError) as error:
         why = "there is no certificate in it that can be read; give PEM certificates."
-        raise HttpConfigError(field, why) from fault
+        raise HttpConfigError(field, why) from error
 
 
 def _load_client_cert(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
-    """Let the client show its certificate, if both that and its key are given."""
+    """Load the client certificate if both it and its key are set."""
     has_certificate = bool(settings.cert_data or settings.cert_file)
     if not has_certificate or not (settings.key_data or settings.key_file):
         return
@@ -65,14 +64,14 @@ def _load_client_cert(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> N
     with _as_file(certificate + b"\n" + key) as path:
         try:
             context.load_cert_chain(path, password=b"")
-        except (ssl.SSLError, ValueError) as fault:
+        except (ssl.SSLError, ValueError) as error:
             why = f"with {key_field} it is no pair of PEM certificate and key; give both anew."
-            raise HttpConfigError(cert_field, why) from fault
+            raise HttpConfigError(cert_field, why) from error
 
 
 @contextmanager
 def _as_file(data: bytes) -> Iterator[str]:
-    """Keep the data in a file that only this user may read: a key is loaded from nowhere else."""
+    """Write data to a private temporary file, because `ssl` loads keys only from files."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "pair.pem"
         path.touch(mode=0o600)
@@ -83,9 +82,9 @@ def _as_file(data: bytes) -> Iterator[str]:
 def _content(field: str, path: str) -> bytes:
     try:
         return Path(path).read_bytes()
-    except OSError as fault:
+    except OSError as error:
         why = (
-            f"{path} cannot be read: {fault.strerror or fault}. Copy the file to this machine, or "
+            f"{path} cannot be read: {error.strerror or error}. Copy the file to this machine, or "
             "give its content in the configuration instead."
         )
-        raise HttpConfigError(field, why) from fault
+        raise HttpConfigError(field, why) from error

@@ -1,4 +1,4 @@
-"""How a server is known, as our own documents say it."""
+"""Builds client TLS contexts from configuration sections."""
 
 import ssl
 
@@ -23,10 +23,10 @@ def files_of(entry: ClientTlsEntry) -> ExtenderTLSConfig:
 def client_tls(
     url: str, entry: ClientTlsEntry, path: FieldPath, *, origin: Origin
 ) -> ssl.SSLContext | None:
-    """Return how a server is known, None if it speaks no TLS; raises InvalidDocument."""
+    """Return the context for an HTTPS URL, or None. Errors name the configuration field."""
     if not url.startswith("https"):
         return None
     try:
         return client_context(files_of(entry))
-    except HttpConfigError as fault:
-        raise origin.fault((*path, fault.field), fault.why) from fault
+    except HttpConfigError as error:
+        raise origin.fault((*path, error.field), error.why) from error

@@ -1,10 +1,8 @@
-"""A live cluster behind its API server.
+"""The Kubernetes API client.
 
-`kubeconfig` finds out which cluster is meant, and `connection` asks it by the official client's
-transport. `reading` reads a whole cluster once, by `listing` of each kind page by page, and writes
-nothing; `services` asks a program that runs in it. `cluster` is the `Cluster` port, by an `informer` for
-each kind that is followed, and `looking` what changes nothing. Importing it loads the client, which takes a
-second: only what talks to a cluster does.
+`connection` sends requests through the official client's transport. `cluster` implements the
+`Cluster` protocol with an `informer` per watched kind, and `dump` lists a whole cluster once. The
+import takes about a second, so offline commands avoid it.
 """
 
 from springtide.edge.cluster.errors import (

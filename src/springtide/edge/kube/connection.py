@@ -1,8 +1,8 @@
-"""One API server: where it is, and how we show who we are.
+"""An authenticated connection to an API server.
 
-We use the official client's TLS setup and transport, and none of its decoding. `exec_plugin`, `proxies` and
-`pool` fill in where it differs from kubectl. After a 401 the credentials are reloaded and the request is
-retried once.
+It uses the official client's TLS setup and transport, but not its decoding. `exec_plugin`,
+`proxies` and `pool` cover its differences from kubectl. After a 401, the credentials are reloaded
+and the request is retried once.
 """
 
 import asyncio
@@ -38,11 +38,11 @@ from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
 RESPONSE_BYTES_MAX: Final = 1 << 30
 REQUEST_TIMEOUT_S: Final = 30.0
 NO_TIMEOUT_S: Final = 3600.0
-"""How long a request may take of which somebody wants no limit."""
+"""The effective timeout when 0 (unlimited) is configured."""
 TLS_SHUTDOWN_S: Final = 0.25
-"""How long a connection that was given up may take to close, as the client's manual has it."""
+"""Time for aborted TLS connections to close, as aiohttp's documentation recommends."""
 RENEWAL_S_MIN: Final = 10.0
-"""No more often are credentials fetched anew."""
+"""Minimum interval between credential refreshes."""
 
 _SCHEME: Final = "BearerToken"
 _STATIC_CREDENTIALS: Final = (
@@ -53,15 +53,15 @@ _STATIC_CREDENTIALS: Final = (
     "client-certificate-data",
 )
 _UNAUTHORIZED: Final = 401
-# What the client raises for kubeconfigs that make no sense to it.
+# The client raises these for an invalid kubeconfig.
 _CONFIG_ERRORS: Final = (config.ConfigException, ValueError, TypeError, KeyError, OSError)
 
 Renew = Callable[[], Awaitable[bool]]
-"""Fetches credentials anew and returns whether they are others, or raises Unusable."""
+"""Reloads credentials and returns whether they changed. Raises `KubeconfigError`."""
 
 
 class ConnectionOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """Which cluster, and how long a request may take; 0 is no limit of ours."""
+    """The kubeconfig, context and request timeout; 0 means no timeout."""
 
     kubeconfig: str = ""
     context: str = ""
@@ -69,7 +69,7 @@ class ConnectionOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KubeConnection:
-    """An open connection, to be closed by leaving its block."""
+    """An `ApiTransport` over HTTP. Use it as an async context manager."""
 
     def __init__(
         self, name: str, api: client.ApiClient, *, timeout_s: float, renew: Renew | None = None
@@ -97,12 +97,12 @@ class KubeConnection:
     ) -> None:
         await self._api.close()
         if self._is_torn:
-            # The client does not wait until TLS has said goodbye on connections that it gave up.
+            # aiohttp does not wait for the TLS shutdown of aborted connections.
             await asyncio.sleep(TLS_SHUTDOWN_S)
 
     @property
     def server(self) -> str:
-        """Return the address."""
+        """Return the server's URL."""
         return str(self._api.configuration.host)
 
     def separate(self) -> "KubeConnection":
@@ -117,11 +117,10 @@ class KubeConnection:
         await old.close()
 
     async def get(self, path: str, query: Query) -> ApiResponse:
-        """Return what the server answers, or raise Unreachable, Malformed or Unusable."""
         return await self.send(ApiRequest(method="GET", path=path, query=query))
 
     async def send(self, request: ApiRequest) -> ApiResponse:
-        """Return what the server answers, or raise Unreachable, Malformed or Unusable."""
+        """Return the response, whatever its status. Raises `ClusterError`."""
         with self._translated(), self._tearing():
             async with asyncio.timeout(self._timeout_s):
                 response = await self._opened(request)
@@ -131,7 +130,7 @@ class KubeConnection:
 
     @asynccontextmanager
     async def stream(self, path: str, query: Query) -> AsyncIterator["ResponseStream"]:
-        """Open an answer that goes on, or raise as `send` does."""
+        """Open a streaming response. Raises `ClusterError`."""
         with self._translated(), self._tearing():
             async with asyncio.timeout(self._timeout_s):
                 response = await self._opened(ApiRequest(method="GET", path=path, query=query))
@@ -140,13 +139,13 @@ class KubeConnection:
             yield ResponseStream(response, self._translated)
         finally:
             self._streams.discard(response)
-            # What still comes is of no use, so the connection is not kept.
+            # Unread data may follow, so the connection cannot be reused.
             _abort(response)
 
     async def _opened(self, request: ApiRequest) -> aiohttp.ClientResponse:
-        begun_s = asyncio.get_running_loop().time()
+        started_s = asyncio.get_running_loop().time()
         response = await self._response(request)
-        if response.status == _UNAUTHORIZED and await self._is_renewed(begun_s):
+        if response.status == _UNAUTHORIZED and await self._is_renewed(started_s):
             response.close()
             response = await self._response(request)
         return response
@@ -159,33 +158,33 @@ class KubeConnection:
             header_params={"Accept": JSON, "Content-Type": request.content_type, **request.headers},
             auth_settings=[_SCHEME],
         )
-        answer = await self._api.call_api(
+        result = await self._api.call_api(
             method,
             url,
             headers,
             body=request.body,
-            # We time requests as a whole, and streams not at all.
+            # Requests have one overall timeout, and streams have none.
             _request_timeout=aiohttp.ClientTimeout(),
             _preload_content=False,
         )
-        response: aiohttp.ClientResponse = answer.response
+        response: aiohttp.ClientResponse = result.response
         return response
 
-    async def _is_renewed(self, begun_s: float) -> bool:
-        """Fetch credentials anew, unless somebody has since then; return whether there are new ones."""
+    async def _is_renewed(self, started_s: float) -> bool:
+        """Refresh credentials unless a concurrent request did; return whether they changed."""
         if self._renew is None:
             return False
         async with self._renewing:
-            if self._renewed_s >= begun_s:
+            if self._renewed_s >= started_s:
                 return True
             now_s = asyncio.get_running_loop().time()
             if now_s - self._renewed_s < RENEWAL_S_MIN:
                 return False
-            is_other = await self._renew()
+            has_changed = await self._renew()
             self._renewed_s = now_s
             certificate = _client_certificate(self._api.configuration)
             if certificate == self._certificate:
-                return is_other
+                return has_changed
             # An open connection stays authenticated by the certificate of its handshake.
             await self.reconnect()
             self._certificate = certificate
@@ -211,7 +210,7 @@ class KubeConnection:
 
     @contextmanager
     def _tearing(self) -> Iterator[None]:
-        """Remember that an answer was not waited for or not read to its end."""
+        """Record that a response was abandoned."""
         try:
             yield
         except BaseException:
@@ -220,17 +219,17 @@ class KubeConnection:
 
     @contextmanager
     def _translated(self) -> Iterator[None]:
-        """Turn what the client raises into our faults."""
+        """Translate aiohttp's exceptions to `ClusterError`."""
         try:
             yield
-        except TimeoutError as fault:
-            raise ClusterTimeoutError(self._late()) from fault
-        except aiohttp.ClientConnectorError as fault:
-            raise ClusterUnreachableError(self._apart(str(fault))) from fault
-        except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError, OSError) as fault:
-            raise ConnectionLostError(self._apart(f"the connection broke: {fault}")) from fault
-        except (aiohttp.ClientError, ssl.SSLError) as fault:
-            raise ClusterUnreachableError(self._apart(str(fault))) from fault
+        except TimeoutError as error:
+            raise ClusterTimeoutError(self._late()) from error
+        except aiohttp.ClientConnectorError as error:
+            raise ClusterUnreachableError(self._apart(str(error))) from error
+        except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError, OSError) as error:
+            raise ConnectionLostError(self._apart(f"the connection broke: {error}")) from error
+        except (aiohttp.ClientError, ssl.SSLError) as error:
+            raise ClusterUnreachableError(self._apart(str(error))) from error
 
     def _late(self) -> str:
         return (
@@ -246,7 +245,7 @@ class KubeConnection:
 
 
 def _abort(response: aiohttp.ClientResponse) -> None:
-    """Let go of a connection on which more is to come, without waiting for a farewell of TLS."""
+    """Abort a connection without waiting for the TLS shutdown."""
     connection = response.connection
     if connection is not None and connection.transport is not None:
         connection.transport.abort()
@@ -254,7 +253,7 @@ def _abort(response: aiohttp.ClientResponse) -> None:
 
 
 class ResponseStream:
-    """The parts of an answer as they come."""
+    """An `ApiStream` over an aiohttp response."""
 
     def __init__(
         self,
@@ -266,16 +265,13 @@ class ResponseStream:
 
     @property
     def status(self) -> int:
-        """Return the status."""
         return self._response.status
 
     @property
     def retry_after(self) -> str:
-        """Return the header of this name, empty if there is none."""
         return self._response.headers.get("Retry-After", "")
 
     async def chunk(self) -> bytes:
-        """Return what came next, empty at the end; or raise Unreachable."""
         with self._translated():
             return await self._response.content.readany()
 
@@ -283,41 +279,41 @@ class ResponseStream:
 async def connect(
     access: ConnectionOptions, *, environ: Mapping[str, str] = os.environ
 ) -> KubeConnection:
-    """Return a connection to the cluster that is meant, or raise Unusable."""
+    """Connect using a kubeconfig or the pod's service account. Raises `KubeconfigError`."""
     kubeconfig = load_kubeconfig(access.kubeconfig, access.context, environ=environ)
     settings = client.Configuration()
     renew: Renew | None = None
     if kubeconfig is None:
-        # Its token is read again every minute.
+        # The client reloads the service account token every minute.
         _load_in_cluster(settings, access)
         name = "in-cluster"
     else:
         await _load(settings, kubeconfig)
         name = kubeconfig.context
         renew = _renewal(settings, access, environ)
-    # Go accepts authorities without the fields that newer checks of OpenSSL want.
+    # Go accepts CAs without the extensions that strict OpenSSL verification requires.
     settings.disable_strict_ssl_verification = True
     settings.client_session_kwargs = {"trust_env": False}
     try:
         settings.proxy = settings.proxy or proxy_from_environment(settings.host, environ)
         _ = urlsplit(settings.proxy or "").port
-    except ValueError as fault:
+    except ValueError as error:
         raise KubeconfigError(
             f"The server or proxy URL of {name} has an invalid host or port. Correct it."
-        ) from fault
+        ) from error
     try:
         api = client.ApiClient(configuration=settings)
-    except (OSError, ValueError) as fault:
+    except (OSError, ValueError) as error:
         raise KubeconfigError(
-            f"The certificates of {name} cannot be used: {fault}. Renew them."
-        ) from fault
+            f"The certificates of {name} cannot be used: {error}. Renew them."
+        ) from error
     return KubeConnection(name, api, timeout_s=access.timeout_s, renew=renew)
 
 
 def _renewal(
     settings: client.Configuration, access: ConnectionOptions, environ: Mapping[str, str]
 ) -> Renew:
-    """Return what reads the kubeconfig again and asks its plugin."""
+    """Return a function that reloads the kubeconfig and reruns its credential plugin."""
 
     async def renew() -> bool:
         before = dict(settings.api_key)
@@ -342,8 +338,8 @@ async def _load(settings: client.Configuration, kubeconfig: Kubeconfig) -> None:
                     raise
         resolved = {**document, "users": [{**entry, "user": user}]}
         await KubeConfigLoader(resolved, config_base_path="").load_and_set(settings)
-    except _CONFIG_ERRORS as fault:
-        raise KubeconfigError(_unusable(kubeconfig, fault)) from fault
+    except _CONFIG_ERRORS as error:
+        raise KubeconfigError(_unusable(kubeconfig, error)) from error
     if _SCHEME in settings.api_key:
         scheme, _, token = settings.api_key[_SCHEME].partition(" ")
         if not token.strip().isprintable():
@@ -367,16 +363,16 @@ def _load_in_cluster(settings: client.Configuration, access: ConnectionOptions) 
         )
     try:
         config.load_incluster_config(client_configuration=settings)
-    except config.ConfigException as fault:
+    except config.ConfigException as error:
         raise KubeconfigError(
             "There is no kubeconfig, and this is no pod of a cluster: name a kubeconfig with "
             "--kubeconfig or in KUBECONFIG."
-        ) from fault
+        ) from error
 
 
 def _unusable(kubeconfig: Kubeconfig, why: object) -> str:
-    told = str(why).rstrip(". ")
+    text = str(why).rstrip(". ")
     return (
-        f'The context "{kubeconfig.context}" of the kubeconfig cannot be used: {told}. '
+        f'The context "{kubeconfig.context}" of the kubeconfig cannot be used: {text}. '
         "Log in again, correct it, or use another --context."
     )

@@ -1,7 +1,7 @@
-"""A whole cluster, read once: several kinds at a time, nothing written, nothing decoded.
+"""Lists a whole cluster once, several kinds at a time, without decoding.
 
-What is not served or may not be listed is reported and left out, unless there is no answer without
-it. The first fault that concerns the server as a whole ends everything that is on its way.
+Forbidden and unserved resources are reported and skipped, unless they are essential. Any other
+error cancels the remaining requests.
 """
 
 import asyncio
@@ -28,14 +28,14 @@ from springtide.wire.source import InputSource
 CONCURRENCY_MAX: Final = 6
 
 ProgressCallback = Callable[[str], None]
-"""Told the name of each kind that has been read."""
+"""Receives the name of each kind once it is listed."""
 
 
 _NULL_LOGGER: Final = NullLogger()
 
 
 class ClusterDump(msgspec.Struct, frozen=True, kw_only=True):
-    """What came: pages in the order of the resources, and the resources that did not come."""
+    """The list pages in resource order, and the resources that could not be listed."""
 
     name: str
     sources: tuple[InputSource, ...] = ()
@@ -51,7 +51,7 @@ def dump_cluster(
     progress: ProgressCallback,
     tell: VerboseLogger = _NULL_LOGGER,
 ) -> ClusterDump:
-    """Return what the cluster has of these resources, or raise ClusterFault."""
+    """List these resources. Raises `ClusterError`."""
     return asyncio.run(_dump(access, resources, patience, progress, tell))
 
 
@@ -63,19 +63,19 @@ async def _dump(
     tell: VerboseLogger,
 ) -> ClusterDump:
     async with await connect(access) as connection:
-        turns = asyncio.Semaphore(CONCURRENCY_MAX)
+        slots = asyncio.Semaphore(CONCURRENCY_MAX)
         get = _with_logging(connection.get, tell)
         discovery = ApiDiscovery(get, patience)
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
                     group.create_task(
-                        _list_resource(get, each, patience, progress, turns, discovery=discovery)
+                        _list_resource(get, each, patience, progress, slots, discovery=discovery)
                     )
                     for each in resources
                 ]
-        except* ClusterError as faults:
-            raise _first(faults) from None
+        except* ClusterError as errors:
+            raise _first(errors) from None
         return _collect(connection.name, resources, [task.result() for task in tasks])
 
 
@@ -84,51 +84,51 @@ async def _list_resource(
     resource: ApiResource,
     patience: ApiBackoff,
     progress: ProgressCallback,
-    turns: asyncio.Semaphore,
+    slots: asyncio.Semaphore,
     *,
     discovery: ApiDiscovery,
 ) -> list[bytes] | ClusterError:
-    async with turns:
+    async with slots:
         versions = await discovery.versions(resource)
         if not versions:
             return NotServedError(f"The cluster does not serve {resource.name}.")
         served = msgspec.structs.replace(resource, versions=versions)
         try:
             found = await list_pages(get, served, patience=patience)
-        except NotServedError as fault:
-            return fault
+        except NotServedError as error:
+            return error
         except UnauthorizedError:
             raise
-        except ForbiddenError as fault:
+        except ForbiddenError as error:
             if resource.is_essential:
-                raise ForbiddenError(_essential(resource, fault)) from fault
-            return fault
+                raise ForbiddenError(_essential(resource, error)) from error
+            return error
         progress(resource.name)
         return found
 
 
 def _with_logging(get: ApiGet, tell: VerboseLogger) -> ApiGet:
-    """Return what asks and tells it; neither credentials nor bodies are told."""
+    """Wrap `get` to log each request, without credentials or bodies."""
     if not tell.hears(LogLevel.REQUEST):
         return get
 
     async def telling(path: str, query: Query) -> ApiResponse:
-        answer = await get(path, query)
-        size = len(answer.body)
-        tell(LogLevel.REQUEST, "cluster_asked", path=path, status=answer.status, bytes=size)
-        return answer
+        response = await get(path, query)
+        size = len(response.body)
+        tell(LogLevel.REQUEST, "cluster_asked", path=path, status=response.status, bytes=size)
+        return response
 
     return telling
 
 
-def _first(faults: BaseExceptionGroup[ClusterError]) -> ClusterError:
-    fault = faults.exceptions[0]
-    return fault if isinstance(fault, ClusterError) else _first(fault)
+def _first(errors: BaseExceptionGroup[ClusterError]) -> ClusterError:
+    error = errors.exceptions[0]
+    return error if isinstance(error, ClusterError) else _first(error)
 
 
-def _essential(resource: ApiResource, fault: ForbiddenError) -> str:
+def _essential(resource: ApiResource, error: ForbiddenError) -> str:
     return (
-        f"{fault} Without {resource.name} there is no answer: have somebody grant the right to list "
+        f"{error} Without {resource.name} there is no answer: have somebody grant the right to list "
         "them in the whole cluster, or give a dump that somebody else has made."
     )
 

@@ -1,9 +1,8 @@
-"""Follows the objects of one kind: lists them, watches them, and never ends by itself.
+"""Lists and watches one kind of object until cancelled.
 
-A watch goes on where the last one ended. A version that the server has forgotten means to list again,
-and so do failures of one watch after another. What is delivered is `edge.cluster.changes`: in order,
-each difference once. An object that cannot be decoded is told and left out, the others go on.
-Waiting is by chance and longer each time; nothing is read while a delivery waits.
+Each watch resumes from the last resource version. An expired version or repeated watch failures
+cause a relist. Changes are delivered in order, once each, with backpressure. Objects that cannot be
+decoded are reported and skipped. Retries use exponential backoff with jitter.
 """
 
 import asyncio
@@ -42,19 +41,19 @@ from springtide.edge.kube.version_index import ObjectHeader, VersionDelta, Versi
 from springtide.edge.kube.watch import WatchEvent, watch_events
 
 WATCH_S_MIN: Final = 65
-"""The server is asked to end a watch after this time and up to as much again."""
+"""The watch timeout is random, between this and twice this."""
 SILENCE_S_MAX: Final = 150.0
 """Longer than any watch lasts: bookmarks are optional, so a healthy watch may be silent until its end."""
 RETRY_AFTER_S_MAX: Final = 120.0
 WATCH_FAILURES_MAX: Final = 3
-"""After so many failed watches in a row the objects are listed again."""
+"""Consecutive watch failures that trigger a relist."""
 _WATCH_S_SHORTEST: Final = 1.0
 
 T = TypeVar("T")
 
 
 class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
-    """The time and chance that an informer waits by, and for how long it stands silence."""
+    """The clock, jitter source, sleep function and idle timeout of an informer."""
 
     clock: Clock
     rng: Rng
@@ -63,7 +62,7 @@ class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def patience(self) -> ApiBackoff:
-        """Return how to wait between tries."""
+        """Return the retry backoff."""
         return ApiBackoff(rng=self.rng, pause=self.pause)
 
 
@@ -73,13 +72,11 @@ class _Item(msgspec.Struct, frozen=True, gc=False):
 
 _ITEM: Final = msgspec.json.Decoder(_Item)
 _ITEMS: Final = msgspec.json.Decoder(list[msgspec.Raw])
-# What decoders raise for one object; anything else is a bug.
+# Expected decoding errors; anything else is a bug.
 _DECODE_ERRORS: Final = (SpringtideError, msgspec.MsgspecError, ValueError, RecursionError)
 
 
 class Informer(Generic[T]):
-    """One kind, followed."""
-
     def __init__(
         self,
         transport: ApiTransport,
@@ -108,24 +105,22 @@ class Informer(Generic[T]):
                 if not self._position:
                     await self._list_whole()
                 await self._watch()
-            except NotServedError as fault:
+            except NotServedError as error:
                 self._position = ""
                 self._api_version = (self._api_version + 1) % len(self._kind.resource.versions)
-                await self._failed(fault)
-            except ClusterError as fault:
-                if self._is_to_be_listed(fault):
+                await self._failed(error)
+            except ClusterError as error:
+                if self._is_to_be_listed(error):
                     self._position = ""
-                await self._failed(fault)
+                await self._failed(error)
 
-    def _is_to_be_listed(self, fault: ClusterError) -> bool:
-        """Return whether a watch has no hope to go on; a server that is away will know where."""
+    def _is_to_be_listed(self, error: ClusterError) -> bool:
+        """Return whether to relist. After a connection failure, the watch can resume."""
         is_hopeless = (
-            isinstance(fault, ApiServerError | WatchStalledError)
+            isinstance(error, ApiServerError | WatchStalledError)
             and self._failures >= WATCH_FAILURES_MAX
         )
-        return is_hopeless or isinstance(fault, GoneError | MalformedApiResponseError)
-
-    # ---- lists
+        return is_hopeless or isinstance(error, GoneError | MalformedApiResponseError)
 
     async def _list_whole(self) -> None:
         for _ in range(1 + RESTARTS_MAX):
@@ -165,19 +160,17 @@ class Informer(Generic[T]):
 
     def _items(self, page: ListPage) -> list[msgspec.Raw]:
         try:
-            # A server without objects of a kind may say null.
+            # An empty list may have `items: null`.
             return [] if bytes(page.items) == b"null" else _ITEMS.decode(page.items)
-        except msgspec.DecodeError as fault:
-            raise self._malformed(str(fault)) from fault
+        except msgspec.DecodeError as error:
+            raise self._malformed(str(error)) from error
 
     async def _get(self, path: str, query: Query) -> ApiResponse:
         return await self._transport.send(ApiRequest(method="GET", path=path, query=query))
 
-    # ---- watches
-
     async def _watch(self) -> None:
         clock = self._waiting.clock
-        begun_s = clock.monotonic_s()
+        started_s = clock.monotonic_s()
         is_silent = True
         watch_s = WATCH_S_MIN + self._waiting.rng.choice_index(WATCH_S_MIN)
         query = [
@@ -187,16 +180,16 @@ class Informer(Generic[T]):
             ("resourceVersion", self._position),
             ("timeoutSeconds", str(watch_s)),
         ]
-        told = watch_events(
+        received = watch_events(
             self._transport, self._path, query, silence_s_max=self._waiting.silence_s_max
         )
-        async with aclosing(told):
-            async for each in told:
+        async with aclosing(received):
+            async for each in received:
                 await self._resumed()
                 for one in each:
                     is_silent = False
                     await self._hear(one)
-        if is_silent and clock.monotonic_s() - begun_s < _WATCH_S_SHORTEST:
+        if is_silent and clock.monotonic_s() - started_s < _WATCH_S_SHORTEST:
             raise ConnectionLostError(
                 f"The API server ended the watch of {self._path} at once. Look at its health."
             )
@@ -207,7 +200,7 @@ class Informer(Generic[T]):
             await self._check_position()
 
     async def _check_position(self) -> None:
-        """Raise Gone if the server is behind us: after a restore from backup, its watches are silent."""
+        """Raise `GoneError` if the server is behind: after a restore, its watches are silent."""
         listing = iter_pages(
             self._get, self._path, self._query, patience=self._waiting.patience, page_objects=1
         )
@@ -218,39 +211,37 @@ class Informer(Generic[T]):
                 f"The resource version of {self._path} went back to {page.version}. Listing it again."
             )
 
-    async def _hear(self, told: WatchEvent) -> None:
-        header = await self._header(told.object)
-        if header is None or _is_old(told.type, header.resource_version, self._position):
+    async def _hear(self, received: WatchEvent) -> None:
+        header = await self._header(received.object)
+        if header is None or _is_old(received.type, header.resource_version, self._position):
             return
-        match told.type:
+        match received.type:
             case "ADDED" | "MODIFIED":
-                await self._take(told.object, header, header.key)
+                await self._take(received.object, header, header.key)
             case "DELETED":
                 await self._gone(header.key)
             case "BOOKMARK":
                 await self._deliver(Synced(header.resource_version))
             case _:
-                raise self._malformed(f"there is no event {told.type}")
+                raise self._malformed(f"there is no event {received.type}")
         self._position = header.resource_version
         self._failures = 0
 
-    # ---- what is told
-
     async def _take(self, item: msgspec.Raw, header: ObjectHeader, key: str) -> None:
-        news = self._known.news(header, key)
-        if news is VersionDelta.NOTHING:
+        delta = self._known.news(header, key)
+        if delta is VersionDelta.NOTHING:
             return
-        if news is VersionDelta.REPLACED:
+        if delta is VersionDelta.REPLACED:
             await self._gone(key)
         try:
             record = self._kind.decode(item)
-        except _DECODE_ERRORS as fault:
+        except _DECODE_ERRORS as error:
             self._known.skip(header, key)
             version = header.resource_version
-            await self._deliver(Skipped(key=key, version=version, why=str(fault)))
+            await self._deliver(Skipped(key=key, version=version, why=str(error)))
             return
         self._known.tell(header, key)
-        change = Updated if news is VersionDelta.UPDATED else Added
+        change = Updated if delta is VersionDelta.UPDATED else Added
         await self._deliver(
             change(key=key, uid=header.uid, version=header.resource_version, record=record)
         )
@@ -260,13 +251,13 @@ class Informer(Generic[T]):
         if uid is not None:
             await self._deliver(Deleted(key, uid))
 
-    async def _failed(self, fault: ClusterError) -> None:
-        """Tell of a failure, and wait."""
+    async def _failed(self, error: ClusterError) -> None:
+        """Report a failure and back off."""
         self._failures += 1
         self._is_interrupted = True
-        await self._deliver(Interrupted(fault, self._failures))
+        await self._deliver(Interrupted(error, self._failures))
         wanted_s = (
-            fault.retry_after_s if isinstance(fault, ThrottledError | ApiServerError) else None
+            error.retry_after_s if isinstance(error, ThrottledError | ApiServerError) else None
         )
         at_least_s = None if wanted_s is None else min(wanted_s, RETRY_AFTER_S_MAX)
         await self._waiting.patience.wait(self._failures - 1, at_least_s)
@@ -276,8 +267,6 @@ class Informer(Generic[T]):
             self._is_interrupted = False
             await self._deliver(Resumed())
 
-    # ---- what is asked
-
     @property
     def _path(self) -> str:
         resource = self._kind.resource
@@ -286,15 +275,15 @@ class Informer(Generic[T]):
     @property
     def _query(self) -> list[tuple[str, str]]:
         labels = self._scope.labels or self._kind.resource.selector
-        asked = [("labelSelector", labels), ("fieldSelector", self._scope.fields)]
-        return [(name, value) for name, value in asked if value]
+        selectors = [("labelSelector", labels), ("fieldSelector", self._scope.fields)]
+        return [(name, value) for name, value in selectors if value]
 
     async def _header(self, item: msgspec.Raw) -> ObjectHeader | None:
-        """Return what tells the object from others, or tell that nothing does."""
+        """Decode an object's identity, or report the object as skipped."""
         try:
             return _ITEM.decode(item).metadata
-        except msgspec.DecodeError as fault:
-            await self._deliver(Skipped(key="", version="", why=str(fault)))
+        except msgspec.DecodeError as error:
+            await self._deliver(Skipped(key="", version="", why=str(error)))
             return None
 
     def _malformed(self, why: str) -> MalformedApiResponseError:
@@ -305,9 +294,9 @@ class Informer(Generic[T]):
 
 
 def _is_old(kind: str, version: str, position: str) -> bool:
-    """Return whether an event was told before: versions that are numbers grow along a watch.
+    """Return whether an event is a repeat; numeric versions increase along a watch.
 
-    A deletion may carry the last version of its object, and a bookmark repeats where we are.
+    A deletion may carry its object's last version, and a bookmark may repeat the current one.
     """
     if not (version.isdecimal() and position.isdecimal()):
         return False

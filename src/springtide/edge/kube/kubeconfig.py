@@ -1,8 +1,8 @@
-"""Kubeconfig files, found and merged as kubectl does it.
+"""Finds and merges kubeconfig files as kubectl does.
 
-`--kubeconfig` names one file. Without it `$KUBECONFIG` names several, of which those that are missing
-are passed over, else it is the file in the home folder. What the first file says of a name counts,
-and so does the first current context. Paths inside a file start at its folder.
+The sources are `--kubeconfig`, else the existing files in `$KUBECONFIG`, else `~/.kube/config`. The
+first definition of a name or of the current context wins. Relative paths are resolved against their
+file.
 """
 
 import os
@@ -26,7 +26,7 @@ Fields = dict[str, Any]
 
 
 class Kubeconfig(msgspec.Struct, frozen=True, kw_only=True):
-    """One context with all that it names; `document` is a kubeconfig of nothing else."""
+    """The selected context. `document` is a kubeconfig with only that context."""
 
     context: str
     server: str
@@ -34,7 +34,7 @@ class Kubeconfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def load_kubeconfig(path: str, context: str, *, environ: Mapping[str, str]) -> Kubeconfig | None:
-    """Return the context to use, None if there is no kubeconfig at all, or raise Unusable."""
+    """Return the selected context, or None without a kubeconfig. Raises `KubeconfigError`."""
     files = [_read(Path(path))] if path else [_read(each) for each in _default_paths(environ)]
     if not files:
         return None
@@ -56,13 +56,13 @@ def _read(path: Path) -> Fields:
     try:
         documents = yaml.load_documents(path.read_bytes(), str(path))
         value = next((each.value for each in documents if each.value is not None), {})
-    except OSError as fault:
-        why = fault.strerror or fault
+    except OSError as error:
+        why = error.strerror or error
         raise KubeconfigError(
             f"{path}: the kubeconfig cannot be read: {why}. Check the path."
-        ) from fault
-    except DocumentError as fault:
-        raise KubeconfigError(f"{fault} It should be a kubeconfig.") from fault
+        ) from error
+    except DocumentError as error:
+        raise KubeconfigError(f"{error} It should be a kubeconfig.") from error
     if not isinstance(value, dict):
         raise KubeconfigError(f"{path}: this is no kubeconfig; give one, as kubectl uses it.")
     return {
@@ -72,7 +72,7 @@ def _read(path: Path) -> Fields:
 
 
 def _entries(value: Fields, section: str, path: Path) -> dict[str, Fields]:
-    """Return what a section says by name, with paths that no longer depend on the file."""
+    """Return a section's entries by name, with absolute paths."""
     entries: dict[str, Fields] = {}
     listed = value.get(section) or []
     for entry in listed if isinstance(listed, list) else []:

@@ -1,8 +1,7 @@
-"""All objects of one kind, page by page, as the bytes that the server sent.
+"""Paginated lists, without decoding the items.
 
-A list that can no longer be continued is started again, and after RESTARTS_MAX times asked for in one
-piece, as kubectl does. A page is cut off from its neighbours only by what it says of itself: no object
-is decoded here.
+A list whose continue token expires is restarted. After `RESTARTS_MAX` restarts it is requested
+unpaginated, as kubectl does.
 """
 
 from collections.abc import AsyncGenerator
@@ -29,7 +28,7 @@ class _Metadata(
 
 
 class ListPage(msgspec.Struct, frozen=True):
-    """What every list has; the objects stay as they are."""
+    """A list response with undecoded items."""
 
     kind: str
     items: msgspec.Raw = msgspec.Raw(b"[]")
@@ -37,7 +36,7 @@ class ListPage(msgspec.Struct, frozen=True):
 
     @property
     def version(self) -> str:
-        """Return the version of the whole list."""
+        """Return the list's resource version."""
         return self.metadata.resource_version
 
 
@@ -45,7 +44,7 @@ _PAGE: Final = msgspec.json.Decoder(ListPage)
 
 
 async def list_pages(get: ApiGet, resource: ApiResource, *, patience: ApiBackoff) -> list[bytes]:
-    """Return the pages of a list in the first version that is served, or raise ClusterFault."""
+    """List a resource in its first served version. Raises `ClusterError`."""
     for version in resource.versions[:-1]:
         try:
             return await _list_with_restarts(get, resource, version, patience)
@@ -78,12 +77,12 @@ async def _list_once(
 async def iter_pages(
     get: ApiGet, path: str, query: Query, *, patience: ApiBackoff, page_objects: int = PAGE_OBJECTS
 ) -> AsyncGenerator[tuple[ListPage, bytes], None]:
-    """Yield each page with its bytes, or raise ClusterFault; 0 objects asks for all in one piece."""
+    """Yield each page with its raw body; `page_objects=0` disables pagination."""
     fixed = [*query, ("limit", str(page_objects))] if page_objects else [*query]
     token, seen = "", {""}
     while True:
-        asked = [*fixed, ("continue", token)] if token else fixed
-        body = await get_with_retry(get, path, asked, patience=patience)
+        parameters = [*fixed, ("continue", token)] if token else fixed
+        body = await get_with_retry(get, path, parameters, patience=patience)
         page = _page(body, path)
         yield page, body
         token = page.metadata.continuation
@@ -99,8 +98,8 @@ async def iter_pages(
 def _page(body: bytes, path: str) -> ListPage:
     try:
         page = _PAGE.decode(body)
-    except msgspec.DecodeError as fault:
-        raise _malformed(path, str(fault)) from fault
+    except msgspec.DecodeError as error:
+        raise _malformed(path, str(error)) from error
     if not page.kind.endswith("List"):
         raise _malformed(path, f"its kind is {page.kind}")
     return page

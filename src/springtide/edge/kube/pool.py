@@ -16,7 +16,7 @@ _KEEPALIVE: Final = {"TCP_KEEPIDLE": 30, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
 
 
 def new_pool(settings: Configuration) -> RESTClientObject:
-    """Return an empty pool that uses the current certificate files; or raise Unusable."""
+    """Create a pool with the current certificate files. Raises `KubeconfigError`."""
     is_socks = (settings.proxy or "").startswith(("socks5://", "socks5h://"))
     if is_socks and settings.tls_server_name:
         raise KubeconfigError(

@@ -1,6 +1,6 @@
-"""What a process may do that changes nothing: follow objects, and ask whose a bearer token is.
+"""Clients for processes that must not modify a cluster: watches and TokenReviews.
 
-It is all that such a process is given. A TokenReview is posted, but nothing is stored of it.
+A TokenReview is a POST, but the server stores nothing.
 """
 
 from collections.abc import Sequence
@@ -23,8 +23,6 @@ _SUCCESS: Final = range(200, 300)
 
 
 class ReadOnlyWatcher:
-    """Follows the objects of a cluster."""
-
     def __init__(self, transport: ApiTransport, *, waiting: InformerTiming) -> None:
         self._transport = transport
         self._waiting = waiting
@@ -32,7 +30,7 @@ class ReadOnlyWatcher:
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
-        """Tell what there is and then what changes, until cancelled."""
+        """List and watch until cancelled."""
         informer = Informer(self._transport, kind, deliver, scope=scope, waiting=self._waiting)
         await informer.run()
 
@@ -55,32 +53,32 @@ _REVIEW: Final = msgspec.json.Decoder(_Review)
 
 
 class TokenReviews:
-    """Asks the API server whose tokens are; they must be for one of the audiences, if there are any."""
+    """Authenticates bearer tokens, requiring one of `audiences` if any are set."""
 
     def __init__(self, transport: ApiTransport, *, audiences: Sequence[str] = ()) -> None:
         self._transport = transport
         self._audiences = tuple(audiences)
 
     async def user(self, token: str) -> str:
-        """Return the name of the user, empty if the token is nobody's; or raise ClusterFault."""
-        said = {"audiences": list(self._audiences)} if self._audiences else {}
+        """Return the token's user, or an empty string if invalid. Raises `ClusterError`."""
+        audiences = {"audiences": list(self._audiences)} if self._audiences else {}
         body = {
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenReview",
-            "spec": {"token": token, **said},
+            "spec": {"token": token, **audiences},
         }
-        answer = await self._transport.send(ApiRequest(method="POST", path=PATH, body=body))
-        if answer.status not in _SUCCESS:
-            raise object_error(answer, WHAT)
+        response = await self._transport.send(ApiRequest(method="POST", path=PATH, body=body))
+        if response.status not in _SUCCESS:
+            raise object_error(response, WHAT)
         try:
-            status = _REVIEW.decode(answer.body).status
-        except msgspec.DecodeError as fault:
+            status = _REVIEW.decode(response.body).status
+        except msgspec.DecodeError as error:
             raise MalformedApiResponseError(
-                f"What came for {WHAT} is no answer to it ({fault})."
-            ) from fault
+                f"What came for {WHAT} is no answer to it ({error})."
+            ) from error
         return status.user.username if self._counts(status) else ""
 
     def _counts(self, status: _Status) -> bool:
-        """Return whether it is good, also where the server does not look at audiences."""
-        is_meant = not self._audiences or not set(self._audiences).isdisjoint(status.audiences)
-        return status.authenticated and is_meant
+        """Check the audience here too, because some authenticators ignore it."""
+        has_audience = not self._audiences or not set(self._audiences).isdisjoint(status.audiences)
+        return status.authenticated and has_audience

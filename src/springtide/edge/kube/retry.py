@@ -1,4 +1,4 @@
-"""One request with its retries, and how long to wait before asking again."""
+"""GET requests with retries."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -21,31 +21,31 @@ Sleep = Callable[[float], Awaitable[None]]
 
 
 class ApiBackoff(msgspec.Struct, frozen=True, kw_only=True):
-    """How to wait: by chance, so that many clients do not come back at once."""
+    """Exponential backoff with jitter."""
 
     rng: Rng
     pause: Sleep = asyncio.sleep
 
     async def wait(self, tries: int, at_least_s: float | None) -> None:
-        """Wait after so many failed tries; longer each time, and as long as the server wants."""
+        """Sleep after `tries` failures, for at least the server's `Retry-After`."""
         delay_s = backoff_delay(tries, WAIT_FIRST_S, WAIT_MAX_S, jitter=self.rng)
         await self.pause(max(delay_s, at_least_s or 0.0))
 
 
 async def get_with_retry(get: ApiGet, path: str, query: Query, *, patience: ApiBackoff) -> bytes:
-    """Return the body of a good answer, or raise ClusterFault; passing faults are tried again."""
+    """Return the body of a 200 response, retrying transient errors. Raises `ClusterError`."""
     for tries in range(TRIES_MAX):
         try:
             return _body(await get(path, query), path)
-        except (ThrottledError, ApiServerError, ConnectionLostError) as fault:
-            asked_s = None if isinstance(fault, ConnectionLostError) else fault.retry_after_s
-            if tries + 1 == TRIES_MAX or (asked_s or 0.0) > WAIT_MAX_S:
+        except (ThrottledError, ApiServerError, ConnectionLostError) as error:
+            retry_after_s = None if isinstance(error, ConnectionLostError) else error.retry_after_s
+            if tries + 1 == TRIES_MAX or (retry_after_s or 0.0) > WAIT_MAX_S:
                 raise
-            await patience.wait(tries, asked_s)
+            await patience.wait(tries, retry_after_s)
     raise AssertionError("the last try returns or raises")
 
 
-def _body(answer: ApiResponse, path: str) -> bytes:
-    if answer.status == _OK:
-        return answer.body
-    raise list_error(answer, path)
+def _body(response: ApiResponse, path: str) -> bytes:
+    if response.status == _OK:
+        return response.body
+    raise list_error(response, path)

@@ -1,7 +1,7 @@
-"""Looks at a page of a program behind a Service, by way of the API server's proxy.
+"""Sends a GET to a Service through the API server's proxy.
 
-Whoever may do that needs no way to the network of the cluster. The program is found by a label of its
-Service; of several Services the first counts whose answer is one that the caller knows.
+The user needs no access to the cluster network. Services are found by label, and the first
+acceptable response wins.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from springtide.edge.kube.transport import ApiRequest, ApiResponse, Query
 
 SERVICES: Final = "/api/v1/services"
 SERVICES_MAX: Final = 8
-"""So many Services are asked at the most."""
+"""Maximum number of Services to try."""
 TOKEN_HEADER: Final = "x-springtide-authorization"  # noqa: S105 - a header name
 """Replaces `Authorization`, which the API server's proxy removes."""
 TOKEN_LIFETIME_S: Final = 600
@@ -30,10 +30,11 @@ _HTTPS_PORT: Final = 443
 
 
 class ServiceProxyRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What is looked at: a path with its query, of Services with these labels.
+    """A path and query to request from the Services that match `selector`.
 
-    After a 401 the request is retried with a token of the ServiceAccount `account`, for the audience of the
-    same name. It comes from the Service's own namespace, so a look-alike Service elsewhere gains nothing.
+    After a 401 the request is retried with a token of the ServiceAccount `account`, for the
+    audience of the same name. It comes from the Service's own namespace, so a look-alike Service
+    elsewhere gains nothing.
     """
 
     selector: str
@@ -54,7 +55,7 @@ class _Port(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def is_tls(self) -> bool:
-        """Return whether TLS is spoken there, as far as the Service tells."""
+        """Infer TLS from the port's number, name or appProtocol."""
         return self.port == _HTTPS_PORT or _HTTPS in (self.name, self.app_protocol)
 
 
@@ -85,7 +86,7 @@ _DECODER: Final = msgspec.json.Decoder(_Services)
 def get_via_proxy(
     access: ConnectionOptions, page: ServiceProxyRequest, *, accepts: Callable[[ApiResponse], bool]
 ) -> ApiResponse | None:
-    """Return the first answer that is accepted, None if there is none; or raise ClusterFault."""
+    """Return the first accepted response, or None. Raises `ClusterError`."""
     return asyncio.run(_get_via_proxy(access, page, accepts))
 
 
@@ -95,39 +96,39 @@ async def _get_via_proxy(
     async with await connect(access) as connection:
         for namespace, prefix in await _prefixes(connection, page.selector):
             request = ApiRequest(method="GET", path=f"{prefix}{page.path}", query=page.query)
-            answer = await connection.send(request)
-            if answer.status == _UNAUTHORIZED and page.account:
+            response = await connection.send(request)
+            if response.status == _UNAUTHORIZED and page.account:
                 token = await _request_token(connection, namespace, page.account)
                 headers = {TOKEN_HEADER: f"Bearer {token}"}
-                answer = await connection.send(msgspec.structs.replace(request, headers=headers))
-            if accepts(answer):
-                return answer
+                response = await connection.send(msgspec.structs.replace(request, headers=headers))
+            if accepts(response):
+                return response
     return None
 
 
 async def _request_token(connection: KubeConnection, namespace: str, account: str) -> str:
     path = f"/api/v1/namespaces/{quote(namespace)}/serviceaccounts/{account}/token"
     body = {"spec": {"audiences": [account], "expirationSeconds": TOKEN_LIFETIME_S}}
-    answer = await connection.send(ApiRequest(method="POST", path=path, body=body))
-    if answer.status != _CREATED:
-        raise object_error(answer, f"a token of ServiceAccount {namespace}/{account}")
-    return msgspec.json.decode(answer.body, type=_TokenRequest).status.token
+    response = await connection.send(ApiRequest(method="POST", path=path, body=body))
+    if response.status != _CREATED:
+        raise object_error(response, f"a token of ServiceAccount {namespace}/{account}")
+    return msgspec.json.decode(response.body, type=_TokenRequest).status.token
 
 
 async def _prefixes(connection: KubeConnection, selector: str) -> list[tuple[str, str]]:
     query = (("labelSelector", selector), ("limit", str(SERVICES_MAX)))
-    answer = await connection.get(SERVICES, query)
-    if answer.status != _OK:
-        raise list_error(answer, SERVICES)
+    response = await connection.get(SERVICES, query)
+    if response.status != _OK:
+        raise list_error(response, SERVICES)
     return [
         (each.metadata.namespace, prefix)
-        for each in _DECODER.decode(answer.body).items
+        for each in _DECODER.decode(response.body).items
         for prefix in _proxy_paths(each)
     ]
 
 
 def _proxy_paths(service: _Service) -> Iterator[str]:
-    """Yield where the API server lets the Service be spoken to: where TLS is spoken, or else anywhere."""
+    """Yield the proxy path of each TLS port, or of every port if none uses TLS."""
     ports = service.spec.ports
     secure = [each for each in ports if each.is_tls]
     for each in secure or ports:

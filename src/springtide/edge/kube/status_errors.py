@@ -1,4 +1,4 @@
-"""What a status means that is no success: one fault for each, in words that name what was asked for."""
+"""Maps API error responses to `ClusterError` subclasses."""
 
 from typing import Final
 
@@ -40,7 +40,7 @@ class _Details(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class ApiStatus(msgspec.Struct, frozen=True):
-    """How an API server puts a refusal into words."""
+    """A Kubernetes `ApiStatus` object."""
 
     message: str = ""
     reason: str = ""
@@ -52,46 +52,46 @@ _STATUS: Final = msgspec.json.Decoder(ApiStatus)
 
 
 def list_error(answer: ApiResponse, path: str) -> ClusterError:
-    """Return why there is no list or watch of this path."""
-    status, words = _read(answer)
+    """Return the error for a failed list or watch request."""
+    status, suffix = _read(answer)
     match answer.status:
         case 404:
             return NotServedError(f"The API server has no {path}.")
         case 410:
-            return GoneError(f"The list of {path} can no longer be continued{words}.")
+            return GoneError(f"The list of {path} can no longer be continued{suffix}.")
         case _:
-            return _common(answer, path, status, words)
+            return _common(answer, path, status, suffix)
 
 
 def object_error(answer: ApiResponse, what: str) -> ClusterError:
-    """Return why nothing came of what was asked about one object."""
-    status, words = _read(answer)
+    """Return the error for a failed request on one object."""
+    status, suffix = _read(answer)
     match answer.status:
         case 404:
             return NotFoundError(
-                f"There is no {what}{words}. Let go of it, or create what it needs."
+                f"There is no {what}{suffix}. Let go of it, or create what it needs."
             )
         case 410:
-            return GoneError(f"{what} is no longer there{words}. Let go of it.")
+            return GoneError(f"{what} is no longer there{suffix}. Let go of it.")
         case code if code == _CONFLICT or _is_uid_mismatch(status.details):
-            return _conflict(status, what, words)
+            return _conflict(status, what, suffix)
         case 400 | 413 | 415 | 422:
             return InvalidObjectError(
-                f"The API server does not take this for {what}{words}. "
+                f"The API server does not take this for {what}{suffix}. "
                 "Look at its admission webhooks and policies; else this is a bug to report."
             )
         case 429 if _is_budget(status.details):
             return EvictionBlockedError(
-                f"{what} may not be evicted now{words}. "
+                f"{what} may not be evicted now{suffix}. "
                 "Try again when more of its kind are healthy.",
                 _retry_after_s(answer, status),
             )
         case _:
-            return _common(answer, what, status, words)
+            return _common(answer, what, status, suffix)
 
 
 def watch_error(status: ApiStatus, path: str) -> ClusterError:
-    """Return the fault that a watch told instead of an object."""
+    """Return the error for an ERROR event in a watch."""
     if status.code == _GONE or status.reason in {"Expired", "Gone"}:
         return GoneError(
             f"The watch of {path} can no longer be continued{_message_suffix(status)}."
@@ -104,35 +104,35 @@ def watch_error(status: ApiStatus, path: str) -> ClusterError:
     )
 
 
-def _conflict(status: ApiStatus, what: str, words: str) -> ConflictError:
+def _conflict(status: ApiStatus, what: str, suffix: str) -> ConflictError:
     if status.reason == _EXISTS:
-        return AlreadyExistsError(f"{what} exists already{words}. Read it, or take another name.")
-    return ConflictError(f"{what} is not as it was{words}. Read it again and decide again.")
+        return AlreadyExistsError(f"{what} exists already{suffix}. Read it, or take another name.")
+    return ConflictError(f"{what} is not as it was{suffix}. Read it again and decide again.")
 
 
-def _common(answer: ApiResponse, what: str, status: ApiStatus, words: str) -> ClusterError:
+def _common(answer: ApiResponse, what: str, status: ApiStatus, suffix: str) -> ClusterError:
     match answer.status:
         case 401:
             return UnauthorizedError(
-                f"The API server does not know who is asking{words}. "
+                f"The API server does not know who is asking{suffix}. "
                 "Log in again, or use another --context."
             )
         case 403:
-            return ForbiddenError(f"The API server refuses {what}{words}.")
+            return ForbiddenError(f"The API server refuses {what}{suffix}.")
         case 429:
             return ThrottledError(
-                f"The API server is busy and asks to come back later{words}. Try again later.",
+                f"The API server is busy and asks to come back later{suffix}. Try again later.",
                 _retry_after_s(answer, status),
             )
         case code if code in _SERVER_ERRORS:
             return ApiServerError(
-                f"The API server answered {what} with code {code}{words}. "
+                f"The API server answered {what} with code {code}{suffix}. "
                 "Look at its health, then try again.",
                 _retry_after_s(answer, status),
             )
         case code:
             return MalformedApiResponseError(
-                f"Code {code} is no answer to {what}{words}. "
+                f"Code {code} is no answer to {what}{suffix}. "
                 "Check that the kubeconfig names an API server."
             )
 
@@ -146,12 +146,12 @@ def _read(answer: ApiResponse) -> tuple[ApiStatus, str]:
 
 
 def _message_suffix(status: ApiStatus) -> str:
-    """Return the server's own words, after a colon."""
+    """Return the server's message after a colon, if there is one."""
     return f": {status.message.rstrip('. ')}" if status.message else ""
 
 
 def _is_uid_mismatch(details: _Details | None) -> bool:
-    """Return whether a patch was for another object of the same name: a uid cannot be changed."""
+    """Detect a patch of a recreated object, which fails because the UID is immutable."""
     return details is not None and any(each.field == _UID for each in details.causes)
 
 
@@ -160,7 +160,7 @@ def _is_budget(details: _Details | None) -> bool:
 
 
 def _retry_after_s(answer: ApiResponse, status: ApiStatus) -> float | None:
-    """Return the seconds of the header; its other form, a date, no API server sends."""
+    """Return the retry delay. API servers never send the date form of `Retry-After`."""
     if answer.retry_after.isdecimal():
         return float(answer.retry_after)
     details = status.details

@@ -1,7 +1,4 @@
-"""What moves bytes to and from one API server, and the records that it moves.
-
-`Connection` is the one over the network; tests have one without.
-"""
+"""The transport protocol for an API server. `KubeConnection` implements it over HTTP."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -16,16 +13,12 @@ MERGE_PATCH: Final = "application/merge-patch+json"
 
 
 class ApiResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What a server sent back."""
-
     status: int
     body: bytes
     retry_after: str = ""
 
 
 class ApiRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """One request with its body, if it has one."""
-
     method: str
     path: str
     query: Query = ()
@@ -35,38 +28,36 @@ class ApiRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ApiGet(Protocol):
-    """Asks one server; whoever calls looks at the status."""
+    """Sends a GET request; the caller checks the status."""
 
     async def __call__(self, path: str, query: Query) -> ApiResponse:
-        """Return the answer, or raise Unreachable or Malformed."""
+        """Return the response. Raises `ClusterError` on a transport failure."""
         ...
 
 
 class ApiStream(Protocol):
-    """An answer that goes on."""
+    """A streaming response."""
 
     @property
     def status(self) -> int:
-        """Return the status."""
+        """Return the HTTP status."""
         ...
 
     @property
     def retry_after(self) -> str:
-        """Return the header of this name, empty if there is none."""
+        """Return the `Retry-After` header, or an empty string."""
         ...
 
     async def chunk(self) -> bytes:
-        """Return what came next, empty at the end; or raise Unreachable."""
+        """Return the next chunk, empty at the end. Raises `ClusterUnreachableError`."""
         ...
 
 
 class ApiTransport(Protocol):
-    """Moves bytes to and from one server."""
-
     async def send(self, request: ApiRequest) -> ApiResponse:
-        """Return the whole answer, or raise Unreachable, Malformed or Unusable."""
+        """Return the complete response. Raises `ClusterError` on a transport failure."""
         ...
 
     def stream(self, path: str, query: Query) -> AbstractAsyncContextManager[ApiStream]:
-        """Open an answer that goes on, and close it at the end of the block."""
+        """Open a streaming response for the duration of a block."""
         ...

@@ -1,7 +1,7 @@
-"""What has been told about the objects of one kind: names, uids and versions, no records.
+"""The UID and resource version of each object that an informer has delivered.
 
-A list is held against it object by object, so that only differences are told, and what a complete list
-lacks is known to be gone. A list that breaks off leaves nothing wrong behind: what it showed was so.
+A relist is compared with the index, so only differences are delivered. Objects missing from a
+complete list were deleted. An interrupted list leaves the index consistent.
 """
 
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ import msgspec
 
 
 class ObjectHeader(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """What tells an object from others, and this version of it."""
+    """An object's identity and resource version."""
 
     name: str = ""
     namespace: str = ""
@@ -20,22 +20,22 @@ class ObjectHeader(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
     @property
     def key(self) -> str:
-        """Return the namespace and name."""
+        """Return `namespace/name`, or the name of a cluster-scoped object."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
 class VersionDelta(Enum):
-    """How what a server shows differs from what was told."""
+    """How an observed object differs from the delivered one."""
 
     NOTHING = auto()
     ADDED = auto()
     UPDATED = auto()
     REPLACED = auto()
-    """Another object of the same name: the known one is gone."""
+    """The object was deleted and recreated under the same name."""
 
 
 class VersionIndex:
-    """What was told, and what could not be read."""
+    """The delivered and the undecodable versions, by key."""
 
     def __init__(self) -> None:
         self._told: dict[str, tuple[str, str]] = {}
@@ -45,7 +45,7 @@ class VersionIndex:
         return len(self._told)
 
     def news(self, header: ObjectHeader, key: str) -> VersionDelta:
-        """Return what this version of the object is news of."""
+        """Compare an observed version with the index."""
         now = (header.uid, header.resource_version)
         before = self._told.get(key)
         if now in (before, self._skipped.get(key)):
@@ -55,20 +55,20 @@ class VersionIndex:
         return VersionDelta.UPDATED if before[0] == header.uid else VersionDelta.REPLACED
 
     def tell(self, header: ObjectHeader, key: str) -> None:
-        """Note that this version was told."""
+        """Record a delivered version."""
         self._told[key] = (header.uid, header.resource_version)
         self._skipped.pop(key, None)
 
     def skip(self, header: ObjectHeader, key: str) -> None:
-        """Note that this version cannot be read, so that it is told only once."""
+        """Record an undecodable version, so that it is reported only once."""
         self._skipped[key] = (header.uid, header.resource_version)
 
     def forget(self, key: str) -> str | None:
-        """Forget an object, and return its uid if it was told."""
+        """Remove an object; return its UID if it was delivered."""
         self._skipped.pop(key, None)
-        told = self._told.pop(key, None)
-        return None if told is None else told[0]
+        delivered = self._told.pop(key, None)
+        return None if delivered is None else delivered[0]
 
     def beyond(self, listed: set[str]) -> Iterator[str]:
-        """Yield the keys that a complete list lacks; they may be forgotten meanwhile."""
+        """Yield the keys missing from `listed`. Calling `forget` meanwhile is safe."""
         yield from [key for key in (*self._told, *self._skipped) if key not in listed]

@@ -1,6 +1,6 @@
-"""One watch: what a server tells line by line, each line one object that is still text.
+"""One watch request, parsed into events with undecoded objects.
 
-A connection is taken for dead when nothing comes for longer than the watch was meant to last.
+A connection counts as dead when it is silent for longer than the watch's timeout.
 """
 
 import asyncio
@@ -25,8 +25,6 @@ _ERROR: Final = "ERROR"
 
 
 class WatchEvent(msgspec.Struct, frozen=True):
-    """One line: what happened, and to what."""
-
     type: str
     object: msgspec.Raw
 
@@ -38,9 +36,9 @@ _STATUS: Final = msgspec.json.Decoder(ApiStatus)
 async def watch_events(
     transport: ApiTransport, path: str, query: Query, *, silence_s_max: float
 ) -> AsyncGenerator[list[WatchEvent], None]:
-    """Yield what is told, as it comes in; first an empty list, when the server has begun.
+    """Yield batches of events, starting with an empty one when the watch opens.
 
-    Ends when the server ends it, and raises ClusterFault: Gone if it must be listed again.
+    Returns when the server closes the watch. Raises `ClusterError`; `GoneError` requires a relist.
     """
     async with transport.stream(path, query) as stream:
         if stream.status != _OK:
@@ -48,9 +46,9 @@ async def watch_events(
         yield []
         lines = LineSplitter(path)
         while chunk := await _chunk(stream, path, silence_s_max):
-            told = [_decode_event(line, path) for line in lines.feed(chunk)]
-            if told:
-                yield told
+            decoded = [_decode_event(line, path) for line in lines.feed(chunk)]
+            if decoded:
+                yield decoded
         if lines.is_inside:
             raise ConnectionLostError(
                 f"The watch of {path} was cut inside an object. Nothing is lost by it."
@@ -58,7 +56,7 @@ async def watch_events(
 
 
 class LineSplitter:
-    """Cuts bytes into lines."""
+    """Splits a byte stream into lines of bounded length."""
 
     def __init__(self, path: str) -> None:
         self._path = path
@@ -67,11 +65,11 @@ class LineSplitter:
 
     @property
     def is_inside(self) -> bool:
-        """Return whether a line has begun that has not ended."""
+        """Return whether an incomplete line is buffered."""
         return bool(self._parts)
 
     def feed(self, chunk: bytes) -> Iterator[bytes]:
-        """Yield the lines that these bytes end, empty ones not."""
+        """Yield the non-empty lines that this chunk completes."""
         *ended, rest = chunk.split(b"\n")
         for line in ended:
             whole = b"".join((*self._parts, line)) if self._parts else line
@@ -92,29 +90,29 @@ async def _chunk(stream: ApiStream, path: str, silence_s_max: float) -> bytes:
     try:
         async with asyncio.timeout(silence_s_max):
             return await stream.chunk()
-    except TimeoutError as fault:
+    except TimeoutError as error:
         raise WatchStalledError(
             f"The watch of {path} was silent for {silence_s_max:g} s, so it is taken for dead. "
             "Check the network on the way to the API server."
-        ) from fault
+        ) from error
 
 
 async def _read_error(stream: ApiStream, path: str, silence_s_max: float) -> ClusterError:
     body = b""
     while len(body) < ERROR_BYTES_MAX and (part := await _chunk(stream, path, silence_s_max)):
         body += part
-    answer = ApiResponse(status=stream.status, body=body, retry_after=stream.retry_after)
-    return list_error(answer, path)
+    response = ApiResponse(status=stream.status, body=body, retry_after=stream.retry_after)
+    return list_error(response, path)
 
 
 def _decode_event(line: bytes, path: str) -> WatchEvent:
     try:
-        told = _EVENT.decode(line)
-        if told.type == _ERROR:
-            raise watch_error(_STATUS.decode(told.object), path)
-    except msgspec.DecodeError as fault:
+        decoded = _EVENT.decode(line)
+        if decoded.type == _ERROR:
+            raise watch_error(_STATUS.decode(decoded.object), path)
+    except msgspec.DecodeError as error:
         raise MalformedApiResponseError(
-            f"What came from the watch of {path} is no event ({fault}). "
+            f"What came from the watch of {path} is no event ({error}). "
             "Check that the kubeconfig names an API server."
-        ) from fault
-    return told
+        ) from error
+    return decoded

@@ -1,8 +1,7 @@
-"""Serves HTTP: sockets, TLS, limits on what callers may send and how slowly.
+"""An HTTP server with TLS reload and limits on connections, headers and bodies.
 
-`server` runs an application on a socket, `door` lets callers in, `protocol` bounds the head of a request,
-`bodies` its body, `certificates` keeps up with files that are renewed. `application` answers by a table of
-`routes`, for every process that serves. Importing it loads the server, so only processes that serve do.
+`server` runs an `application` over a table of `routes`. Importing this package loads uvicorn, so
+only servers do.
 """
 
 from springtide.edge.serving.application import (

@@ -1,6 +1,6 @@
-"""Answers requests by a table of routes, and keeps callers within bounds.
+"""An ASGI application that routes requests and enforces body limits.
 
-Nothing that a caller sends ends the process: a bug in what answers is told and becomes an answer.
+An unexpected exception in a handler is logged and becomes an error response.
 """
 
 from collections.abc import Awaitable, Callable
@@ -32,38 +32,37 @@ from springtide.edge.serving.routes import (
 from springtide.wire.openapi import TEXT, Content
 
 ExceptionLogger = Callable[[str, Exception], None]
-"""Takes the path at which a bug came to light, and the bug."""
+"""Receives the request path and an unexpected exception."""
 RequestGuard = Callable[[Route, HttpRequest], Awaitable[str | HttpResponse]]
-"""Says who is asking, or answers in the place of the route; a body has not been read yet."""
+"""Returns the client's name or a rejection. It runs before the body is read."""
 
 INTERNAL_ERROR: Final = "an internal error; see the log"
 ENCODED: Final = "send the body as it is"
 CLIENT_CERT_RESPONSES: Final = {
     403: Content(media_type=TEXT, description="The caller has to show a client certificate.")
 }
-"""What endpoints answer besides that are not public."""
+"""Additional responses of non-public endpoints."""
 OVERLOAD_RESPONSES: Final = {
     503: Content(media_type=TEXT, description="Too much is being sent at once: try again.")
 }
-"""What endpoints answer besides that take a body."""
+"""Additional responses of endpoints with a request body."""
 
 
 async def allow_all(_route: Route, _asked: HttpRequest) -> str | HttpResponse:
-    """Let everybody in, whoever it is."""
     return ""
 
 
 async def require_client_cert(route: Route, asked: HttpRequest) -> str | HttpResponse:
-    """Let those in who show a certificate, and everybody to what is public."""
+    """Require a client certificate, except for public endpoints."""
     if route.endpoint.is_public or asked.peer:
         return ""
     return text_response("Show a client certificate.", 403)
 
 
 class HttpApplication:
-    """Answers requests by the table of routes; `refuse` words that there is no such path or method.
+    """Dispatches requests. `refuse` formats 404 and 405 responses.
 
-    A body counts against the budget until the answer to it has been sent.
+    A request body counts against the budget until its response has been sent.
     """
 
     def __init__(
@@ -84,7 +83,6 @@ class HttpApplication:
     async def __call__(
         self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable
     ) -> None:
-        """Answer one request."""
         assert scope["type"] == "http"
         with suppress(ClientDisconnectedError), self._budget.shared() as share:
             await send_response(send, await self._reply(scope, receive, share), receive=receive)
@@ -118,26 +116,26 @@ class HttpApplication:
     ) -> HttpResponse:
         try:
             body = await reading
-        except BodyTooLargeError as fault:
-            return replace(route.refuse(str(fault), 413), closes=True)
-        except BodyTimeoutError as fault:
-            return replace(route.refuse(str(fault), 408), closes=True)
-        except BodyBudgetError as fault:
-            return replace(route.crowded(str(fault), 503), closes=True)
+        except BodyTooLargeError as error:
+            return replace(route.refuse(str(error), 413), closes=True)
+        except BodyTimeoutError as error:
+            return replace(route.refuse(str(error), 408), closes=True)
+        except BodyBudgetError as error:
+            return replace(route.crowded(str(error), 503), closes=True)
         return await self._answered(route, replace(asked, body=body))
 
     async def _let_in(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
         try:
             return await self._guard(route, asked)
-        except Exception as bug:  # noqa: BLE001 - the top of a request
-            self._tell_bug(asked.path, bug)
+        except Exception as error:  # noqa: BLE001 - the top of a request
+            self._tell_bug(asked.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
     async def _answered(self, route: Route, asked: HttpRequest) -> HttpResponse:
         try:
             return await route.answer(asked)
-        except Exception as bug:  # noqa: BLE001 - the top of a request
-            self._tell_bug(asked.path, bug)
+        except Exception as error:  # noqa: BLE001 - the top of a request
+            self._tell_bug(asked.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
 
@@ -154,7 +152,7 @@ def _build_request(scope: HTTPScope, found: RouteMatch) -> HttpRequest:
 
 
 def _close_if_unread(scope: HTTPScope, reply: HttpResponse) -> HttpResponse:
-    """Return the answer to a request whose body, if it has one, is not read."""
+    """Close the connection after the response if the request has an unread body."""
     sent = dict(scope["headers"])
     has_body = sent.get(b"content-length", b"0") != b"0" or b"transfer-encoding" in sent
     return replace(reply, closes=True) if has_body else reply

@@ -1,11 +1,4 @@
-"""Bodies of requests, within bounds: of one, of all at once, and of the time they may take.
-
-Faults
-├── TooLarge    the caller sends more than it may
-├── TooSlow     it takes too long over it
-├── Overloaded  all callers together send more than there is room for
-└── Gone        it went away in the middle
-"""
+"""Reads request bodies with limits on size, total memory and time."""
 
 import asyncio
 from collections.abc import Iterator
@@ -22,41 +15,39 @@ _LENGTH: Final = b"content-length"
 
 
 class BodyError(SpringtideError):
-    """A body was not read."""
+    """A request body could not be read."""
 
 
 class BodyTooLargeError(BodyError):
-    """It is larger than it may be."""
+    """The body exceeds its size limit."""
 
 
 class BodyTimeoutError(BodyError):
-    """It did not come in time."""
+    """The body did not arrive in time."""
 
 
 class BodyBudgetError(BodyError):
-    """There is no room for it now."""
+    """The bodies in flight exceed the memory budget."""
 
 
 class ClientDisconnectedError(BodyError):
-    """Whoever sent it went away."""
+    """The client disconnected."""
 
 
 class BodyLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """How large a body may be, and how long it may take."""
-
     size_max: int
     time_s_max: float
 
 
 class BodyBudget:
-    """Room for the bodies of all requests that are being answered."""
+    """The memory budget for all request bodies in flight."""
 
     def __init__(self, size_max: int) -> None:
         self._left = size_max
 
     @contextmanager
     def shared(self) -> Iterator["BodyReservation"]:
-        """Give one request a share, and take it back when it is answered."""
+        """Yield a reservation for one request, and release it afterwards."""
         share = BodyReservation(self)
         try:
             yield share
@@ -64,21 +55,21 @@ class BodyBudget:
             self._left += share.size
 
     def take(self, size: int) -> None:
-        """Take room, or raise Overloaded."""
+        """Reserve bytes. Raises `BodyBudgetError`."""
         if size > self._left:
             raise BodyBudgetError("Too much is being sent at once. Try again.")
         self._left -= size
 
 
 class BodyReservation:
-    """What one request has taken of a budget."""
+    """One request's part of the budget."""
 
     def __init__(self, budget: BodyBudget) -> None:
         self._budget = budget
         self.size = 0
 
     def grow(self, size: int) -> None:
-        """Take more, or raise Overloaded."""
+        """Reserve more bytes. Raises `BodyBudgetError`."""
         self._budget.take(size)
         self.size += size
 
@@ -86,22 +77,22 @@ class BodyReservation:
 async def read(
     scope: HTTPScope, receive: ASGIReceiveCallable, limits: BodyLimits, *, share: BodyReservation
 ) -> bytearray:
-    """Return the whole body, or raise a BodyFault."""
+    """Read the whole body. Raises `BodyError`."""
     if _content_length(scope) > limits.size_max:
         raise _too_large(limits)
     try:
         async with asyncio.timeout(limits.time_s_max):
             return await _collect(receive, limits=limits, share=share)
-    except TimeoutError as fault:
+    except TimeoutError as error:
         raise BodyTimeoutError(
             f"unexpected EOF: the body did not come within {limits.time_s_max:g} s. Send it faster."
-        ) from fault
+        ) from error
 
 
 async def _collect(
     receive: ASGIReceiveCallable, *, limits: BodyLimits, share: BodyReservation
 ) -> bytearray:
-    # It grows in place: to join the parts of a large one at its end would take longer than others wait.
+    # Grow in place: joining a large body at the end would stall the event loop.
     body = bytearray()
     while True:
         message: Any = await receive()

@@ -1,7 +1,7 @@
-"""The certificate that a server shows, and whose it accepts: files that are renewed while it runs.
+"""Server certificates and client CAs that are reloaded without a restart.
 
-Every handshake gets the newest files that make sense. A pair that does not match, as while it is being
-written, leaves the one before in use.
+Each handshake uses the newest valid files. A mismatched pair, as seen during rotation, leaves the
+previous one in use.
 """
 
 import asyncio
@@ -16,15 +16,15 @@ from springtide.base.errors import SpringtideError
 from springtide.edge.json_log import Log
 
 RENEWAL_S: Final = 10.0
-"""So often the files of a certificate are looked at."""
+"""Interval at which the files are checked."""
 
 
 class CertificateError(SpringtideError):
-    """The files of a server do not make a certificate."""
+    """The certificate, key or CA files cannot be loaded."""
 
 
 class CertificateFiles(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the certificate and its key are, and the authorities of clients if they must show one."""
+    """Paths of the certificate, its key and an optional client CA bundle."""
 
     certificate: str
     key: str
@@ -32,12 +32,11 @@ class CertificateFiles(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def paths(self) -> tuple[str, ...]:
-        """Return the files there are."""
         return tuple(path for path in (self.certificate, self.key, self.client_authorities) if path)
 
 
 class ServerCertificates:
-    """What the files say, looked at anew whenever `renew` is called."""
+    """A server TLS context that `renew` reloads."""
 
     def __init__(self, files: CertificateFiles) -> None:
         self._files = files
@@ -48,7 +47,7 @@ class ServerCertificates:
         self.context.sni_callback = self._choose
 
     def renew(self) -> bool:
-        """Take up files that have changed, and return whether they had; or raise UnusableCertificate."""
+        """Reload the files and return whether they changed. Raises `CertificateError`."""
         seen = _digest(self._files)
         if seen == self._seen:
             return False
@@ -57,20 +56,20 @@ class ServerCertificates:
         return True
 
     def trust(self, authorities: str) -> bool:
-        """Accept clients of these authorities (PEM) alone from the next handshake on.
+        """Replace the in-memory client CAs (PEM) for subsequent handshakes.
 
-        Returns whether they are others than before, or raises UnusableCertificate and changes nothing.
+        Returns whether they changed. On `CertificateError`, the previous ones stay in use.
         """
         if authorities == self._authorities:
             return False
         self._current = _context(self._files, authorities)
         self._authorities = authorities
-        # Whether one is asked for is settled before the newest context is given.
+        # The initial context determines whether a client certificate is requested.
         self.context.verify_mode = ssl.CERT_OPTIONAL
         return True
 
     def _choose(self, connection: ssl.SSLObject, name: str | None, context: ssl.SSLContext) -> None:
-        """Give a handshake the newest context; it is called for every one, with or without a name."""
+        """Switch to the current context. OpenSSL calls this even without SNI."""
         del name, context
         connection.context = self._current
 
@@ -78,48 +77,48 @@ class ServerCertificates:
 def _context(files: CertificateFiles, authorities: str = "") -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    # Nothing after the first handshake is worth keeping for callers that stay connected.
+    # Clients keep their connections open, so session tickets are of no use.
     context.options |= ssl.OP_NO_TICKET
     try:
         context.load_cert_chain(files.certificate, files.key, password=b"")
         if files.client_authorities:
             context.load_verify_locations(files.client_authorities)
-            # Probes show none; who must show one is decided by what it asks for.
+            # Probes have no certificate, so the requirement is enforced per route.
             context.verify_mode = ssl.CERT_OPTIONAL
         if authorities:
             context.load_verify_locations(cadata=authorities)
             context.verify_mode = ssl.CERT_OPTIONAL
-    except (ssl.SSLError, OSError, ValueError) as fault:
+    except (ssl.SSLError, OSError, ValueError) as error:
         raise CertificateError(
-            f"{' and '.join(files.paths)} cannot be used: {fault}. "
+            f"{' and '.join(files.paths)} cannot be used: {error}. "
             "Give the PEM files of a certificate and its key."
-        ) from fault
+        ) from error
     return context
 
 
 async def watch_certificates(
     certificates: ServerCertificates, log: Log, *, every_s: float = RENEWAL_S
 ) -> Never:
-    """Look at the files of certificates now and then, and tell what became of it."""
+    """Reload the certificates periodically, logging changes and errors."""
     while True:
         await asyncio.sleep(every_s)
         try:
             if certificates.renew():
                 log("certificate_renewed")
-        except CertificateError as fault:
-            log("certificate_unusable", is_fault=True, message=str(fault))
+        except CertificateError as error:
+            log("certificate_unusable", is_fault=True, message=str(error))
 
 
 def _digest(files: CertificateFiles) -> bytes:
-    """Return what tells contents apart: links of mounted secrets change without a newer time."""
+    """Hash the contents, because a mounted Secret can change without a newer mtime."""
     digest = hashlib.sha256()
     for path in files.paths:
         try:
             content = Path(path).read_bytes()
-        except OSError as fault:
+        except OSError as error:
             raise CertificateError(
-                f"{path} cannot be read: {fault.strerror or fault}. Check that it is mounted."
-            ) from fault
+                f"{path} cannot be read: {error.strerror or error}. Check that it is mounted."
+            ) from error
         digest.update(len(content).to_bytes(8))
         digest.update(content)
     return digest.digest()

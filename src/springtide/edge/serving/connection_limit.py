@@ -1,8 +1,7 @@
-"""Lets callers in, so many at a time.
+"""Accepts connections up to a limit.
 
-Where there is no room, whoever has been idle longest between two requests makes some; else newcomers wait
-outside, where the kernel keeps a few, until somebody leaves. A handshake of TLS takes up room as well, and
-has only so much time.
+At the limit, the longest-idle keep-alive connection is closed. If none is idle, new clients wait in
+the kernel's backlog. TLS handshakes count towards the limit and have a timeout.
 """
 
 import asyncio
@@ -15,15 +14,15 @@ from typing import Final, Never
 import msgspec
 
 PAUSE_S: Final = 0.1
-"""So long it is waited where there is no room, or the system has none, before it is looked at again."""
+"""Retry interval at the connection limit or after an accept error."""
 
 ReleaseSlot = Callable[[], None]
 ProtocolFactory = Callable[[ReleaseSlot], asyncio.Protocol]
-"""Makes the protocol of one caller, which says so when it leaves."""
+"""Creates a connection's protocol, which must release its slot on disconnect."""
 
 
 class AcceptOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """Who serves behind a door: `make_room` ends an idle connection, if there is one."""
+    """`meet` creates a protocol, and `make_room` closes an idle connection, if any."""
 
     meet: ProtocolFactory
     make_room: Callable[[], None]
@@ -33,7 +32,7 @@ class AcceptOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ConnectionLimiter:
-    """The door of one socket."""
+    """The accept loop of one listening socket."""
 
     def __init__(self, listening: socket.socket, house: AcceptOptions) -> None:
         self._listening = listening
@@ -43,26 +42,26 @@ class ConnectionLimiter:
         self._left = asyncio.Event()
 
     async def admit(self) -> Never:
-        """Let callers in until cancelled."""
+        """Accept connections until cancelled."""
         loop = asyncio.get_running_loop()
         while True:
             await self._room()
             try:
-                caller, _ = await loop.sock_accept(self._listening)
+                client, _ = await loop.sock_accept(self._listening)
             except ConnectionAbortedError:
                 continue
             except OSError:
                 await asyncio.sleep(PAUSE_S)
                 continue
-            self._inside.add(caller)
-            task = loop.create_task(self._meet(caller))
+            self._inside.add(client)
+            task = loop.create_task(self._meet(client))
             self._meeting.add(task)
             task.add_done_callback(self._meeting.discard)
-            # A queue of newcomers is accepted without waiting, and others have their turn in between.
+            # sock_accept does not yield while the backlog is non-empty.
             await asyncio.sleep(0)
 
     def close(self) -> None:
-        """Let go of those who are still shaking hands."""
+        """Cancel unfinished handshakes."""
         for each in self._meeting:
             each.cancel()
 
@@ -70,24 +69,24 @@ class ConnectionLimiter:
         while len(self._inside) >= self._house.connections_max:
             self._left.clear()
             self._house.make_room()
-            # Somebody may begin to rest meanwhile, so it is looked at again.
+            # Poll, because a connection may become idle in the meantime.
             with suppress(TimeoutError):
                 async with asyncio.timeout(PAUSE_S):
                     await self._left.wait()
 
-    async def _meet(self, caller: socket.socket) -> None:
+    async def _meet(self, client: socket.socket) -> None:
         def leave() -> None:
-            self._inside.discard(caller)
+            self._inside.discard(client)
             self._left.set()
 
         house = self._house
         try:
             await asyncio.get_running_loop().connect_accepted_socket(
                 lambda: house.meet(leave),
-                caller,
+                client,
                 ssl=house.tls,
                 ssl_handshake_timeout=house.handshake_s_max if house.tls else None,
             )
         except OSError:
-            # No handshake came of it; the connection is closed by now.
+            # The handshake failed, and asyncio has closed the socket.
             leave()

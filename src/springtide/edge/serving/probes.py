@@ -1,4 +1,4 @@
-"""Checks behind probes: whether all hold, and the text about it; `?verbose` lists them."""
+"""Health probe responses; `?verbose` lists the individual checks."""
 
 from collections.abc import Iterable
 
@@ -10,21 +10,21 @@ from springtide.wire.openapi import TEXT
 
 
 class HealthCheck(msgspec.Struct, frozen=True, kw_only=True):
-    """One check; `why` says what is amiss."""
+    """The result of one check. `why` is the failure reason, or empty."""
 
     name: str
     why: str = ""
 
     @property
     def holds(self) -> bool:
-        """Return whether it is as it should be."""
+        """Return whether the check passed."""
         return not self.why
 
 
 def format_checks(
     checks: Iterable[HealthCheck], name: str, *, is_verbose: bool
 ) -> tuple[bool, str]:
-    """Return whether all hold, and the text about it, as the API server words its own."""
+    """Return whether all checks passed, and a body in kube-apiserver's format."""
     listed = tuple(checks)
     is_good = all(each.holds for each in listed)
     if is_good and not is_verbose:
@@ -38,6 +38,5 @@ def format_checks(
 
 
 def probe_response(checks: Iterable[HealthCheck], name: str, asked: HttpRequest) -> HttpResponse:
-    """Return the answer to a probe."""
     is_good, text = format_checks(checks, name, is_verbose="verbose" in asked.query)
     return HttpResponse(body=text.encode(), status=200 if is_good else 503, content_type=TEXT)

@@ -1,4 +1,4 @@
-"""Answers, and how they are sent."""
+"""HTTP responses and their transmission."""
 
 import asyncio
 from contextlib import suppress
@@ -11,17 +11,15 @@ from springtide.edge.serving.bodies import ClientDisconnectedError
 from springtide.wire.openapi import JSON, TEXT
 
 LINGER_S_MAX: Final = 1.0
-"""So long a caller may go on sending what nobody reads, after it is answered: cut off at once, it would
-see a broken connection instead of the answer."""
+"""How long to discard an unread body, so the client sees the response and not a reset."""
 
 CHUNK_BYTES: Final = 256 << 10
-"""An answer is sent in pieces of this size."""
 CHUNK_S_MAX: Final = 60.0
-"""Whoever takes longer for a piece is cut off: its answer takes up room that others wait for."""
+"""Send timeout per chunk, so that a slow client cannot hold the body budget."""
 
 
 class HttpResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """One answer; `closes` ends the connection after it, as where a body was not read to its end."""
+    """A response. `closes` closes the connection afterwards, as after an unread body."""
 
     body: bytes = b""
     status: int = 200
@@ -31,14 +29,13 @@ class HttpResponse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def text_response(text: str, status: int) -> HttpResponse:
-    """Return an answer for people."""
     return HttpResponse(body=f"{text}\n".encode(), status=status, content_type=TEXT)
 
 
 async def send_response(
     send: ASGISendCallable, reply: HttpResponse, *, receive: ASGIReceiveCallable
 ) -> None:
-    """Send an answer, or raise Gone if nobody takes it."""
+    """Send a response. Raises `ClientDisconnectedError` if the client stops reading."""
     headers = [
         (b"content-type", reply.content_type.encode()),
         (b"content-length", str(len(reply.body)).encode()),
@@ -54,11 +51,11 @@ async def send_response(
             "trailers": False,
         }
     )
-    # In pieces, so that of a large answer no more is on its way than a slow caller has taken.
+    # Send in chunks, so that flow control bounds the buffer for a slow client.
     for start in range(0, max(1, len(reply.body)), CHUNK_BYTES):
         end = start + CHUNK_BYTES
-        goes_on = reply.closes or end < len(reply.body)
-        await _send_chunk(send, reply.body[start:end], goes_on=goes_on)
+        has_more = reply.closes or end < len(reply.body)
+        await _send_chunk(send, reply.body[start:end], goes_on=has_more)
     if reply.closes:
         await _linger(receive)
         await send({"type": "http.response.body", "body": b"", "more_body": False})
@@ -68,8 +65,8 @@ async def _send_chunk(send: ASGISendCallable, piece: bytes, *, goes_on: bool) ->
     try:
         async with asyncio.timeout(CHUNK_S_MAX):
             await send({"type": "http.response.body", "body": piece, "more_body": goes_on})
-    except TimeoutError as fault:
-        raise ClientDisconnectedError("The caller does not take its answer.") from fault
+    except TimeoutError as error:
+        raise ClientDisconnectedError("The caller does not take its answer.") from error
 
 
 async def _linger(receive: ASGIReceiveCallable) -> None:

@@ -1,7 +1,7 @@
-"""Which path and method does what: the table by which an application answers.
+"""Routing by path and method.
 
-A route is an endpoint, as the document of the API tells of it, and what answers it. Paths are looked up as
-they are written; those with `{names}` are tried after that, in the order of the table.
+A route pairs an OpenAPI endpoint with its handler. Literal paths match first, then those with
+`{parameters}`, in table order.
 """
 
 import re
@@ -19,11 +19,10 @@ _HEAD: Final = "HEAD"
 
 
 class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """One request with its whole body.
+    """A request with its complete body.
 
-    `values` are what stands in the path in the place of its `{names}`, `peer` is the certificate of the
-    caller, None if it shows none, and `client` who that is to whoever let it in. `address` is the
-    source IP address of the connection.
+    `values` are the path parameters, `peer` is the client certificate, if any, `client` the
+    authenticated name, and `address` the source IP address.
     """
 
     path: str
@@ -36,20 +35,20 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
     body: bytes | bytearray = b""
 
     def header(self, name: str) -> str:
-        """Return a header by its name in lower case, empty if it is not there."""
+        """Return a header by lowercase name, or an empty string."""
         key = name.encode()
         return next((value for each, value in self.headers if each == key), b"").decode("latin-1")
 
 
 RequestHandler = Callable[[HttpRequest], Awaitable[HttpResponse]]
 ErrorResponder = Callable[[str, int], HttpResponse]
-"""Words the answer to a body that cannot be read, from what is wrong and the status that it means."""
+"""Builds an error response from a message and a status."""
 
 
 class Route(msgspec.Struct, frozen=True, kw_only=True):
-    """An endpoint and what answers it; `limits` are those of its body.
+    """An endpoint with its handler (`answer`) and body limits.
 
-    `refuse` words what is wrong with a body, `crowded` that there is no room for it now.
+    `refuse` formats errors, and `crowded` the response when the body budget is exhausted.
     """
 
     endpoint: Endpoint
@@ -60,20 +59,18 @@ class Route(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RouteMatch(msgspec.Struct, frozen=True):
-    """The routes of one path by method, and what stands in the place of its names."""
+    """The routes of a path by method, and its path parameters."""
 
     methods: Mapping[str, Route]
     values: Mapping[str, str] = {}
 
     @property
     def allowed(self) -> str:
-        """Return the methods as the header of a refusal lists them."""
+        """Return the value of the `Allow` header."""
         return ", ".join(sorted(self.methods))
 
 
 class RouteTable:
-    """A table of routes."""
-
     def __init__(self, routes: Iterable[Route]) -> None:
         self.listed = tuple(routes)
         methods: dict[str, dict[str, Route]] = {}
@@ -90,7 +87,6 @@ class RouteTable:
         ]
 
     def find(self, path: str) -> RouteMatch | None:
-        """Return what is behind a path, None if there is nothing."""
         found = self._plain.get(path)
         if found is not None:
             return found

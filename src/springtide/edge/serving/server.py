@@ -1,4 +1,4 @@
-"""A server of one application on one socket, which ends when it is told to and lets answers finish."""
+"""Listening sockets, and a uvicorn server with connection limits and graceful shutdown."""
 
 import asyncio
 import socket
@@ -19,19 +19,19 @@ from springtide.edge.serving.protocol import HEAD_S_MAX, BoundedProtocol
 _WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 BACKLOG: Final = 1024
 TICK_S: Final = 1.0
-"""So often the date of answers is renewed, as they tell it in seconds."""
+"""Refresh interval of the `Date` header, which has one-second resolution."""
 CONNECTIONS_MAX: Final = 1024
-"""Handshakes included; further callers wait until there is room."""
+"""Includes handshakes. Further clients wait in the backlog."""
 IDLE_S_MAX: Final = 120
-"""Longer than kube-scheduler keeps an idle connection (90 s), so that it is never cut in its hand."""
+"""Longer than kube-scheduler's idle timeout (90 s), so the client closes first."""
 
 
 class ListenError(SpringtideError):
-    """The address cannot be served."""
+    """The address is invalid or cannot be bound."""
 
 
 class Listener(msgspec.Struct, frozen=True, kw_only=True):
-    """A socket that is open, and the address that it has."""
+    """A listening socket and its bound address."""
 
     socket: "socket.socket"
     host: str
@@ -39,7 +39,7 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def open_listener(address: str) -> Listener:
-    """Open the socket of an address such as `0.0.0.0:443` or `:80`, or raise CannotListen."""
+    """Listen on an address such as `0.0.0.0:443` or `:80`. Raises `ListenError`."""
     host, colon, port = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not port.isdecimal() or not 0 <= int(port) < 1 << 16:
@@ -54,21 +54,21 @@ def open_listener(address: str) -> Listener:
             backlog=BACKLOG,
             dualstack_ipv6=is_dual,
         )
-    except OSError as fault:
+    except OSError as error:
         raise ListenError(
-            f"{address} cannot be listened on: {fault.strerror or fault}. "
+            f"{address} cannot be listened on: {error.strerror or error}. "
             "Choose another address, or stop what uses it."
-        ) from fault
+        ) from error
     opened.settimeout(0.0)
-    # Connections inherit it. asyncio sets it only on sockets that name their protocol, and head and body
-    # of an answer are sent apart: the second would wait 40 ms for the first to be acknowledged.
+    # Inherited by connections; asyncio sets it only on sockets with an explicit protocol. Headers
+    # and body are sent separately, so the body would otherwise wait 40 ms for an ACK.
     opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     bound = opened.getsockname()
     return Listener(socket=opened, host=bound[0], port=bound[1])
 
 
 class _Server(uvicorn.Server):
-    """Leaves the signals to the process, and lets callers in by a door of its own."""
+    """A uvicorn server that accepts through a `ConnectionLimiter`."""
 
     def __init__(self, config: uvicorn.Config, *, connections_max: int, head_s_max: float) -> None:
         self._told = asyncio.Event()
@@ -80,12 +80,11 @@ class _Server(uvicorn.Server):
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
-        """Capture none."""
+        """Leave signal handling to the caller."""
         yield
 
     @property
     def should_exit(self) -> bool:
-        """Whether it was told to end."""
         return self._told.is_set()
 
     @should_exit.setter
@@ -93,33 +92,32 @@ class _Server(uvicorn.Server):
         (self._told.set if is_told else self._told.clear)()
 
     async def main_loop(self) -> None:
-        """Keep the date of answers until told to end; ten looks a second would cost an idle process most."""
+        """Tick once per second; uvicorn's ten ticks dominate the CPU use of an idle server."""
         while not await self.on_tick(0):
             with suppress(TimeoutError):
                 async with asyncio.timeout(TICK_S):
                     await self._told.wait()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        """Begin to let callers in."""
-        house = AcceptOptions(
+        options = AcceptOptions(
             meet=self._meet,
             make_room=self._make_room,
             connections_max=self._connections_max,
             handshake_s_max=self._head_s_max,
             tls=self.config.ssl,
         )
-        self._doors = [ConnectionLimiter(each, house) for each in sockets or ()]
+        self._doors = [ConnectionLimiter(each, options) for each in sockets or ()]
         self._admitting = [asyncio.create_task(each.admit()) for each in self._doors]
         self.servers = []
         self.started = True
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        """Let no more callers in, and finish what those ask who are there."""
+        """Stop accepting connections and drain in-flight requests."""
         for task in self._admitting:
             task.cancel()
         await asyncio.gather(*self._admitting, return_exceptions=True)
-        for door in self._doors:
-            door.close()
+        for limiter in self._doors:
+            limiter.close()
         await super().shutdown(sockets)
 
     def _meet(self, leave: ReleaseSlot) -> BoundedProtocol:
@@ -132,13 +130,13 @@ class _Server(uvicorn.Server):
         )
 
     def _make_room(self) -> None:
-        resting = [
+        idle = [
             (each.rests_until_s, each)
             for each in self.server_state.connections
             if isinstance(each, BoundedProtocol) and each.rests_until_s is not None
         ]
-        if resting:
-            _, longest = min(resting, key=itemgetter(0))
+        if idle:
+            _, longest = min(idle, key=itemgetter(0))
             longest.shutdown()
 
 
@@ -150,7 +148,7 @@ def server_for(
     head_s_max: float = HEAD_S_MAX,
     connections_max: int = CONNECTIONS_MAX,
 ) -> uvicorn.Server:
-    """Return a server to be run by `serve(sockets=[…])` and ended by `should_exit`."""
+    """Create a server. Run it with `serve(sockets=[...])`; set `should_exit` to stop it."""
     config = uvicorn.Config(
         application,
         http=BoundedProtocol,

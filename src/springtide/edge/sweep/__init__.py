@@ -1,7 +1,7 @@
-"""Sweeps: one function performed on many jobs, in this process, on several, or on a Dask cluster.
+"""Maps a function over jobs in this process, in subprocesses or on a Dask cluster.
 
-The answers come in the order in which they are ready. What is performed, and why, is the caller's
-business; here is decided only where. Whoever stops listening ends the work: no process is left.
+Results arrive in completion order. Closing the iterator cancels the work and leaves no process
+behind.
 """
 
 from springtide.edge.sweep.errors import (

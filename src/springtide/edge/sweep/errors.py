@@ -1,21 +1,14 @@
-"""Faults of sweeps, sorted by what the caller can do about them.
-
-SweepFault
-├── Died         whoever did a job ended without an answer: use fewer workers, or look at the machine
-├── Missing      a package that this kind of sweep needs is not installed: install it
-├── Unreachable  the scheduler of a cluster does not answer, or has no workers: start them
-└── Unsuitable   its address makes no sense, or its workers lack what the job needs: correct it
-"""
+"""Sweep errors, grouped by what the caller can do."""
 
 from springtide.base.errors import SpringtideError
 
 
 class SweepError(SpringtideError):
-    """The jobs could not all be done."""
+    """Not all jobs could be completed."""
 
 
 class WorkerDiedError(SweepError):
-    """A worker ended while it did a job; `job` is its name."""
+    """A worker exited while running the job named `job`."""
 
     def __init__(self, job: str, why: str) -> None:
         super().__init__(f"{job}: {why}")
@@ -23,12 +16,12 @@ class WorkerDiedError(SweepError):
 
 
 class MissingPackageError(SweepError):
-    """A package is not installed."""
+    """An optional dependency is not installed."""
 
 
 class DaskUnreachableError(SweepError):
-    """Nobody is there to do the jobs."""
+    """The Dask scheduler is unreachable or has no workers."""
 
 
 class DaskConfigError(SweepError):
-    """Whoever is there cannot do the jobs."""
+    """The Dask address is invalid, or the workers lack the job's code."""

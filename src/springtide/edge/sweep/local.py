@@ -1,9 +1,8 @@
-"""A sweep on processes of this machine.
+"""Sweeps on the local machine.
 
-Every worker is a pool of one process and has one job at a time, so that a process that dies tells by
-itself which job it had. Workers are started afresh (spawn), never forked. They do not hear Ctrl-C,
-which is this process's business; they end when their leash is let go, be it by the end of the sweep
-or by the end of this process, however that came.
+Each worker is a single-process pool with one job at a time, so a crash identifies its job. Workers
+are spawned, never forked, and block SIGINT. They exit when a pipe from the parent closes, so they
+cannot outlive it.
 """
 
 import multiprocessing
@@ -27,18 +26,17 @@ WORKER_DIED: Final = (
 
 
 class InProcessSweep:
-    """Does the jobs itself."""
+    """Runs the jobs sequentially in this process."""
 
     def each(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
-        """Yield the index and the answer of each job."""
         for index, job in enumerate(jobs):
             yield index, perform(job)
 
 
 class ProcessSweep:
-    """Does up to so many jobs at a time, each in a process of its own."""
+    """Runs up to `workers` jobs at a time in subprocesses."""
 
     def __init__(self, workers: int) -> None:
         self._workers = workers
@@ -46,28 +44,28 @@ class ProcessSweep:
     def each(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
-        """Yield the index and the answer of each job as it is ready, or raise Died."""
+        """Yield indices and results in completion order. Raises `WorkerDiedError`."""
         waiting = iter(range(len(jobs)))
-        at_work: dict[Future[ResultT], _Assignment] = {}
+        running: dict[Future[ResultT], _Assignment] = {}
 
         def go_on(worker: ProcessPoolExecutor) -> None:
             number = next(waiting, None)
             if number is not None:
-                at_work[_submit(worker, perform, jobs[number])] = _Assignment(number, worker)
+                running[_submit(worker, perform, jobs[number])] = _Assignment(number, worker)
 
-        with _open_workers(min(self._workers, len(jobs))) as crew:
-            for worker in crew:
+        with _open_workers(min(self._workers, len(jobs))) as workers:
+            for worker in workers:
                 go_on(worker)
-            while at_work:
-                for future in wait(at_work, return_when=FIRST_COMPLETED).done:
-                    number, worker = at_work.pop(future)
-                    answer = _result(future, jobs[number])
+            while running:
+                for future in wait(running, return_when=FIRST_COMPLETED).done:
+                    number, worker = running.pop(future)
+                    result = _result(future, jobs[number])
                     go_on(worker)
-                    yield number, answer
+                    yield number, result
 
 
 class _Assignment(NamedTuple):
-    """Which of the jobs is done, and by whom."""
+    """A job's index and its worker."""
 
     number: int
     worker: ProcessPoolExecutor
@@ -76,14 +74,14 @@ class _Assignment(NamedTuple):
 def _result(future: Future[ResultT], job: JobT) -> ResultT:
     try:
         return future.result()
-    except BrokenProcessPool as fault:
-        raise WorkerDiedError(job.name, WORKER_DIED) from fault
+    except BrokenProcessPool as error:
+        raise WorkerDiedError(job.name, WORKER_DIED) from error
 
 
 def _submit(
     worker: ProcessPoolExecutor, perform: Callable[[JobT], ResultT], job: JobT
 ) -> Future[ResultT]:
-    """Hand in a job; the process that this may start inherits that interrupts are held back."""
+    """Submit a job with SIGINT blocked, so that a newly spawned worker inherits the mask."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
         return worker.submit(perform, job)
@@ -93,28 +91,27 @@ def _submit(
 
 @contextmanager
 def _open_workers(size: int) -> Iterator[list[ProcessPoolExecutor]]:
-    """Give the workers, and dismiss them whatever they are at."""
+    """Yield the workers, and stop them afterwards even if they are busy."""
     context = multiprocessing.get_context("spawn")
-    leash, held = context.Pipe(duplex=False)
-    crew = [
-        ProcessPoolExecutor(1, mp_context=context, initializer=_init_worker, initargs=(leash,))
+    child_end, parent_end = context.Pipe(duplex=False)
+    workers = [
+        ProcessPoolExecutor(1, mp_context=context, initializer=_init_worker, initargs=(child_end,))
         for _ in range(size)
     ]
     try:
-        yield crew
+        yield workers
     finally:
-        held.close()
-        for worker in crew:
+        parent_end.close()
+        for worker in workers:
             worker.shutdown(cancel_futures=True)
-        leash.close()
+        child_end.close()
 
 
-def _init_worker(leash: Connection) -> None:
-    """Start to watch the leash, in the process of a worker."""
-    threading.Thread(target=_exit_on_close, args=(leash,), daemon=True).start()
+def _init_worker(child_end: Connection) -> None:
+    threading.Thread(target=_exit_on_close, args=(child_end,), daemon=True).start()
 
 
-def _exit_on_close(leash: Connection) -> None:
-    """End this process at once when nobody holds the other end of the leash."""
-    leash.poll(None)
+def _exit_on_close(child_end: Connection) -> None:
+    """Exit immediately when the parent's end of the pipe closes."""
+    child_end.poll(None)
     os._exit(0)

@@ -1,15 +1,13 @@
-"""The port: what a sweep promises, wherever the jobs are done."""
+"""The `Sweep` protocol."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol, TypeVar
 
 
 class NamedJob(Protocol):
-    """A job that can be told to people."""
-
     @property
     def name(self) -> str:
-        """Return what the job is called where it fails."""
+        """Return the job's name for error messages."""
         ...
 
 
@@ -18,14 +16,13 @@ ResultT = TypeVar("ResultT")
 
 
 class Sweep(Protocol):
-    """Performs a function on many jobs."""
+    """Maps a function over jobs."""
 
     def each(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
-        """Yield the index of each job and its answer, in the order in which they are ready.
+        """Yield each job's index and result in completion order. Raises `SweepError`.
 
-        The function, the jobs and the answers have to travel: the function is one of a module, and
-        the rest is made of plain values. Raises SweepFault.
+        The function, jobs and results must be picklable.
         """
         ...

@@ -1,6 +1,6 @@
-"""A sweep on a Dask cluster: `distributed` is loaded here, and only when a cluster is asked for.
+"""Sweeps on a Dask cluster. `distributed` is imported on first use.
 
-At most a few jobs a worker are on their way, so that a long sweep does not pile up in the scheduler.
+Only a few jobs per worker are in flight, so a long sweep does not flood the scheduler.
 """
 
 import logging
@@ -19,7 +19,7 @@ from springtide.edge.sweep.port import JobT, NamedJob, ResultT
 
 CONNECT_TIMEOUT_S: Final = 5.0
 JOBS_PER_THREAD: Final = 2
-"""Jobs a thread of the workers: one that is done, and one that waits."""
+"""One running and one queued."""
 INSTALL: Final = (
     "A Dask cluster needs the package distributed, which is not installed: "
     "pip install 'springtide[dask]'."
@@ -35,7 +35,7 @@ WORKER_DIED: Final = (
 
 
 class DaskSweep:
-    """Has the jobs done by the workers of the scheduler at an address, as in `tcp://host:8786`."""
+    """Runs jobs through the Dask scheduler at an address such as `tcp://host:8786`."""
 
     def __init__(self, address: str, *, patience_s: float = CONNECT_TIMEOUT_S) -> None:
         self._address = address
@@ -44,7 +44,7 @@ class DaskSweep:
     def each(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
-        """Yield the index and the answer of each job as it is ready, or raise SweepFault."""
+        """Yield indices and results in completion order. Raises `SweepError`."""
         with self._connected() as client:
             yield from _each(client, perform, jobs)
 
@@ -57,28 +57,28 @@ class DaskSweep:
             client = distributed.Client(
                 self._address, timeout=self._patience_s, set_as_default=False
             )
-        except (OSError, TimeoutError) as fault:
+        except (OSError, TimeoutError) as error:
             raise DaskUnreachableError(
                 f"{where} does not answer. Start it, or correct it."
-            ) from fault
+            ) from error
         with client:
             try:
                 client.wait_for_workers(1, timeout=self._patience_s)
-            except TimeoutError as fault:
-                raise DaskUnreachableError(f"{where} has no workers. Start some.") from fault
+            except TimeoutError as error:
+                raise DaskUnreachableError(f"{where} has no workers. Start some.") from error
             yield client
 
 
 def _check(address: str, distributed: Any) -> None:
-    """Raise Unsuitable for what no client should be made for: it would not go away again."""
+    """Validate the address first: a client created with an invalid one never shuts down."""
     hit = _ADDRESS.fullmatch(address)
     try:
         if hit is not None:
             distributed.comm.registry.get_backend(hit["scheme"])
             return
         why = "it needs a scheme, a host and a port"
-    except ValueError as fault:
-        why = str(fault)
+    except ValueError as error:
+        why = str(error)
     message = f"{address!r} is no address of a Dask scheduler: {why}."
     raise DaskConfigError(f"{message} Write it like tcp://host:8786.")
 
@@ -86,9 +86,9 @@ def _check(address: str, distributed: Any) -> None:
 def _library() -> Any:
     try:
         import distributed  # noqa: PLC0415 - takes most of a second, and few have it
-    except ImportError as fault:
-        raise MissingPackageError(INSTALL) from fault
-    # What goes wrong is told once, by us.
+    except ImportError as error:
+        raise MissingPackageError(INSTALL) from error
+    # Errors are reported once, through our exceptions.
     for name in ("distributed", "distributed.client"):
         logging.getLogger(name).setLevel(logging.CRITICAL)
     return distributed
@@ -98,15 +98,15 @@ def _each(
     client: Any, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
 ) -> Iterator[tuple[int, ResultT]]:
     waiting = iter(range(len(jobs)))
-    at_work: dict[Any, int] = {}
+    running: dict[Any, int] = {}
 
     def go_on() -> list[Any]:
         index = next(waiting, None)
         if index is None:
             return []
-        # Equal jobs are done as often as they are asked for.
+        # Keep Dask from deduplicating equal jobs.
         future = client.submit(perform, jobs[index], pure=False)
-        at_work[future] = index
+        running[future] = index
         return [future]
 
     width = JOBS_PER_THREAD * sum(client.nthreads().values())
@@ -114,26 +114,26 @@ def _each(
         first = [each for _ in range(width) for each in go_on()]
         ready = _library().as_completed(first, loop=client.loop)
         for future in ready:
-            index = at_work.pop(future)
-            answer = _result(future, jobs[index])
+            index = running.pop(future)
+            result = _result(future, jobs[index])
             ready.update(go_on())
-            yield index, answer
+            yield index, result
     finally:
-        client.cancel(list(at_work))
+        client.cancel(list(running))
 
 
 def _result(future: Any, job: NamedJob) -> Any:
     distributed = _library()
     try:
         return future.result()
-    except distributed.KilledWorker as fault:
-        raise WorkerDiedError(job.name, WORKER_DIED) from fault
-    except distributed.CancelledError as fault:
+    except distributed.KilledWorker as error:
+        raise WorkerDiedError(job.name, WORKER_DIED) from error
+    except distributed.CancelledError as error:
         raise DaskUnreachableError(
             f"{job.name}: the Dask scheduler went away. Start it again."
-        ) from fault
-    except (ImportError, AttributeError, RuntimeError) as fault:
-        if isinstance(fault, RuntimeError) and _UNPACKING not in str(fault):
+        ) from error
+    except (ImportError, AttributeError, RuntimeError) as error:
+        if isinstance(error, RuntimeError) and _UNPACKING not in str(error):
             raise
-        why = f"the Dask cluster cannot do it: {str(fault).partition('.')[0]}"
-        raise DaskConfigError(f"{job.name}: {why}. {VERSION_HINT}") from fault
+        why = f"the Dask cluster cannot do it: {str(error).partition('.')[0]}"
+        raise DaskConfigError(f"{job.name}: {why}. {VERSION_HINT}") from error

@@ -1,7 +1,6 @@
-"""The devices of many nodes at once, as arrays: rows are nodes, cells are devices.
+"""Vectorized device checks, on arrays with one row per node and one cell per device.
 
-What a family's vector verdicts are made of: the cells of the rows in question, and the checks of
-HAMi's standard fit as array operations, in the same order as `Trial` makes them one by one.
+The checks are those of HAMi's standard fit, in the same order as in `DeviceTrial`.
 """
 
 from collections.abc import Sequence
@@ -22,15 +21,17 @@ Codes = npt.NDArray[np.uint8]
 RequestedMemory = Int32 | Int64 | int
 
 _UINT8: Final = tuple(np.arange(256, dtype=np.uint8))
-"""Codes as array scalars, made once: making one costs as much as an operation on a few rows."""
+"""Preallocated scalars; creating one costs as much as an operation on a few rows."""
 
 ignore_invalid: Final = np.errstate(invalid="ignore")
-"""For functions that count with products: numpy was seen to warn of an invalid value in a product of
-small arrays of whole numbers, which can have none. One context around many products costs least."""
+"""Suppresses a spurious "invalid value" warning from numpy's dot product of small arrays.
+
+Apply it once around many products, which is cheapest.
+"""
 
 
 class DeviceCells:
-    """The cells of the rows in question."""
+    """The device columns of the selected rows."""
 
     def __init__(self, columns: DeviceColumns, rows: Rows) -> None:
         self.columns = columns
@@ -46,13 +47,13 @@ class DeviceCells:
         self.mode: Int32 = columns.mode.take(rows, axis=0)
 
     def candidates(self, is_type: Bool) -> Bool:
-        """Return which cells hold a device of a type that this table says yes to."""
+        """Return the cells whose device type is set in the `is_type` lookup table."""
         found = look_up(is_type, self.model)
         found &= np.arange(self.columns.width) < self.columns.count.take(self.rows)[:, None]
         return found
 
     def other_ids(self, use: Names, avoid: Names) -> Bool:
-        """Return which cells hold a device whose id is not allowed, per distinct inventory."""
+        """Return the cells whose device ID is excluded; computed once per inventory."""
         present = sorted_unique(self.inventory)
         table: Bool = np.zeros((len(present), self.columns.width), np.bool_)
         for index, code in enumerate(present.tolist()):
@@ -61,38 +62,38 @@ class DeviceCells:
                 table[index, : len(devices)] = [
                     not uuid_ok(device.id, use=use, avoid=avoid) for device in devices
                 ]
-        refused: Bool = table.take(np.searchsorted(present, self.inventory), axis=0)
-        return refused
+        rejected: Bool = table.take(np.searchsorted(present, self.inventory), axis=0)
+        return rejected
 
     def unhealthy(self) -> Codes:
-        """Return the codes to begin with: which devices are unhealthy."""
+        """Return the initial check codes, which mark unhealthy devices."""
         healthy: Bool = self.columns.healthy.take(self.rows, axis=0)
         found: Codes = ~healthy * _UINT8[checks.UNHEALTHY]
         return found
 
     def check_slots(self, found: Codes, *, is_mutex: bool) -> None:
-        """Note the checks of slots."""
+        """Record failed slot checks."""
         record_check(found, self.slots_total <= self.slots_used, checks.SLOTS_TAKEN)
         record_check(found, self.slots_total <= 0, checks.WITHOUT_SLOTS)
         if is_mutex:
             record_check(found, self.slots_used > 0, checks.MUTEX_TAKEN)
 
     def memory_asked(self, memory_mib: int, pct: int) -> RequestedMemory:
-        """Return the MiB that are asked of each cell; memory wins over a percentage."""
+        """Return the MiB requested of each cell. An amount overrides a percentage."""
         if memory_mib:
             return memory_mib
         if pct == PERCENT:
             return self.memory_total
-        asked: Int64 = self.memory_total.astype(np.int64) * pct // PERCENT
-        return asked
+        requested: Int64 = self.memory_total.astype(np.int64) * pct // PERCENT
+        return requested
 
     def check_memory(self, found: Codes, memory: RequestedMemory) -> None:
-        """Note the checks of memory."""
+        """Record failed memory checks."""
         record_check(found, self.memory_total < memory, checks.MEMORY_TOO_SMALL)
         record_check(found, self.memory_free < memory, checks.MEMORY_TAKEN)
 
     def check_cores(self, found: Codes, cores: int, *, total: Int32 | int) -> None:
-        """Note the checks of cores; devices count as having `total`."""
+        """Record failed core checks, using `total` as each device's capacity."""
         used = self.cores_used
         record_check(found, np.less(total, cores), checks.CORES_TOO_FEW)
         record_check(found, (total - used) < cores, checks.CORES_TAKEN)
@@ -104,19 +105,19 @@ class DeviceCells:
 
 
 def lookup_table(flags: Sequence[bool]) -> Bool:
-    """Return a table that codes are looked up in, from one flag a code."""
+    """Build a lookup table with one flag per code."""
     # Never empty, so that the code 0 of cells without a device can be looked up.
     return np.array(flags or [False], np.bool_)
 
 
 def look_up(flags: Bool, cells: Int32) -> Bool:
-    """Return what a table says of these cells."""
+    """Return the flag of each cell's code."""
     found: Bool = flags.take(cells)
     return found
 
 
 def count_per_row(cells: Bool) -> Float32:
-    """Return how many cells of each row are true; a product is much faster than a sum here."""
+    """Count the true cells of each row. A dot product is much faster than a sum here."""
     counts: Float32 = np.dot(cells.astype(np.float32), _ones(cells.shape[1]))
     return counts
 
@@ -127,24 +128,24 @@ def _ones(width: int) -> Float32:
 
 
 def record_check(found: Codes, refuses: Bool, code: int) -> None:
-    """Note a check where it refuses, unless an earlier one (a larger number) did."""
+    """Record a failed check, unless an earlier one (a higher code) already failed."""
     np.maximum(found, np.multiply(refuses, _UINT8[code]), out=found)
 
 
 def finalize_results(
     verdicts: DeviceResults, is_candidate: Bool, whole: Sequence[tuple[Bool, int]]
 ) -> None:
-    """Mark cells without a candidate, and rows that are refused as a whole, by the last that does."""
+    """Mark non-candidate cells and apply node-level rejections, of which the last wins."""
     record_check(verdicts.codes, ~is_candidate, ABSENT)
-    for refused, code in whole:
-        if refused.any():
-            verdicts.codes[refused] = code
-            verdicts.fits[refused] = False
-            verdicts.is_exact[refused] = True
+    for rejected, code in whole:
+        if rejected.any():
+            verdicts.codes[rejected] = code
+            verdicts.fits[rejected] = False
+            verdicts.is_exact[rejected] = True
 
 
 def merge_results(earlier: DeviceResults, later: DeviceResults) -> DeviceResults:
-    """Return the earlier verdicts where they refuse, the later ones where they pass."""
+    """Combine two results; rejections in `earlier` take precedence."""
     return DeviceResults(
         fits=earlier.fits & later.fits,
         is_exact=earlier.is_exact & (later.is_exact | ~earlier.fits),

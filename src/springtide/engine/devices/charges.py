@@ -1,4 +1,4 @@
-"""What the ledger charges for an allocation where nothing but slots, memory and cores is held."""
+"""Converts allocations of slots, memory and cores to ledger shares."""
 
 from collections.abc import Mapping
 from functools import lru_cache
@@ -23,7 +23,6 @@ def plain_shares(allocation: Allocation, inventory: Inventory) -> tuple[DeviceSh
 
 
 def share_of(charge: DeviceCharge, position: int, *, is_opaque: bool = False) -> DeviceShare:
-    """Return the share that a charge is at this position."""
     return DeviceShare(
         position=position,
         slots=charge.slots,
@@ -35,7 +34,7 @@ def share_of(charge: DeviceCharge, position: int, *, is_opaque: bool = False) ->
 
 @lru_cache(maxsize=INVENTORIES_MAX)
 def positions(inventory: Inventory) -> Mapping[str, tuple[int, ...]]:
-    """Return where each device id stands; an id that is registered twice stands at both."""
+    """Map device IDs to positions. A duplicate ID has several."""
     found: dict[str, tuple[int, ...]] = {}
     for position, device in enumerate(inventory.devices):
         found[device.id] = (*found.get(device.id, ()), position)

@@ -1,10 +1,8 @@
-"""Why one device refuses one request, as small numbers: the checks in order, and their reasons.
+"""Codes of the per-device checks, and their rejection reasons.
 
-The earlier a check, the larger its number, so that the first check of many is their maximum. The
-order is that of HAMi's standard fit, which all families share; a family leaves out what it has not.
-
-A number says more than its reason: whether anything that runs on the device stands in the way, or
-the device could not serve the request even if it were empty.
+The order is that of HAMi's standard fit; a family skips checks that do not apply. Earlier checks
+have higher codes, so the first failure is the maximum. Unlike reasons, codes distinguish a busy
+device from one that could never fit.
 """
 
 from collections.abc import Mapping
@@ -34,16 +32,16 @@ EXCLUSIVE_TAKEN: Final = 4
 COMPUTE_TAKEN: Final = 3
 MIG_INFEASIBLE: Final = 2
 NUMA_LEFT: Final = 1
-"""Not a card's own verdict: picked devices that were given up as NUMA binding moved on."""
+"""A chosen device was dropped because NUMA binding moved to the next NUMA node."""
 
 NODE_SHORT: Final = 200
-"""In every cell of a row: the node has fewer candidates than the request wants."""
+"""Node-level: fewer candidate devices than requested."""
 
 UNREGISTERED: Final = 201
-"""In every cell of a row: the node has registered nothing."""
+"""Node-level: no registered devices."""
 
 NODE_MODE: Final = 202
-"""In every candidate's cell: the node as a whole cannot share devices as the request wants."""
+"""Node-level, set on candidates: the requested sharing mode is not supported."""
 
 REASONS: Final[Mapping[int, DeviceReason]] = {
     UNHEALTHY: DeviceReason.CARD_NOT_HEALTH,
@@ -66,20 +64,20 @@ REASONS: Final[Mapping[int, DeviceReason]] = {
 }
 
 BEFORE_NUMA: Final = frozenset({UNHEALTHY, OPAQUE, CORDONED, OTHER_TYPE})
-"""Checks that refuse a device before NUMA binding looks at it."""
+"""Checks that run before NUMA binding."""
 
 UNRESOLVABLE: Final = frozenset(
     {UNHEALTHY, CORDONED, OTHER_TYPE, OTHER_ID, WITHOUT_SLOTS, MEMORY_TOO_SMALL, CORES_TOO_FEW}
 )
-"""Checks that would refuse the device even if nothing ran on it."""
+"""Checks that would fail even on an idle device."""
 
 
 def rejection_of(
     family: str, counts: Mapping[int, int], *, picked: int, total: int, tells_none: bool = False
 ) -> Rejection:
-    """Return the refusal of a node: devices by code, how many would do, number of candidates.
+    """Build a node's rejection from device counts by code.
 
-    That none would do is said only where `tells_none`.
+    `picked` of `total` candidates passed. A count of zero is reported only with `tells_none`.
     """
     reasons: dict[str, int] = {}
     for code, count in counts.items():
@@ -88,14 +86,14 @@ def rejection_of(
         reasons[DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST] = picked
     return Rejection(
         rule=family,
-        # One reason, as an extender's message is one to kube-scheduler.
+        # kube-scheduler treats an extender's message as a single reason.
         reasons=(format_reasons(reasons, total),),
         is_unresolvable=not picked and counts.keys() <= UNRESOLVABLE,
     )
 
 
 def rejection_of_codes(family: str, codes: npt.NDArray[np.uint8]) -> Rejection:
-    """Return the refusal that one row's codes amount to."""
+    """Build a node's rejection from its device codes."""
     found: dict[int, int] = {}
     for code in codes.tolist():
         found[code] = found.get(code, 0) + 1
@@ -111,13 +109,13 @@ def rejection_of_codes(family: str, codes: npt.NDArray[np.uint8]) -> Rejection:
 
 
 def node_short(family: str) -> Rejection:
-    """Return the refusal of a node with fewer candidates than the request wants."""
+    """Return the rejection for a node with too few candidate devices."""
     return Rejection(
         rule=family, reasons=(DeviceReason.NODE_INSUFFICIENT_DEVICE,), is_unresolvable=True
     )
 
 
 def node_mode(family: str, total: int) -> Rejection:
-    """Return the refusal of a node whose so many candidates are not shared as the request wants."""
+    """Return the rejection for a node that lacks the requested sharing mode."""
     reasons = (format_reasons({DeviceReason.MODE_NOT_FIT: 1}, total),)
     return Rejection(rule=family, reasons=reasons, is_unresolvable=True)

@@ -1,6 +1,6 @@
-"""A family's part of HAMi's device configuration, read into the family's own record.
+"""Decodes one family's section of HAMi's device configuration.
 
-Keys of other readers are ignored; a value of another type is a fault that names the field.
+Unknown keys are ignored, because other components read the same file.
 """
 
 from typing import TypeVar
@@ -13,16 +13,16 @@ ConfigT = TypeVar("ConfigT")
 
 
 class DeviceConfigError(SpringtideError):
-    """A field of the device configuration that cannot be what it is."""
+    """An invalid field in the device configuration."""
 
     def __init__(self, field: str, reason: str) -> None:
         super().__init__(f"{field}: {reason[:1].lower()}{reason[1:]}. Correct the value.")
 
 
 def read_section(section: object, record: type[ConfigT], *, name: str) -> ConfigT:
-    """Return the record in a decoded section of this name, or raise InvalidConfig."""
+    """Convert a section to `record`, or raise `DeviceConfigError` naming the field."""
     try:
         return msgspec.convert(section, record)
-    except msgspec.ValidationError as fault:
-        what, _, where = str(fault).partition(" - at `$")
-        raise DeviceConfigError(f"{name}{where.rstrip('`')}", what) from fault
+    except msgspec.ValidationError as error:
+        what, _, where = str(error).partition(" - at `$")
+        raise DeviceConfigError(f"{name}{where.rstrip('`')}", what) from error

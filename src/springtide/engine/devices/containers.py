@@ -55,9 +55,9 @@ def place_containers(
     fit: Callable[[TrialT, RequestT], Grants | Rejection],
     sidecars: Sequence[int] = (),
 ) -> tuple[Grants, ...] | Rejection:
-    """Return each container's grants (none where it asks for none), or the first refusal.
+    """Return each container's grants, which may be empty, or the first rejection.
 
-    `fresh` gives a trial of the node as it is, `fit` serves one request from a trial and charges it.
+    `fresh` creates a trial of the node. `fit` allocates one request and charges the trial.
     """
     containers: list[Grants] = []
     shared: TrialT | None = None

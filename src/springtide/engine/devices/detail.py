@@ -1,4 +1,4 @@
-"""The numbers behind a refusal, for people: the parts that all families tell alike."""
+"""Formats requested and available device amounts for rejection messages."""
 
 from collections.abc import Callable, Iterable, Mapping
 
@@ -13,7 +13,7 @@ Describe = Callable[[Devices], str]
 def describe_reasons(
     refusal: Rejection, devices: Devices, by_reason: Mapping[str, Describe]
 ) -> str:
-    """Return a sentence part for every reason that is named, empty where there is none to tell."""
+    """Join the descriptions of all reasons in a rejection."""
     if refusal.detail:
         return refusal.detail
     named = reasons_in(refusal)
@@ -29,7 +29,7 @@ def reasons_in(refusal: Rejection) -> set[str]:
 
 
 def memory(asked_mib: int, devices: Devices) -> str:
-    """Return what a number of MiB meets."""
+    """Compare requested memory with the device sizes."""
     sizes = sizes_of(devices)
     if asked_mib > max(device.memory_mib for device in devices):
         return f"{asked_mib} MiB asked, {sizes} a card"
@@ -37,48 +37,48 @@ def memory(asked_mib: int, devices: Devices) -> str:
 
 
 def sizes_of(devices: Devices) -> str:
-    """Return how much memory a card has."""
+    """Format the range of device memory sizes."""
     return _spans((device.memory_mib for device in devices), "MiB")
 
 
 def cores(asked: int, most: int) -> str:
-    """Return what a number of cores meets, of which a card has at most so many."""
+    """Compare requested cores with the maximum per device."""
     if asked > most:
         return f"{asked} cores asked, {most} a card"
     return f"{asked} cores asked, fewer are free of {most} a card"
 
 
 def count(asked: int, devices: Devices) -> str:
-    """Return what a number of cards meets."""
+    """Compare the requested device count with the node's."""
     cards = "card" if asked == 1 else "cards"
     return f"{asked} {cards} asked, {len(devices)} on the node"
 
 
 def ids(use: Iterable[str] | None, avoid: Iterable[str] | None, devices: Devices) -> str:
-    """Return which cards are asked or unwanted, and which there are."""
-    asked = [f"card {', '.join(use)} asked"] if use else []
-    asked += [f"card {', '.join(avoid)} unwanted"] if avoid else []
+    """List the requested, excluded and present device IDs."""
+    requested = [f"card {', '.join(use)} asked"] if use else []
+    requested += [f"card {', '.join(avoid)} unwanted"] if avoid else []
     present = ", ".join(device.id for device in devices)
-    return f"{', '.join(asked)}; the node has {present}"
+    return f"{', '.join(requested)}; the node has {present}"
 
 
 def types_of(devices: Devices) -> str:
-    """Return the types that the node has."""
+    """List the distinct device types."""
     return ", ".join(sorted({device.type or "unnamed" for device in devices}))
 
 
 def slots(devices: Devices) -> str:
-    """Return how many containers may share a card."""
+    """Describe the limit on containers per device."""
     return f"{_spans((device.slots for device in devices), 'containers')} may share a card"
 
 
 def unhealthy(devices: Devices) -> str:
-    """Return which cards are unhealthy."""
+    """List the unhealthy devices."""
     return format_list("unhealthy", (device.id for device in devices if not device.is_healthy))
 
 
 def format_list(what: str, names: Iterable[str]) -> str:
-    """Return these names after a word, empty where there are none."""
+    """Return `what: a, b`, or an empty string without names."""
     text = ", ".join(names)
     return f"{what}: {text}" if text else ""
 

@@ -1,8 +1,8 @@
-"""The protocol of a device family: all that the engine knows about one kind of accelerator.
+"""The device family protocol: the engine's interface to one kind of accelerator.
 
-A family is pure. Its vector verdicts and its exact placement agree: a row that `evaluate` refuses
-is refused by `place` for the same counted reasons; a row that `evaluate` lets pass with
-`is_exact` is placed by `place`; other passing rows are an upper bound and only `place` decides.
+A family is pure, and its vectorized and exact paths must agree. If `evaluate` rejects a row,
+`place` rejects it with the same reasons. If `evaluate` accepts a row with `is_exact`, `place`
+succeeds. On other accepted rows, only `place` decides.
 """
 
 from collections.abc import Hashable, Mapping
@@ -27,12 +27,11 @@ ACCEPTED, ABSENT = 0, 255
 
 
 class DeviceResults(msgspec.Struct, frozen=True):
-    """One family's answer for one ask over n rows with d device cells.
+    """The result of one request on n rows of d devices.
 
-    `fits` [n] is final where False. `is_exact` [n] says that the verdict and `codes` are exactly
-    what `place` would say; elsewhere `fits` is an upper bound. `codes` [n, d] holds per device the
-    first check that refuses it (the family's own numbers): `ACCEPTED` (0) where none does,
-    `ABSENT` (255) where there is no candidate device.
+    `fits` [n] is certain where False. Where `is_exact` [n], `fits` and `codes` equal the result of
+    `place`. `codes` [n, d] has each device's first failed check, `ACCEPTED` if there is none, or
+    `ABSENT` if the cell is not a candidate.
     """
 
     fits: npt.NDArray[np.bool_]
@@ -41,10 +40,10 @@ class DeviceResults(msgspec.Struct, frozen=True):
 
 
 class DeviceHeadroom(msgspec.Struct, frozen=True, kw_only=True):
-    """How many equal pods n rows take, one after the other, until their devices refuse one.
+    """How many equal pods fit the devices of n rows.
 
-    `counts` [n] is exact where `is_known` [n]; elsewhere only placing one by one can tell. `after`
-    are the columns as they are once these pods are placed; those that were given are unchanged.
+    `counts` [n] is valid where `is_known` [n]; other rows need sequential placement. `after` is a
+    copy of the columns with those pods placed.
     """
 
     counts: npt.NDArray[np.int64]
@@ -53,11 +52,11 @@ class DeviceHeadroom(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DevicePortion(msgspec.Struct, frozen=True, kw_only=True):
-    """So much of so many devices, as people think of it; every family writes it in its own words.
+    """A vendor-neutral device request.
 
-    `memory_mib` and `cores` are of each device, 0 leaves them to the family's defaults: as a rule, the
-    whole device. `types` are the names of the types that would do, and `other_types` those of all others that
-    are registered; empty, any type would do.
+    `memory_mib` and `cores` are per device; 0 selects the family's default, usually the whole
+    device. `types` lists the acceptable types (empty for any), and `other_types` all other
+    registered ones.
     """
 
     count: int = 1
@@ -68,7 +67,7 @@ class DevicePortion(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodResources(msgspec.Struct, frozen=True):
-    """A portion as a pod states it: what a container requests, and the pod's annotations."""
+    """A `DevicePortion` expressed as container requests and pod annotations."""
 
     requests: Resources
     annotations: tuple[tuple[str, str], ...] = ()
@@ -107,9 +106,9 @@ class DeviceRegistration(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
-    """What admission adds to a pod beyond resources: variables by container, and a runtime class.
+    """Environment variables, by container, and a runtime class to add at admission.
 
-    `is_taken` says that the family's scheduler takes the pod over, if only with a count of zero.
+    `is_taken` means that the family schedules the pod, even with a device count of zero.
     """
 
     is_taken: bool = False
@@ -118,40 +117,38 @@ class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodDeviceRequest(Protocol):
-    """What one pod wants of one family. Hashable: equal asks get equal answers."""
+    """One pod's request to one family. Hashable; equal requests get equal results."""
 
     @property
     def family(self) -> str:
-        """Return the name of the family that understands this ask."""
+        """Return the family name."""
         ...
 
     @property
     def node_policy(self) -> str:
-        """Return the policy by which nodes are preferred."""
+        """Return the node scheduling policy."""
         ...
 
     @property
     def device_policy(self) -> str:
-        """Return the policies by which devices of a node are preferred, separated by commas."""
+        """Return the comma-separated device scheduling policies."""
         ...
 
     @property
     def names_devices(self) -> bool:
-        """Return whether the ask requires devices by id, which no future node can have."""
+        """Return whether specific device IDs are required, which no new node can have."""
         ...
 
     @property
     def reads_ids(self) -> bool:
-        """Return whether devices that are equal but for their ids may be answered differently."""
+        """Return whether the result can depend on device IDs."""
         ...
 
-    def __hash__(self) -> int:
-        """Return a hash that equal asks share."""
-        ...
+    def __hash__(self) -> int: ...
 
 
 class DeviceFamily(Protocol):
-    """What the engine must know about one kind of accelerator."""
+    """One kind of accelerator. Parameters named `ask` take its `PodDeviceRequest`."""
 
     @property
     def name(self) -> str:
@@ -163,11 +160,11 @@ class DeviceFamily(Protocol):
         ...
 
     def relevant_annotations(self) -> frozenset[str]:
-        """Return the pod annotations that change this family's verdicts."""
+        """Return the pod annotations that affect placement."""
         ...
 
     def inventory(self, node: Node) -> Inventory | Rejection | None:
-        """Return what the node registers; a Refusal if malformed, None if nothing is registered."""
+        """Parse a node's registration: None if absent, a rejection if malformed."""
         ...
 
     def registrations(self) -> tuple[DeviceRegistration, ...]:
@@ -175,50 +172,50 @@ class DeviceFamily(Protocol):
         ...
 
     def written_annotations(self) -> frozenset[str]:
-        """Return the pod annotations that `encode` writes, which nobody else may."""
+        """Return the annotations that `encode` writes, which only the scheduler may set."""
         ...
 
     def additions(self, pod: Pod) -> AdmissionAdditions:
-        """Return what admission adds to a pod whose resources have been filled in."""
+        """Return the admission additions for a pod whose resources are defaulted."""
         ...
 
     def admit(self, pod: Pod) -> PodSpec | Rejection:
-        """Return the pod's spec as it stands after admission (defaults filled in)."""
+        """Return the pod's spec with admission defaults, or a denial."""
         ...
 
     def ask(self, pod: Pod) -> PodDeviceRequest | Rejection | None:
-        """Return what the pod wants of this family; None if nothing, a Refusal if it makes no sense."""
+        """Parse a pod's device request: None if absent, a rejection if invalid."""
         ...
 
     def spell(self, portion: DevicePortion) -> PodResources | Rejection:
-        """Return how a pod asks for this portion; a Refusal if this family cannot give them."""
+        """Express a portion as pod resources, or reject it if the family cannot provide it."""
         ...
 
     def portion(self, ask: Hashable, device: Device) -> DevicePortion | None:
-        """Return what the ask takes of each device like this one; None if it takes none like it.
+        """Return the request's usage of devices like this one, or None if it uses none.
 
-        All containers that run together count as one that takes of each device the most that any does.
+        Concurrent containers are merged, using the largest per-device amount.
         """
         ...
 
     def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
-        """Return what the pod asks of this family as amounts that could be lowered one by one."""
+        """Return the pod's requests that can be reduced independently."""
         ...
 
     def fill(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
-        """Return how many such pods these rows take until they refuse one, vectorised."""
+        """Return the rows' headroom for this request, vectorized."""
         ...
 
     def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceResults:
-        """Return the verdicts over these rows, vectorised."""
+        """Run the device checks on the rows, vectorized."""
         ...
 
     def screen(self, ask: Hashable) -> FastFilter | None:
-        """Return what tells which rows fit as `evaluate` does, but quickly; None if nothing does."""
+        """Return a faster equivalent of `evaluate(...).fits`, or None if there is none."""
         ...
 
     def refusal(self, ask: Hashable, codes: npt.NDArray[np.uint8]) -> Rejection:
-        """Return the refusal that one row's codes [d] amount to."""
+        """Build a rejection from one row's codes [d]."""
         ...
 
     def scores(
@@ -229,53 +226,53 @@ class DeviceFamily(Protocol):
         *,
         loads: npt.NDArray[np.float32],
     ) -> npt.NDArray[np.float32]:
-        """Return each row's node score; the highest is preferred under the ask's node policy.
+        """Return node scores under the request's node policy; higher is better.
 
-        `loads` are how loaded the nodes are, by the family's own devices or by more than them.
+        `loads` is each node's device load, which may include other families.
         """
         ...
 
     def place(
         self, ask: Hashable, view: DeviceView, *, ranks: tuple[int, ...] = ()
     ) -> Allocation | Rejection:
-        """Return the exact allocation on one node; devices of a lower rank, if any, are tried first."""
+        """Allocate devices on one node, trying lower `ranks` first."""
         ...
 
     def shares(self, allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
-        """Return what the ledger charges for this allocation; unknown devices are left out."""
+        """Convert an allocation to ledger shares, ignoring unknown devices."""
         ...
 
     def quota_factors(self) -> Mapping[str, int]:
-        """Return the resources that a namespace's quota may limit, with what limits are multiplied by."""
+        """Return the resources that quotas can limit, with the factor applied to limits."""
         ...
 
     def charges(self, allocation: Allocation) -> AmountList:
-        """Return what an allocation counts for against a quota, by resource."""
+        """Return an allocation's quota charges, by resource."""
         ...
 
     def stated(self, pod: Pod) -> AmountList:
-        """Return what admission holds against a quota: amounts that the pod states outright."""
+        """Return the explicit amounts that admission checks against the quota."""
         ...
 
     def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
-        """Return the most that such a pod could take of any of these devices.
+        """Return the largest possible quota charge on any of these devices.
 
-        Empty if quotas are not looked at when a pod is placed.
+        Empty if the family does not enforce quotas during placement.
         """
         ...
 
     def within(self, ask: Hashable, left: Mapping[str, int]) -> PodDeviceRequest:
-        """Return the ask as it is where no more than this is left of some resources."""
+        """Return the request constrained by the remaining quota."""
         ...
 
     def encode(self, allocation: Allocation, *, at_s: int | None = None) -> dict[str, str]:
-        """Return the pod annotations that the device plugin reads, some with the time if one is given."""
+        """Encode an allocation as annotations for the device plugin, timestamped by `at_s`."""
         ...
 
     def decode(self, pod: Pod) -> Allocation | Rejection | None:
-        """Return what a running pod holds; a Refusal if unreadable, None if nothing is written."""
+        """Decode a pod's allocation: None if absent, a rejection if malformed."""
         ...
 
     def detail(self, ask: Hashable, inventory: Inventory, refusal: Rejection) -> str:
-        """Return the numbers behind a refusal, such as `12000 MiB asked, 11441 MiB a card`."""
+        """Describe a rejection with the requested and available amounts."""
         ...

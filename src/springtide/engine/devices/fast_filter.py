@@ -1,9 +1,8 @@
-"""Which nodes have enough devices for an ask, without the reasons: the quick half of a verdict.
+"""A fast device filter that reports feasibility without reasons.
 
-A device serves a request as long as no more than so much of its memory, cores and slots is in use,
-and those ceilings depend on the ask and on the device only. So they are worked out once for each
-kind of node, and a look at n nodes is one comparison. `DeviceFamily.evaluate` says the same, with
-the reason of every device; it is asked where somebody reads them.
+A device fits a request while its used memory, cores and slots stay within ceilings that depend only
+on the request and the device. Ceilings are computed once per kind of node, so filtering is one
+array comparison. `DeviceFamily.evaluate` supplies reasons on demand.
 """
 
 from collections.abc import Callable
@@ -17,13 +16,13 @@ from springtide.model.device import Inventory
 from springtide.model.device_columns import DeviceColumns
 
 _NEVER: Final = -1
-"""No use is as low as that."""
+"""A ceiling that no usage satisfies."""
 
 
 class UsageCeiling(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How much of a device may be in use for it to serve a request.
+    """The highest usage at which a device still fits a request.
 
-    It counts as `weight` devices: a card that is cut into instances serves a whole request.
+    The device counts as `weight` devices, because a partitioned card can serve a whole request.
     """
 
     memory_mib: int
@@ -33,18 +32,18 @@ class UsageCeiling(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class RequestCeilings(msgspec.Struct, frozen=True, kw_only=True):
-    """What one request needs of a node: so many devices below their ceilings, None where never."""
+    """A request for `count` devices, with each device's ceiling; None if it never fits."""
 
     count: int
     ceilings: tuple[UsageCeiling | None, ...]
 
 
 CeilingsOf = Callable[[Inventory], tuple[RequestCeilings, ...]]
-"""Return what each request of an ask needs of a node of this kind, in the same order every time."""
+"""Returns the ceilings of each container request for an inventory, in a fixed order."""
 
 
 class FastFilter:
-    """The ceilings of one ask on all kinds of nodes that were met so far."""
+    """The ceilings of one pod request for every kind of node seen so far."""
 
     def __init__(self, needed_of: CeilingsOf) -> None:
         self._needed_of = needed_of
@@ -52,7 +51,7 @@ class FastFilter:
         self._requests: list[_CeilingTable] = []
 
     def fits(self, columns: DeviceColumns, rows: Rows, *, kinds: Int32) -> Bool:
-        """Return which of these rows, all of known kinds, have enough devices for every request."""
+        """Return which rows fit every container request. All must have registered devices."""
         if self._kinds < len(columns.kinds):
             self._learn(columns)
         used = columns.used.take(rows, axis=1)

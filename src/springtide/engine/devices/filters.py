@@ -1,7 +1,7 @@
-"""Which devices a pod's annotations allow: lists of ids and of type names to use or to avoid.
+"""Allow and deny lists for device IDs and types, from pod annotations.
 
-An id matches exactly, a type name as a part of the device's type in any case. A list that is absent
-or blank does not constrain; the list of devices to avoid applies on top of the list to use.
+IDs match exactly; types match as case-insensitive substrings. An absent or blank list has no
+effect, and the deny list overrides the allow list.
 """
 
 from collections.abc import Iterable
@@ -32,7 +32,7 @@ def type_ok(model: str, *, use: Names, avoid: Names) -> bool:
 
 
 def type_matches(word: str, model: str) -> bool:
-    """Return whether a device of this type is a candidate for requests for this word."""
+    """Return whether a device type contains the family's common word."""
     return word.lower() in model.lower()
 
 

@@ -1,8 +1,8 @@
-"""How many equal pods many nodes take, worked out at once: what families share.
+"""Vectorized device headroom, shared by all families.
 
-A device serves a pod again until its memory, cores or slots end, whatever the other devices do. So
-where a pod takes one device, a node takes as many pods as its devices can serve in all; where it
-takes a set of devices, each of which can serve it once, it takes as many as there are full sets.
+A device accepts pods until its memory, cores or slots run out, independently of other devices.
+Headroom is the sum over devices for single-device pods, and the number of complete sets for
+multi-device pods.
 """
 
 import copy
@@ -20,7 +20,7 @@ UNLIMITED: Final = np.iinfo(np.int32).max
 
 
 class PerDeviceUsage(msgspec.Struct, frozen=True, kw_only=True):
-    """What one pod takes of each device that serves it; devices count as having `cores_total`."""
+    """One pod's usage per device. `cores_total` is the capacity to assume."""
 
     memory: RequestedMemory
     cores: int
@@ -28,7 +28,7 @@ class PerDeviceUsage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def unknown_headroom(columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
-    """Return that only placing one by one can tell."""
+    """Return a result that requires sequential placement on every row."""
     nothing = np.zeros(len(rows), np.int64)
     return DeviceHeadroom(counts=nothing, is_known=np.zeros(len(rows), np.bool_), after=columns)
 
@@ -36,24 +36,26 @@ def unknown_headroom(columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
 def pods_per_device(
     cells: DeviceCells, portions: PerDeviceUsage, accepts: Bool, *, is_mutex: bool
 ) -> Int64:
-    """Return how often each device serves, where it does serve once."""
-    room: Int64 = (cells.slots_total - cells.slots_used).astype(np.int64)
+    """Return how many pods fit each device in `accepts`."""
+    headroom: Int64 = (cells.slots_total - cells.slots_used).astype(np.int64)
     memory = np.maximum(portions.memory, 0)
-    memory_room = cells.memory_free // np.maximum(memory, 1)
-    np.minimum(room, np.where(memory > 0, memory_room, UNLIMITED), out=room)
+    by_memory = cells.memory_free // np.maximum(memory, 1)
+    np.minimum(headroom, np.where(memory > 0, by_memory, UNLIMITED), out=headroom)
     if portions.cores > 0:
-        np.minimum(room, (portions.cores_total - cells.cores_used) // portions.cores, out=room)
+        np.minimum(
+            headroom, (portions.cores_total - cells.cores_used) // portions.cores, out=headroom
+        )
     if is_mutex:
-        np.minimum(room, 1, out=room)
-    room *= accepts
-    return room
+        np.minimum(headroom, 1, out=headroom)
+    headroom *= accepts
+    return headroom
 
 
 def in_sets(room: Int64, accepts: Bool, *, size: int) -> tuple[Int64, Bool]:
-    """Return how often each device serves as one of a set, and in which rows that is certain.
+    """Return pods per device for requests of `size` devices, and where that is exact.
 
-    It is where every device can serve but once and none is left over, and where each pod has to take
-    all devices that serve.
+    It is exact if each pod needs all accepting devices, or if each device fits one pod and none is
+    left over.
     """
     count = accepts.sum(axis=1)
     in_full_sets = accepts.cumsum(axis=1) <= (count // size * size)[:, None]
@@ -67,7 +69,7 @@ def in_sets(room: Int64, accepts: Bool, *, size: int) -> tuple[Int64, Bool]:
 def columns_after(
     columns: DeviceColumns, cells: DeviceCells, portions: PerDeviceUsage, taken: Int64
 ) -> DeviceColumns:
-    """Return a copy of the columns in which the devices serve so many pods more."""
+    """Return a copy of the columns with `taken` more pods on each device."""
     filled = copy.copy(columns)
     filled.used, filled.used_sums = columns.used.copy(), columns.used_sums.copy()
     filled.load = columns.load.copy()

@@ -1,7 +1,7 @@
-"""In which order the devices of a node are tried, by policy.
+"""The order in which a node's devices are tried under each policy.
 
-Devices are arranged ascending and tried from the last one, so "last" is preferred. The order is
-stable: devices that a policy cannot tell apart keep their registration order.
+Devices are sorted ascending and tried from the end. The sort is stable, so ties keep their
+registration order.
 """
 
 from collections.abc import Sequence
@@ -22,9 +22,9 @@ SortKey = Literal["score", "-score", "numa", "-numa", "-slots", "index", "-rank"
 
 
 class DeviceSortValues(msgspec.Struct, frozen=True, kw_only=True):
-    """What a policy looks at, device by device: score, NUMA node, used slots and registered index.
+    """Per-device score, NUMA node, used slots and registered index.
 
-    `rank` is given by a policy that is not the family's own, empty where there is none.
+    `rank` comes from a `PlacementPolicy`, and is empty without one.
     """
 
     score: Sequence[float]
@@ -42,7 +42,7 @@ def has_token(policy: str, token: str) -> bool:
 
 @lru_cache(maxsize=256)
 def sort_keys(policy: str, *, numa_bind: bool) -> tuple[SortKey, ...]:
-    """Return what devices are compared by, the most important first."""
+    """Return a policy's sort keys, most significant first."""
     if "," in policy or policy == NUMA:
         return _chain_keys(policy, numa_bind=numa_bind)
     if policy == MUTEX:
@@ -54,12 +54,12 @@ def sort_keys(policy: str, *, numa_bind: bool) -> tuple[SortKey, ...]:
 
 @lru_cache(maxsize=256)
 def ranked_keys(*, numa_bind: bool) -> tuple[SortKey, ...]:
-    """Return what devices are compared by that have ranks: equal ones by how full they are."""
+    """Return the sort keys for ranked devices; utilization breaks ties."""
     return ("-numa", "-rank", "score") if numa_bind else ("-rank", "score", "numa")
 
 
 def sort_positions(standings: DeviceSortValues, keys: Sequence[SortKey]) -> list[int]:
-    """Return the positions ascending under these keys, equal ones in their given order."""
+    """Return device positions in stable ascending order."""
     ranks = list(zip(*[_column(key, standings) for key in keys], strict=True))
     return sorted(range(len(ranks)), key=ranks.__getitem__)
 
@@ -73,8 +73,8 @@ def _chain_keys(policy: str, *, numa_bind: bool) -> tuple[SortKey, ...]:
     return (*(names[token] for token in chain), "index")
 
 
-def _column(key: SortKey, standings: DeviceSortValues) -> Sequence[float]:
+def _column(key: SortKey, sort_values: DeviceSortValues) -> Sequence[float]:
     if key.startswith("-"):
-        return [-value for value in getattr(standings, key[1:])]
-    values: Sequence[float] = getattr(standings, key)
+        return [-value for value in getattr(sort_values, key[1:])]
+    values: Sequence[float] = getattr(sort_values, key)
     return values

@@ -1,8 +1,7 @@
-"""What a pod as a whole costs on each device it touches.
+"""A pod's peak usage of each device, as Kubernetes computes it for other resources.
 
-A device is charged the pod's peak usage, as Kubernetes computes it for other resources. App
-containers and native sidecars add up. Any other init container runs alone, except for the sidecars
-that started before it. Each running container takes one sharing slot.
+App containers and native sidecars add up. Any other init container runs alone, except for the
+sidecars that started before it. Each running container takes one sharing slot.
 """
 
 from collections.abc import Sequence
@@ -18,7 +17,7 @@ _UNUSED: _Usage = (0, 0, 0)
 
 
 class DeviceCharge(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What one pod holds of one device."""
+    """One pod's usage of one device."""
 
     device_id: str
     slots: int

@@ -1,7 +1,6 @@
-"""The words in which devices and nodes refuse. Public API: others match them, so spellings stay.
+"""Device rejection reasons. They match HAMi's and are stable, because tools parse them.
 
-A counted reason reads `k/N Reason`: k of the N candidate devices refused for it. Whole-node reasons
-have no count. The words are HAMi's, because schedulers, dashboards and people already match them.
+`k/N Reason` means that k of N candidate devices were rejected. Node-level reasons have no count.
 """
 
 import re
@@ -11,7 +10,7 @@ from typing import Final, TypeAlias
 
 
 class DeviceReason(StrEnum):
-    """Why a device (counted) or a whole node (alone) does not serve an ask."""
+    """Why a device or a whole node cannot satisfy a request."""
 
     CARD_TYPE_MISMATCH = "CardTypeMismatch"
     CARD_UUID_MISMATCH = "CardUuidMismatch"
@@ -32,7 +31,7 @@ class DeviceReason(StrEnum):
 
 
 NODE_UNREGISTERED: Final = "node unregistered"
-"""The whole-node reason where a node has registered no device of the family."""
+"""The node has no registered device of the family."""
 
 ReasonCounts: TypeAlias = Mapping[str, int] | Mapping[DeviceReason, int]
 
@@ -40,16 +39,16 @@ _COUNTED: Final = re.compile(r"([+-]?[0-9]+)/[+-]?[0-9]+ (\S+)")
 
 
 def phrases(counts: ReasonCounts, total: int) -> tuple[str, ...]:
-    """Return `k/N Reason` for every reason, sorted as texts (so `10/16 X` comes before `2/16 Y`)."""
+    """Format each reason as `k/N Reason`, sorted as strings (`10/16` before `2/16`)."""
     return tuple(sorted(f"{count}/{total} {reason}" for reason, count in counts.items()))
 
 
 def format_reasons(counts: ReasonCounts, total: int) -> str:
-    """Return the phrases as one text, empty for no reason at all."""
+    """Join the formatted reasons with commas."""
     return ", ".join(phrases(counts, total))
 
 
 def parse_reasons(text: str) -> dict[str, int]:
-    """Return the counts by reason in such a text; anything that is not counted is ignored."""
+    """Parse the counts by reason, ignoring entries without a count."""
     matches = (_COUNTED.match(part) for part in text.split(", "))
     return {match[2]: int(match[1]) for match in matches if match is not None}

@@ -1,7 +1,7 @@
-"""What a pod wishes of devices, one amount at a time, and the pod with one of them lowered.
+"""Device requests that can be reduced one at a time, for suggestions.
 
-A family says which resources carry the wishes and what stands for one that is not written; lowering
-one edits the containers as a person would edit the manifest.
+A family declares the resources and their defaults. Reducing one edits the containers as a user
+would edit the manifest.
 """
 
 from collections.abc import Callable, Iterable
@@ -17,8 +17,6 @@ from springtide.model.resources import Resources, lookup
 
 
 class ReducibleKind(StrEnum):
-    """What of a device, or of devices, a wish is about."""
-
     DEVICES = "Devices"
     MEMORY = "Memory"
     MEMORY_PART = "MemoryPart"
@@ -26,12 +24,11 @@ class ReducibleKind(StrEnum):
 
 
 class ReducibleRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """The most that any container asks under one resource name.
+    """The largest amount (`asked`) of one resource that any container requests.
 
-    Containers that ask for devices are those that name `marker`; `default` stands for the resource
-    where such a container does not write it, None if then there is no such wish, and `overruled_by`
-    names the resource beside which it does not count. Lowering a wish from `asked` to below takes
-    away what `whole_only` names. `factor` times the amount is in the family's unit.
+    Only containers that request `marker` count. `default` applies if they omit the resource, and it
+    is ignored if they set `overruled_by`. Reducing it removes the `whole_only` resource. Multiply
+    by `factor` to get the family's unit.
     """
 
     kind: ReducibleKind
@@ -51,24 +48,24 @@ _NOTHING: Final = from_int(0)
 
 
 def find_reducible(pod: Pod, patterns: Iterable[ReducibleRequest]) -> tuple[ReducibleRequest, ...]:
-    """Return the wishes that a pod makes of those that can be made, each with what it asks."""
+    """Return the patterns that the pod requests, with their amounts filled in."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
     found = []
     for pattern in patterns:
         amounts = (requested_amount(container, pattern) for container in containers)
-        asked = max((amount for amount in amounts if amount), default=0)
-        if pattern.resource and asked:
-            found.append(replace(pattern, asked=asked))
+        requested = max((amount for amount in amounts if amount), default=0)
+        if pattern.resource and requested:
+            found.append(replace(pattern, asked=requested))
     return tuple(found)
 
 
 def reduce_request(pod: Pod, wish: ReducibleRequest, value: int) -> Pod:
-    """Return the pod with no container asking more than this value."""
+    """Return the pod with each container's request capped at `value`."""
     return edit_containers(pod, lambda container: _reduce_container(container, wish, value))
 
 
 def edit_containers(pod: Pod, edit: Edit) -> Pod:
-    """Return the pod with all containers edited, init containers too."""
+    """Apply `edit` to all app and init containers."""
     spec = replace(
         pod.spec,
         init_containers=tuple(map(edit, pod.spec.init_containers)),
@@ -78,7 +75,7 @@ def edit_containers(pod: Pod, edit: Edit) -> Pod:
 
 
 def declared_quantity(container: Container, resource: str) -> Quantity | None:
-    """Return what a container says of a resource: its limit, or else its request."""
+    """Return a container's limit, or else its request."""
     limit = lookup(container.limits, resource)
     return lookup(container.requests, resource) if limit is None else limit
 
@@ -89,21 +86,21 @@ def with_quantity(resources: Resources, name: str, quantity: Quantity) -> Resour
     return tuple(sorted((*kept, (name, quantity)), key=lambda pair: pair[0]))
 
 
-def _reduce_container(container: Container, wish: ReducibleRequest, value: int) -> Container:
-    asked = requested_amount(container, wish)
-    if asked is None or asked <= value:
+def _reduce_container(container: Container, request: ReducibleRequest, value: int) -> Container:
+    requested = requested_amount(container, request)
+    if requested is None or requested <= value:
         return container
-    if asked == wish.asked and wish.whole_only:
-        container = _without(container, wish.whole_only)
+    if requested == request.asked and request.whole_only:
+        container = _without(container, request.whole_only)
     return replace(
         container,
-        limits=with_quantity(container.limits, wish.resource, from_int(value)),
-        requests=with_quantity(container.requests, wish.resource, from_int(value)),
+        limits=with_quantity(container.limits, request.resource, from_int(value)),
+        requests=with_quantity(container.requests, request.resource, from_int(value)),
     )
 
 
 def requested_amount(container: Container, wish: ReducibleRequest) -> int | None:
-    """Return what a container asks of this, None if nothing."""
+    """Return a container's effective request, or None."""
     if not (declared_quantity(container, wish.marker) or _NOTHING).nano:
         return None
     if wish.overruled_by and (declared_quantity(container, wish.overruled_by) or _NOTHING).nano:

@@ -1,8 +1,8 @@
-"""Whole numbers that a container asks of a family's resources, read or refused.
+"""Parses and validates a container's device resource requests.
 
-A limit counts before a request. A quantity that makes no sense (`16Gi` MiB, half a card, a negative
-number) is refused with the name of the container and the resource. HAMi lets such pods pass as if
-they asked for nothing; then they run into the device plugin, which knows nothing of them.
+Limits override requests. Invalid quantities (`16Gi` for a resource in MiB, fractions, negative
+numbers) are rejected with the container and resource name. HAMi treats them as no request, and the
+pod then fails in the device plugin.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,7 +21,7 @@ _MIB: Final = 2**20
 
 
 def quantities(container: Container, name: str) -> Iterator[Quantity]:
-    """Yield what a container says of a resource: its limit, then its request."""
+    """Yield a container's limit and request for a resource, if set."""
     for resources in (container.limits, container.requests):
         quantity = lookup(resources, name) if name else None
         if quantity is not None:
@@ -29,14 +29,14 @@ def quantities(container: Container, name: str) -> Iterator[Quantity]:
 
 
 def effective_quantity(container: Container, name: str) -> Quantity | None:
-    """Return what counts of a resource, or None if the container does not name it."""
+    """Return the limit, else the request, else None."""
     return next(quantities(container, name), None)
 
 
 def read_amount(
     container: Container, name: str, *, family: str, maximum: int = INT32_MAX
 ) -> int | Rejection | None:
-    """Return how much of a resource is asked; None if nothing, a Refusal if it makes no sense."""
+    """Return the requested integer, None if unset, or a rejection if invalid."""
     quantity = effective_quantity(container, name)
     if quantity is None:
         return None
@@ -57,7 +57,7 @@ def read_amount(
 
 
 def read_weights(value: str | None, *, key: str, family: str) -> ScoreWeights | Rejection:
-    """Return the weights in the value of this annotation, even ones without it, or a Refusal."""
+    """Parse a weights annotation; without one, all weights are equal."""
     if value is None:
         return EQUAL_WEIGHTS
     weights = parse_weights(value)
@@ -74,7 +74,7 @@ def read_weights(value: str | None, *, key: str, family: str) -> ScoreWeights | 
 def admit_containers(
     spec: PodSpec, admitted: Callable[[Container], Container | Rejection]
 ) -> PodSpec | Rejection:
-    """Return the spec with every container admitted, the same object if none changes, or a denial."""
+    """Admit every container. Return the same spec object if nothing changes."""
     init = _admit_all(spec.init_containers, admitted)
     if isinstance(init, Rejection):
         return init
@@ -89,18 +89,18 @@ def admit_containers(
 def _admit_all(
     containers: tuple[Container, ...], admitted: Callable[[Container], Container | Rejection]
 ) -> tuple[Container, ...] | Rejection:
-    answers: list[Container] = []
+    results: list[Container] = []
     for container in containers:
-        answer = admitted(container)
-        if isinstance(answer, Rejection):
-            return answer
-        answers.append(answer)
-    return tuple(answers)
+        result = admitted(container)
+        if isinstance(result, Rejection):
+            return result
+        results.append(result)
+    return tuple(results)
 
 
 def with_amount(container: Container, name: str, value: int) -> Container:
-    """Return the container with this limit, and the request that an extended resource must have."""
-    # The API server wants the request of an extended resource to equal its limit.
+    """Return the container with this limit and an equal request."""
+    # The API server requires request and limit of an extended resource to be equal.
     return structs.replace(
         container,
         limits=_set(container.limits, name, value),

@@ -1,7 +1,7 @@
-"""Scores of devices in 32-bit floats, and the weights that a pod may give them.
+"""Device scores in float32, and their per-pod weights.
 
-HAMi computes in IEEE single precision and orders devices by the result, so the last digit decides
-between cards; `model.device_load` says how that is done exactly.
+HAMi orders devices by single-precision scores, so rounding decides between cards and is reproduced
+exactly.
 """
 
 import re
@@ -20,7 +20,7 @@ _INT64_MAX: Final = 2**63 - 1
 
 
 class ScoreWeights(msgspec.Struct, frozen=True, kw_only=True, gc=False, cache_hash=True):
-    """How much slots, cores and memory count in a device's score."""
+    """The weights of slots, cores and memory in a device score."""
 
     slot: int = 1
     core: int = 1
@@ -31,7 +31,7 @@ EQUAL_WEIGHTS: Final = ScoreWeights()
 
 
 class DeviceLoad(msgspec.Struct, frozen=True, gc=False):
-    """How much of a device (or of all devices of a node) is used, out of how much."""
+    """Usage and capacity of one device, or of all devices of a node."""
 
     slots_used: int
     slots: int
@@ -43,7 +43,7 @@ class DeviceLoad(msgspec.Struct, frozen=True, gc=False):
 
 @lru_cache(maxsize=_CACHE_ENTRIES)
 def load_score(load: DeviceLoad, weights: ScoreWeights = EQUAL_WEIGHTS) -> float:
-    """Return ten times the weighted sum of the used parts; 0 if anything has no capacity."""
+    """Return 10 times the weighted sum of utilizations, or 0 if any capacity is 0."""
     if not (load.slots and load.cores and load.memory_mib):
         return 0.0
     slots, cores, memory = round_float32_triple(
@@ -61,7 +61,7 @@ def load_score(load: DeviceLoad, weights: ScoreWeights = EQUAL_WEIGHTS) -> float
 
 @lru_cache(maxsize=1024)
 def parse_weights(value: str) -> ScoreWeights | str:
-    """Return the weights that an annotation gives, or what is wrong with them."""
+    """Parse a weights annotation, or return an error message."""
     parts = [part.strip() for part in value.split(",")]
     if len(parts) != len(_KEYS):
         return "expected slot, core, and memory weights"
@@ -76,7 +76,7 @@ def parse_weights(value: str) -> ScoreWeights | str:
 
 
 def _read_weight(part: str, weights: dict[str, int]) -> str:
-    """Read one `key=value` into the weights; return what is wrong with it, or nothing."""
+    """Parse one `key=value` into `weights`; return an error message or an empty string."""
     key, equals, text = (piece.strip() for piece in part.partition("="))
     if not equals:
         return "expected key=value entries"

@@ -1,7 +1,7 @@
-"""The use of one node's devices while the containers of a pod are fitted, exactly.
+"""Scratch device usage of one node while a pod's containers are allocated.
 
-What fitting a container takes is charged here, so that the next container sees it. The order in which
-devices are tried and the checks of their use are those of HAMi's standard fit, common to all families.
+Each container is charged here, so that the next one sees it. Device order and checks are those of
+HAMi's standard fit.
 """
 
 from collections.abc import Callable, Sequence
@@ -22,7 +22,7 @@ PERCENT: Final = 100
 
 
 class AddedUsage(msgspec.Struct, frozen=True, gc=False):
-    """What a container's requests count for on top of a device's use when devices are compared."""
+    """A container's request, added to a device's usage for scoring."""
 
     slots: int
     cores: int
@@ -30,7 +30,7 @@ class AddedUsage(msgspec.Struct, frozen=True, gc=False):
 
 
 class DeviceTrial:
-    """One node's devices and what is in use of them, the pod's own containers included."""
+    """One node's devices and usage, including the pod's earlier containers."""
 
     __slots__ = (
         "_alike", "cores", "devices", "inventory", "memory_mib", "opaque", "ranks", "slots",
@@ -41,7 +41,7 @@ class DeviceTrial:
         self.ranks = ranks
         self.inventory = view.inventory
         self.devices = view.inventory.devices
-        # Many nodes share these, so that they are at hand where a node's own are not.
+        # Many nodes share these objects, so they are more likely to be in the CPU cache.
         self._alike = view.but_for_ids.devices
         self.slots = [use.slots for use in uses]
         self.memory_mib = [use.memory_mib for use in uses]
@@ -65,9 +65,9 @@ class DeviceTrial:
         numa_bind: bool,
         among: Sequence[int] | None = None,
     ) -> list[int]:
-        """Return all positions, or those among them, in the order in which they are tried.
+        """Return device positions, optionally limited to `among`, in the order to try.
 
-        `added` says what counts on top of a device's use, None where nothing does.
+        `added` returns the usage to add to a device for scoring, if any.
         """
         if self.ranks:
             keys = ranked_keys(numa_bind=numa_bind)
@@ -78,14 +78,14 @@ class DeviceTrial:
         loads = self._loads(positions, devices)
         if added is not None:
             loads = [_with(load, added(each)) for load, each in zip(loads, devices, strict=True)]
-        standings = DeviceSortValues(
+        sort_values = DeviceSortValues(
             score=[load_score(load, weights) for load in loads],
             numa=[device.numa for device in devices],
             slots=[self.slots[position] for position in positions],
             index=[device.index for device in devices],
             rank=[self.ranks[position] for position in positions] if self.ranks else (),
         )
-        order = [positions[index] for index in sort_positions(standings, keys)]
+        order = [positions[index] for index in sort_positions(sort_values, keys)]
         order.reverse()
         return order
 
@@ -108,21 +108,21 @@ class DeviceTrial:
         self.cores[position] += cores
 
     def check_slots(self, position: int, *, is_mutex: bool) -> int:
-        """Return the check of slots that refuses this device, or 0."""
+        """Return the code of the failed slot check, or 0."""
         slots, used = self.devices[position].slots, self.slots[position]
         if slots <= used:
             return checks.SLOTS_TAKEN if slots > 0 else checks.WITHOUT_SLOTS
         return checks.MUTEX_TAKEN if is_mutex and used > 0 else 0
 
     def check_memory(self, position: int, memory_mib: int) -> int:
-        """Return the check of memory that refuses this device, or 0."""
+        """Return the code of the failed memory check, or 0."""
         total = self.devices[position].memory_mib
         if total - self.memory_mib[position] >= memory_mib:
             return 0
         return checks.MEMORY_TOO_SMALL if total < memory_mib else checks.MEMORY_TAKEN
 
     def check_cores(self, position: int, cores: int, *, total: int) -> int:
-        """Return the check of cores that refuses this device, or 0; it counts as having `total`."""
+        """Return the code of the failed core check, or 0; `total` is the capacity to assume."""
         used = self.cores[position]
         if total - used < cores:
             return checks.CORES_TOO_FEW if total < cores else checks.CORES_TAKEN
@@ -153,10 +153,7 @@ def _with(load: DeviceLoad, added: AddedUsage | None) -> DeviceLoad:
 
 @lru_cache(maxsize=INVENTORIES_MAX)
 def charged_positions(inventory: Inventory) -> tuple[int, ...]:
-    """Return per position which one a grant is charged to: the first with the same id.
-
-    Where a node registers one id twice, use is found by id.
-    """
+    """Map each position to the first one with the same ID, to which grants are charged."""
     first: dict[str, int] = {}
     for position, device in enumerate(inventory.devices):
         first.setdefault(device.id, position)

@@ -1,7 +1,8 @@
-"""Who leads: by a lease of our own, or by that of the kube-scheduler that we stand beside.
+"""Leader election as pure state machines.
 
-Both are pure: `standing.step` and `following.step` fold events with the time of our own clock into a
-state. Other clocks are never looked at: a lease is as old as the time since we saw it change.
+`candidate` competes for its own Lease; `colocated` follows the Lease of a kube-scheduler on the
+same host. Both use only the local clock: a lease's age is the time since it was last seen to
+change.
 """
 
 from springtide.engine.election.candidate import CandidateState

@@ -1,8 +1,8 @@
-"""Standing for election: take the lease when it is free, renew it, and give it back in the end.
+"""A leader election candidate: acquires, renews and releases a Lease.
 
-At most one request is on its way. We lead from the moment at which the latest renewal was asked for
-that came through, for at most `renewal_s_max`: others begin to wait no sooner than that, and they wait
-longer. A clock that stands still while we do breaks this, so whoever acts asks `is_leading` first.
+At most one request is in flight. Leadership lasts `renewal_s_max` from the time the last successful
+renewal was sent. Other candidates start waiting later and wait longer. This assumes that the clock
+keeps running while the process is paused, and callers must check `is_leading` before acting.
 """
 
 from typing import assert_never
@@ -30,17 +30,17 @@ from springtide.engine.election.messages import (
 from springtide.model.lease import Lease
 
 RELEASED_S = 1
-"""A lease that nobody holds is given no long life."""
+"""Duration written to a released lease."""
 
 Commands = tuple[ElectionCommand, ...]
 
 
 class CandidateState(msgspec.Struct, frozen=True, kw_only=True):
-    """What a candidate knows: the lease as last seen, and since when nobody changed it.
+    """The last observed lease and the time of its last change.
 
-    `renewed_s` is when the renewal was asked for by which we lead, `asked_s` when that was asked for that
-    is on its way. Nothing is done before `next_s`, and then it is read if it `is_doubtful` what the
-    server has.
+    `renewed_s` is when the last successful renewal was sent, and `asked_s` when the request in
+    flight was sent. The next request is due at `next_s`. `is_doubtful` means that the lease must be
+    read again first.
     """
 
     seen: Lease | None = None
@@ -53,14 +53,14 @@ class CandidateState(msgspec.Struct, frozen=True, kw_only=True):
     is_finished: bool = False
 
     def is_leading(self, election: ElectionConfig, now_s: float) -> bool:
-        """Return whether what only a leader does may be done now."""
+        """Return whether this replica may act as leader now."""
         return self.renewed_s is not None and now_s < self.renewed_s + election.renewal_s_max
 
 
 def step(
     election: ElectionConfig, state: CandidateState, event: ElectionEvent
 ) -> tuple[CandidateState, Commands]:
-    """Fold one event into the state; say what to do about it."""
+    """Handle one event and return the new state with the commands to run."""
     if state.is_finished:
         return state, ()
     state, lost = _check_deadline(election, state, event.now_s)
@@ -109,7 +109,7 @@ def _on_tick(
 def _acquire_or_renew(
     election: ElectionConfig, state: CandidateState, now_s: float
 ) -> tuple[CandidateState, Commands]:
-    """Write the lease if it is ours or free, now that it is known."""
+    """Write the observed lease if it is free or held by this candidate."""
     lease = state.seen
     if state.is_stopping:
         return _release(election, state, now_s)
@@ -144,14 +144,14 @@ def _write_lease(
 def _on_written(
     election: ElectionConfig, state: CandidateState, lease: Lease, now_s: float
 ) -> tuple[CandidateState, Commands]:
-    asked_s = state.asked_s
-    assert asked_s is not None, "only what was asked for is written"
+    sent_s = state.asked_s
+    assert sent_s is not None, "only what was asked for is written"
     state = _observe(replace(state, asked_s=None, is_doubtful=False), lease, now_s)
     if state.is_stopping:
         return _release(election, state, now_s)
     assert lease.holder == election.identity
     was_leading = state.renewed_s is not None
-    renewed = replace(state, renewed_s=asked_s)
+    renewed = replace(state, renewed_s=sent_s)
     if not renewed.is_leading(election, now_s):
         return _retry_later(election, state, now_s)
     state, commands = _retry_later(election, renewed, now_s)
@@ -161,7 +161,7 @@ def _on_written(
 def _on_watch_event(
     election: ElectionConfig, state: CandidateState, lease: Lease | None, now_s: float
 ) -> tuple[CandidateState, Commands]:
-    """Take notice of what a watch shows; a seat that becomes free is taken at once."""
+    """Record a watch event, and try to acquire a released lease immediately."""
     if state.asked_s is not None or state.is_stopping or state.renewed_s is not None:
         return state, ()
     state = _observe(state, lease, now_s)
@@ -172,7 +172,7 @@ def _on_watch_event(
 def _release(
     election: ElectionConfig, state: CandidateState, now_s: float
 ) -> tuple[CandidateState, Commands]:
-    """Give the lease back if it is ours."""
+    """Release the lease if this candidate holds it."""
     lease = state.seen
     if lease is None or lease.holder != election.identity:
         return _finish(state)
@@ -206,8 +206,8 @@ def _observe(state: CandidateState, lease: Lease | None, now_s: float) -> Candid
 
 
 def _is_free(election: ElectionConfig, state: CandidateState, lease: Lease, now_s: float) -> bool:
-    lives_s = lease.duration_s or election.duration_s
-    return not lease.holder or now_s >= state.seen_s + lives_s
+    duration_s = lease.duration_s or election.duration_s
+    return not lease.holder or now_s >= state.seen_s + duration_s
 
 
 def _retry_later(
@@ -218,7 +218,7 @@ def _retry_later(
 
 
 def _wake(election: ElectionConfig, state: CandidateState) -> Commands:
-    """Wake up for the next try, or to stop leading in time."""
+    """Schedule a tick for the next retry or the renewal deadline."""
     times_s = [] if state.asked_s is not None or state.is_stopping else [state.next_s]
     if state.renewed_s is not None:
         times_s.append(state.renewed_s + election.renewal_s_max)

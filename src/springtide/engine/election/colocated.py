@@ -1,8 +1,7 @@
-"""Leading beside a kube-scheduler: whoever stands on the host of its leader leads, too.
+"""Leadership derived from a colocated kube-scheduler's Lease, which is never written.
 
-As HAMi's scheduler has it: the holder of the lease begins with our host's name, and the lease was seen to
-change less than its duration ago. Unlike there, the name must be whole: `hami-1` does not lead with
-`hami-10_…`. Nothing is ever written.
+As in HAMi, a replica leads if the holder identity starts with its hostname and the lease has not
+expired. Unlike in HAMi, the whole hostname must match: `hami-1` does not lead for `hami-10_…`.
 """
 
 from typing import assert_never
@@ -22,11 +21,11 @@ from springtide.model.lease import Lease
 
 Commands = tuple[ElectionCommand, ...]
 _AFTER_HOST = "_"
-"""client-go's identities are a host's name, this, and something unique."""
+"""client-go identities have the form `<hostname>_<unique suffix>`."""
 
 
 class ColocatedState(msgspec.Struct, frozen=True, kw_only=True):
-    """The lease as last seen, and since when it is so."""
+    """The last observed lease and the time of its last change."""
 
     host: str
     seen: Lease | None = None
@@ -35,11 +34,11 @@ class ColocatedState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def ends_s(self) -> float:
-        """Return when the lease runs out, unless it is renewed."""
+        """Return when the lease expires unless it is renewed."""
         return self.seen_s + (self.seen.duration_s if self.seen else 0)
 
     def is_leading(self, now_s: float) -> bool:
-        """Return whether what only a leader does may be done now."""
+        """Return whether this replica may act as leader now."""
         if self.seen is None or now_s >= self.ends_s:
             return False
         holder = self.seen.holder
@@ -47,7 +46,7 @@ class ColocatedState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def step(state: ColocatedState, event: LeaseSeen | ElectionTick) -> tuple[ColocatedState, Commands]:
-    """Fold what a watch shows, or the time, into the state; say if we lead from now on."""
+    """Handle a watch event or tick, and report any change of leadership."""
     match event:
         case LeaseSeen(lease, now_s):
             if lease != state.seen:

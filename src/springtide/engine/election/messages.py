@@ -1,4 +1,4 @@
-"""What an election is told, and what it wants done. All times are of one clock that never runs back."""
+"""Events and commands of leader election. All times are from one monotonic clock."""
 
 from typing import TypeAlias
 
@@ -8,11 +8,11 @@ from springtide.model.lease import Lease
 
 
 class ElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Which lease, who we are in it, and how patient everybody is.
+    """The Lease, the candidate's identity and the timeouts.
 
-    `identity` belongs to one run of one process: who finds it in the lease takes the lease for its own.
-    Whoever leads stops after `renewal_s_max` without a renewal, which is sooner than others take over,
-    `duration_s` after they saw the last one.
+    `identity` must be unique per process run, because a candidate treats a lease with its identity
+    as its own. A leader steps down after `renewal_s_max` without a renewal. Other candidates wait
+    longer: `duration_s` after the last renewal they saw.
     """
 
     namespace: str
@@ -24,45 +24,45 @@ class ElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def answer_s_max(self) -> float:
-        """Return how long to wait for an answer, so that there is time to ask again."""
+        """Return a request timeout that leaves time for one retry."""
         return self.renewal_s_max / 2
 
 
 class ElectionTick(msgspec.Struct, frozen=True, tag=True):
-    """It is now so late."""
+    """The timer fired."""
 
     now_s: float
 
 
 class LeaseRead(msgspec.Struct, frozen=True, tag=True):
-    """What was asked for by `ReadLease`; None if there is no such lease."""
+    """The result of `ReadLease`; None if the lease does not exist."""
 
     lease: Lease | None
     now_s: float
 
 
 class LeaseWritten(msgspec.Struct, frozen=True, tag=True):
-    """The lease that was asked for by `WriteLease`, as it is now."""
+    """The result of `WriteLease`."""
 
     lease: Lease
     now_s: float
 
 
 class LeaseRequestFailed(msgspec.Struct, frozen=True, tag=True):
-    """What was asked for failed, or nobody knows what came of it; a conflict is such a failure."""
+    """A request failed, conflicted, or has an unknown outcome."""
 
     now_s: float
 
 
 class LeaseSeen(msgspec.Struct, frozen=True, tag=True):
-    """A watch shows the lease, unasked; None if it was deleted."""
+    """A watch event; None if the lease was deleted."""
 
     lease: Lease | None
     now_s: float
 
 
 class ElectionStopped(msgspec.Struct, frozen=True, tag=True):
-    """The process is about to end."""
+    """The process is shutting down."""
 
     now_s: float
 
@@ -73,15 +73,15 @@ ElectionEvent: TypeAlias = (
 
 
 class ReadLease(msgspec.Struct, frozen=True, tag=True):
-    """Read the lease; without an answer within the time it is unknown."""
+    """Read the lease, with a timeout of `within_s`."""
 
     within_s: float
 
 
 class WriteLease(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Write the lease with the time as its renewal, and create it if it has no version.
+    """Write the lease with a new renewTime, creating it if it has no resource version.
 
-    `takes` says that its holder is a new one: then the time is that of the acquisition, too.
+    `takes` marks a new holder, and also sets acquireTime.
     """
 
     lease: Lease
@@ -90,25 +90,25 @@ class WriteLease(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ScheduleTick(msgspec.Struct, frozen=True, tag=True):
-    """Send a tick then, or by chance a little later; the latest one of these replaces the others."""
+    """Send a tick at `at_s`, optionally with jitter. Replaces any pending timer."""
 
     at_s: float
 
 
 class StartedLeading(msgspec.Struct, frozen=True, tag=True):
-    """We lead from now on; `transitions` is higher for each leader."""
+    """Leadership was acquired. `transitions` increases with each new leader."""
 
     transitions: int
 
 
 class StoppedLeading(msgspec.Struct, frozen=True, tag=True):
-    """We lead no longer: stop at once what only a leader does."""
+    """Leadership was lost; leader-only work must stop immediately."""
 
     why: str
 
 
 class ElectionFinished(msgspec.Struct, frozen=True, tag=True):
-    """Nothing is left to do before the process ends."""
+    """The election has shut down and the process may exit."""
 
 
 ElectionCommand: TypeAlias = (

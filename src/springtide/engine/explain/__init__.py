@@ -1,7 +1,6 @@
-"""Why a pod has no node, and the smallest single change that would give it one. Pure search.
+"""Explains why a pod is pending, and finds the smallest change that makes it fit.
 
-`explanation` answers for one class of pods: what every node says, device by device, and which
-changes would help, each found by trying it and tried again by the whole filter.
+Rejections are reported per node and per device. Each suggestion is verified by running all filters.
 """
 
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange

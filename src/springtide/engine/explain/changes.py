@@ -1,11 +1,8 @@
-"""Changes that would let a pod fit, and which of two is the smaller.
+"""Suggested changes, ranked from least to most disruptive.
 
-A change that only says where the pod may run is smaller than one that gives it less, that is smaller
-than a larger quota, that is smaller than one that costs other pods their place, and that is smaller than
-one more node. Giving up more
-than half of an amount makes another workload of it, so that comes next. Ending pods that
-preemption would not evict comes last. Among equals the size
-decides: how many terms, which part of the amount is given up, how many pods, how many nodes.
+The tiers are: relax a placement constraint, reduce a request, raise a quota, preempt pods, add a
+node, raise a group's maximum size, cut a request by more than half, and stop pods that preemption
+would not evict. Within a tier, the smaller change comes first.
 """
 
 from enum import StrEnum
@@ -17,7 +14,7 @@ from springtide.model.pod import Pod
 
 
 class ChangeKind(StrEnum):
-    """What is changed. Public API: programs match these words."""
+    """The kind of a suggested change. The values are stable."""
 
     LIFT_GATES = "LiftGates"
     ADD_TOLERATION = "AddToleration"
@@ -61,12 +58,11 @@ _TIERS: Final = {
 
 
 class SuggestedChange(msgspec.Struct, frozen=True, kw_only=True):
-    """One change, as a sentence part in the imperative.
+    """One suggestion; `text` is an imperative phrase.
 
-    `subject` is what is changed (a resource, a taint, a label, an annotation, a node, a group), from
-    `before` to `after`, empty where it is there or not. `node` is one that takes the pod then, or
-    would be made. `pods` are those that go. `pod` is the pod as changed, None if it is not the pod
-    that changes. `size` compares changes of one tier.
+    `subject` (a resource, taint, label, annotation, node or group) changes from `before` to
+    `after`, where it has a value. The pod then fits `node`. `pods` are the pods to remove, and
+    `pod` is the modified pod, if it changes. `size` ranks changes within a tier.
     """
 
     kind: ChangeKind
@@ -81,7 +77,7 @@ class SuggestedChange(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def smallest_first(changes: list[SuggestedChange]) -> tuple[SuggestedChange, ...]:
-    """Return the changes in the order of their size; equals stay in the order in which they come."""
+    """Sort changes by tier and size, keeping the order of ties."""
     return tuple(sorted(changes, key=lambda change: (_tier(change), change.size)))
 
 

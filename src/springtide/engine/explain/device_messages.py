@@ -1,6 +1,7 @@
-"""The numbers behind the devices' refusal of a pod, as sentences.
+"""Describes device rejections with requested and free amounts.
 
-Rows that say the same are told together, so what is free is the most that any of their devices has.
+Rows with the same rejection share one message, which reports the largest free amount among their
+devices.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -23,7 +24,7 @@ RequestsByKind = Mapping[ReducibleKind, ReducibleRequest]
 
 
 class _ReasonContext(msgspec.Struct, frozen=True):
-    """One reason: of how many devices of a node, and all such devices of the nodes as cells."""
+    """One reason, which applies to `number` of `total` devices per node."""
 
     number: int
     total: int
@@ -32,7 +33,7 @@ class _ReasonContext(msgspec.Struct, frozen=True):
 
     @property
     def some(self) -> str:
-        """Return how many devices this is about."""
+        """Return the subject of the message, such as `3 of 8 devices`."""
         if self.number == self.total:
             return _EVERY.get(self.total, f"all {self.total} devices")
         return f"{self.number} of {self.total} devices"
@@ -43,22 +44,22 @@ class _ReasonContext(msgspec.Struct, frozen=True):
         return self.number == 1
 
     def asked(self, kind: ReducibleKind) -> int:
-        """Return what is asked of this kind, in the family's unit, 0 if nothing."""
-        wish = self.wishes.get(kind)
-        return 0 if wish is None else wish.asked * wish.factor
+        """Return the requested amount in the family's unit, or 0."""
+        request = self.wishes.get(kind)
+        return 0 if request is None else request.asked * request.factor
 
 
 def describe_device_rejection(
     refusal: Rejection, cells: MaskedCells | None, wishes: Iterable[ReducibleRequest]
 ) -> str:
-    """Return what these devices, of nodes that all refuse in the same words, lack."""
+    """Describe the device shortage on nodes that share a rejection."""
     if NODE_UNREGISTERED in refusal.reasons:
         return (
             f"no {refusal.rule} device is registered there; if it has some, start its device plugin"
         )
     if cells is None:
         return refusal.detail
-    by_kind = {wish.kind: wish for wish in wishes}
+    by_kind = {request.kind: request for request in wishes}
     counts = parse_reasons(refusal.text)
     if not counts:
         return _whole_node(refusal, cells, by_kind)
@@ -71,23 +72,23 @@ def describe_device_rejection(
 
 
 def _total(text: str) -> int:
-    """Return how many candidates a counted text is about."""
+    """Return N from a `k/N Reason` message."""
     return int(text.partition("/")[2].partition(" ")[0])
 
 
-def _describe(reason: str, about: _ReasonContext) -> str:
-    tell = _FORMATTERS.get(reason)
-    return f"{about.some}: {reason}" if tell is None else tell(about)
+def _describe(reason: str, context: _ReasonContext) -> str:
+    formatter = _FORMATTERS.get(reason)
+    return f"{context.some}: {reason}" if formatter is None else formatter(context)
 
 
-def _whole_node(refusal: Rejection, cells: MaskedCells, wishes: RequestsByKind) -> str:
-    if DeviceReason.NODE_INSUFFICIENT_DEVICE not in refusal.reasons:
-        return refusal.detail
-    wish = wishes.get(ReducibleKind.DEVICES)
-    asked = 0 if wish is None else wish.asked
+def _whole_node(rejection: Rejection, cells: MaskedCells, wishes: RequestsByKind) -> str:
+    if DeviceReason.NODE_INSUFFICIENT_DEVICE not in rejection.reasons:
+        return rejection.detail
+    request = wishes.get(ReducibleKind.DEVICES)
+    requested = 0 if request is None else request.asked
     most = int(cells.columns.count[cells.rows].max(initial=0))
-    others = " of another" if 0 < asked <= most else ""
-    return f"the node has {format_counted(most, 'device')} of type {_types_of(cells)}, {asked}{others} asked"
+    others = " of another" if 0 < requested <= most else ""
+    return f"the node has {format_counted(most, 'device')} of type {_types_of(cells)}, {requested}{others} asked"
 
 
 def _types_of(cells: MaskedCells) -> str:
@@ -96,54 +97,54 @@ def _types_of(cells: MaskedCells) -> str:
     return join_truncated(sorted(columns.types.values[code] or "unnamed" for code in found))
 
 
-def _memory(about: _ReasonContext) -> str:
-    lacks = f"{about.some} {'lacks' if about.is_one else 'lack'} memory"
-    cells = about.cells
+def _memory(context: _ReasonContext) -> str:
+    lacks = f"{context.some} {'lacks' if context.is_one else 'lack'} memory"
+    cells = context.cells
     totals = cells.of(cells.columns.memory_total)
     free = totals - cells.of(cells.columns.memory_used)
     freest = int(free.argmax())
     of = "" if free[freest] == totals[freest] else f" of {format_memory(int(totals[freest]))}"
     largest = format_memory(int(free[freest]))
-    asked = about.asked(ReducibleKind.MEMORY)
-    if asked:
-        return f"{lacks}: largest free is {largest}{of}, {format_memory(asked)} asked"
+    requested = context.asked(ReducibleKind.MEMORY)
+    if requested:
+        return f"{lacks}: largest free is {largest}{of}, {format_memory(requested)} asked"
     part = int((free.astype(np.int64) * _PERCENT // np.maximum(totals, 1)).max())
-    pct = about.asked(ReducibleKind.MEMORY_PART) or _PERCENT
+    pct = context.asked(ReducibleKind.MEMORY_PART) or _PERCENT
     whole = "a whole device" if pct == _PERCENT else f"{pct}%"
     return f"{lacks}: the freest has {part}% free, {whole} asked"
 
 
-def _cores(about: _ReasonContext) -> str:
-    lacks = f"{about.some} {'lacks' if about.is_one else 'lack'} cores"
-    cells = about.cells
+def _cores(context: _ReasonContext) -> str:
+    lacks = f"{context.some} {'lacks' if context.is_one else 'lack'} cores"
+    cells = context.cells
     free = cells.of(cells.columns.cores_total) - cells.of(cells.columns.cores_used)
     most = int(free.max(initial=0))
-    return f"{lacks}: most free are {most}, {about.asked(ReducibleKind.CORES)} asked"
+    return f"{lacks}: most free are {most}, {context.asked(ReducibleKind.CORES)} asked"
 
 
-def _types(about: _ReasonContext) -> str:
-    are = "is" if about.is_one else "are"
-    types = _types_of(about.cells)
-    return f"{about.some} {are} of a type or mode that the pod does not accept: {types}"
+def _types(context: _ReasonContext) -> str:
+    are = "is" if context.is_one else "are"
+    types = _types_of(context.cells)
+    return f"{context.some} {are} of a type or mode that the pod does not accept: {types}"
 
 
-def _shared(about: _ReasonContext) -> str:
-    most = int(about.cells.of(about.cells.columns.slots_total).max(initial=0))
-    has = "has" if about.is_one else "have"
-    return f"{about.some} {has} as many containers as may share one ({most})"
+def _shared(context: _ReasonContext) -> str:
+    most = int(context.cells.of(context.cells.columns.slots_total).max(initial=0))
+    has = "has" if context.is_one else "have"
+    return f"{context.some} {has} as many containers as may share one ({most})"
 
 
-def _exclusive(about: _ReasonContext) -> str:
-    is_in = "is" if about.is_one else "are"
-    return f"{about.some} {is_in} in use, and the pod wants its devices for itself"
+def _exclusive(context: _ReasonContext) -> str:
+    is_in = "is" if context.is_one else "are"
+    return f"{context.some} {is_in} in use, and the pod wants its devices for itself"
 
 
-def _too_few(about: _ReasonContext) -> str:
-    return f"{about.some} would do, {about.asked(ReducibleKind.DEVICES)} asked"
+def _too_few(context: _ReasonContext) -> str:
+    return f"{context.some} would do, {context.asked(ReducibleKind.DEVICES)} asked"
 
 
 def _verb(one: str, many: str) -> Callable[[_ReasonContext], str]:
-    return lambda about: f"{about.some} {one if about.is_one else many}"
+    return lambda context: f"{context.some} {one if context.is_one else many}"
 
 
 _FORMATTERS: Final[Mapping[str, Callable[[_ReasonContext], str]]] = {

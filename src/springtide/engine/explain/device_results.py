@@ -1,7 +1,6 @@
-"""What every node says to a class of pods, and every device on it.
+"""Per-node and per-device results for a pod class.
 
-Nodes with the same words stand together. Devices are listed through the protocol of their family: a
-device's reason is the one with which a node that had nothing but this device would be counted.
+A device's reason is the one that its family would report for a node with only that device.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,11 +20,11 @@ from springtide.model.device import Device, DeviceUsage
 from springtide.model.device_columns import DeviceColumns
 
 Reasons = Mapping[int, str]
-"""Reasons by a family's own number."""
+"""Reasons by device check code."""
 
 
 class DeviceResult(msgspec.Struct, frozen=True, kw_only=True):
-    """One device of a row, its use, and the first thing that refuses it, empty if nothing does."""
+    """A device, its usage, and its first rejection reason, if any."""
 
     family: str
     device: Device
@@ -34,7 +33,7 @@ class DeviceResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MaskedCells(msgspec.Struct, frozen=True, kw_only=True):
-    """Devices of some rows, as cells of the family's columns: those under the mask."""
+    """A masked selection of devices in a family's columns."""
 
     columns: DeviceColumns
     rows: Rows
@@ -43,12 +42,12 @@ class MaskedCells(msgspec.Struct, frozen=True, kw_only=True):
     reasons: Reasons
 
     def of(self, cells: Int32) -> Int32:
-        """Return what a column has in these cells."""
+        """Return a column's values for the selected devices."""
         found: Int32 = cells[self.rows][:, : self.mask.shape[1]][self.mask]
         return found
 
     def of_reason(self, reason: str) -> "MaskedCells":
-        """Return the cells that refuse for a reason; all, where nobody knows which do."""
+        """Narrow to the devices rejected for `reason`, or keep all if none is known."""
         own: Bool = np.zeros(self.mask.shape, np.bool_)
         for code, each in self.reasons.items():
             if each == reason:
@@ -58,7 +57,7 @@ class MaskedCells(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def confirmed_rows(tables: ClassTables, pod_class: PodClass) -> Rows:
-    """Return the rows that take the pod, each placed exactly where vectors cannot be sure."""
+    """Return the feasible rows, confirming inexact results by exact placement."""
     rows = tables.candidates(pod_class)
     for row in _inexact_rows(tables, pod_class, rows).tolist():
         tables.place(pod_class, row)
@@ -68,26 +67,26 @@ def confirmed_rows(tables: ClassTables, pod_class: PodClass) -> Rows:
 def _inexact_rows(tables: ClassTables, pod_class: PodClass, rows: Rows) -> Rows:
     if not len(rows):
         return rows
-    is_sure = np.ones(len(rows), np.bool_)
+    is_exact = np.ones(len(rows), np.bool_)
     for ask in tables.asks_of(pod_class):
         registered = tables.ledger.is_registered(ask.family, rows)
         if registered.any():
             columns, family = tables.ledger.devices[ask.family], tables.families[ask.family]
-            is_sure[registered] &= family.evaluate(ask, columns, rows[registered]).is_exact
-    unsure: Rows = rows[~is_sure]
-    return unsure
+            is_exact[registered] &= family.evaluate(ask, columns, rows[registered]).is_exact
+    inexact: Rows = rows[~is_exact]
+    return inexact
 
 
 def devices_on(tables: ClassTables, pod_class: PodClass, row: int) -> Iterator[DeviceResult]:
-    """Yield the devices of a row that the pod was held against, in the order of registration."""
+    """Yield the evaluated devices of a row, in registration order."""
     table = tables.told(pod_class)
     code = int(table.code[row])
     if code != FITS and not _is_by_devices(table, row):
         return
     for index, ask in enumerate(pod_class.asks):
-        is_asked = code == FITS or index == table.family[row]
+        is_evaluated = code == FITS or index == table.family[row]
         view = tables.ledger.view(row, ask.family)
-        if not is_asked or view is None:
+        if not is_evaluated or view is None:
             continue
         codes = table.device_codes[row].tolist() if index == table.family[row] else []
         reasons = reasons_of(tables, ask, frozenset(codes), fits=code in {FITS, EXACT})
@@ -118,7 +117,7 @@ def cells_of(
 
 
 def _is_by_devices(table: ClassTable, row: int) -> bool:
-    """Return whether a row's devices have the word."""
+    """Return whether a device family rejected the row."""
     code = int(table.code[row])
     if code == EXACT:
         asks = table.pod_class.asks
@@ -129,15 +128,16 @@ def _is_by_devices(table: ClassTable, row: int) -> bool:
 def reasons_of(
     tables: ClassTables, ask: PodDeviceRequest, codes: frozenset[int], *, fits: bool
 ) -> Reasons:
-    """Return the reason that each of these numbers stands for.
+    """Map device check codes to reasons.
 
-    Devices that accept have none where the row takes the pod, or where `place` alone knows why not.
+    With `fits`, accepted devices get no reason. That applies if the row fits, or if only exact
+    placement rejected it.
     """
     family = tables.families[ask.family]
     found: dict[int, str] = {}
     for code in codes - {ABSENT}:
         if code == ACCEPTED and fits:
             continue
-        told = family.refusal(ask, np.array([code], np.uint8))
-        found[code] = next(iter(parse_reasons(told.text)), told.text)
+        rejection = family.refusal(ask, np.array([code], np.uint8))
+        found[code] = next(iter(parse_reasons(rejection.text)), rejection.text)
     return found

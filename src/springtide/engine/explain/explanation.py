@@ -1,4 +1,4 @@
-"""Why a pod has no node: what all nodes say, and the changes that would help, the smallest first."""
+"""Explains a pending pod: each node's result, and suggested changes."""
 
 from collections.abc import Iterator, Sequence
 
@@ -37,7 +37,7 @@ from springtide.model.rejection import Rejection
 
 
 class ExplainInput(msgspec.Struct, frozen=True, kw_only=True):
-    """What a pod is held against. The overlay is used for trials, and is as it was afterwards."""
+    """The cluster state to evaluate against. Dry runs use the overlay and restore it."""
 
     tables: ClassTables
     classifier: PodClassifier
@@ -48,7 +48,7 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RowsVerdict(msgspec.Struct, frozen=True, kw_only=True):
-    """Rows that say the same: a refusal in the field's words and a sentence, or that the pod fits."""
+    """Rows with the same rejection and its description; `refusal` is None if they fit."""
 
     rows: tuple[int, ...]
     refusal: Rejection | None
@@ -56,7 +56,7 @@ class RowsVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer for one pod: rows by what they say, groups by what they say, and changes."""
+    """The results of existing nodes and node groups for one pod, with suggestions."""
 
     pod_class: PodClass
     verdicts: tuple[RowsVerdict, ...]
@@ -66,27 +66,26 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def fits(self) -> bool:
-        """Return whether any row takes the pod."""
         return any(each.refusal is None for each in self.verdicts)
 
 
 def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
-    """Return why the pod fits or does not; gates are not looked at but as what could be lifted."""
+    """Explain whether a pod fits. Scheduling gates only produce a suggestion."""
     tables, pod_class = scene.tables, scene.classifier.classify(pod)
     residents = scene.evictable.residents
     fitting = confirmed_rows(tables, pod_class).tolist()
-    refused = tables.refusals(pod_class, below=tables.ledger.count)
+    rejected = tables.refusals(pod_class, below=tables.ledger.count)
     verdicts = [RowsVerdict(rows=tuple(fitting), refusal=None)] if fitting else []
     verdicts += [
         RowsVerdict(
             rows=tuple(rows),
-            refusal=refusal,
+            refusal=rejection,
             sentence=describe_rejection(
-                pod, pod_class, refusal, rows, tables=tables, residents=residents
+                pod, pod_class, rejection, rows, tables=tables, residents=residents
             ),
         )
-        for refusal, rows in sorted(
-            refused.items(), key=lambda item: (-len(item[1]), item[0].is_unresolvable)
+        for rejection, rows in sorted(
+            rejected.items(), key=lambda item: (-len(item[1]), item[0].is_unresolvable)
         )
     ]
     found = PodExplanation(pod_class=pod_class, verdicts=tuple(verdicts), residents=residents)
@@ -94,7 +93,7 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
         return replace(found, changes=tuple(_gates(pod, tables.ledger.names[fitting[0]])))
     if pod_class.refusal is not None:
         return found
-    answers = evaluate_groups(
+    results = evaluate_groups(
         pod,
         pod_class,
         scene.groups,
@@ -102,8 +101,8 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
         overlay=scene.overlay,
         clock=scene.clock,
     )
-    changes = list(_changes(pod, pod_class, answers, scene))
-    return replace(found, groups=tuple(answers), changes=smallest_first(changes))
+    changes = list(_changes(pod, pod_class, results, scene))
+    return replace(found, groups=tuple(results), changes=smallest_first(changes))
 
 
 def describe_rejection(
@@ -115,10 +114,10 @@ def describe_rejection(
     tables: ClassTables,
     residents: PodsByNode | None = None,
 ) -> str:
-    """Return what these rows lack and, given `residents`, which pods hold their devices."""
-    lack = _describe_shortage(pod, pod_class, refusal, rows, tables=tables)
+    """Describe a rejection and, given `residents`, name the pods that hold the devices."""
+    shortage = _describe_shortage(pod, pod_class, refusal, rows, tables=tables)
     held = "" if residents is None else holder_cause(refusal, tables.ledger, rows, residents)
-    return f"{lack}; {held}" if lack and held else lack
+    return f"{shortage}; {held}" if shortage and held else shortage
 
 
 def _describe_shortage(
@@ -132,15 +131,15 @@ def _describe_shortage(
     if family is None:
         return describe_plugin_rejection(pod_class, refusal, tables.ledger, rows) or refusal.detail
     cells = cells_of(tables, pod_class, refusal.rule, rows)
-    told = describe_device_rejection(refusal, cells, family.wishes(pod)) or refusal.detail
+    detail = describe_device_rejection(refusal, cells, family.wishes(pod)) or refusal.detail
     if DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE in refusal.text:
         # Only the family knows whether the card is full or its geometries are not configured.
         ask = next(each for each in pod_class.asks if each.family == refusal.rule)
         inventory = tables.ledger.devices[refusal.rule].inventory_at(rows[0])
         assert inventory is not None
         only_mig = replace(refusal, reasons=(DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE,))
-        told = family.detail(ask, inventory, only_mig) or told
-    return with_quota_detail(told, refusal, pod_class=pod_class, tables=tables)
+        detail = family.detail(ask, inventory, only_mig) or detail
+    return with_quota_detail(detail, refusal, pod_class=pod_class, tables=tables)
 
 
 def _gates(pod: Pod, node: str) -> Iterator[SuggestedChange]:
@@ -157,19 +156,19 @@ def _gates(pod: Pod, node: str) -> Iterator[SuggestedChange]:
 
 
 def _changes(
-    pod: Pod, pod_class: PodClass, answers: Sequence[NewNodeResult], scene: ExplainInput
+    pod: Pod, pod_class: PodClass, results: Sequence[NewNodeResult], scene: ExplainInput
 ) -> Iterator[SuggestedChange]:
     yield from _pod_changes(pod, PodTrial(scene.tables, scene.classifier))
     tables, overlay, evictable = scene.tables, scene.overlay, scene.evictable
     lower = list(suggest_preemption(pod, pod_class, tables, overlay=overlay, evictable=evictable))
     yield from lower or release_devices(pod_class, tables, overlay=overlay, evictable=evictable)
-    yield from suggest_scale_ups(answers)
-    if all(each.refusal is not None for each in answers):
-        yield from _on_new_nodes(pod, answers, scene)
+    yield from suggest_scale_ups(results)
+    if all(each.refusal is not None for each in results):
+        yield from _on_new_nodes(pod, results, scene)
 
 
 def _pod_changes(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
-    """Yield the changes of the pod itself, of what its nodes are tainted with, and of its quota."""
+    """Yield changes to the pod, to node taints and to the namespace quota."""
     yield from suggest_tolerations(pod, trial)
     yield from suggest_relaxations(pod, trial)
     yield from suggest_reductions(pod, trial)
@@ -177,11 +176,11 @@ def _pod_changes(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
 
 
 def _on_new_nodes(
-    pod: Pod, answers: Sequence[NewNodeResult], scene: ExplainInput
+    pod: Pod, results: Sequence[NewNodeResult], scene: ExplainInput
 ) -> list[SuggestedChange]:
-    """Return the changes with which a new node takes a pod that none takes as it is."""
+    """Return the changes that would make the pod fit a new node."""
     with scene.overlay.trial():
-        new = add_template_nodes(answers)
+        new = add_template_nodes(results)
         if not new:
             return []
         changes = _pod_changes(pod, PodTrial(scene.tables, scene.classifier, new))
@@ -189,7 +188,7 @@ def _on_new_nodes(
 
 
 def suggest_quota(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
-    """Yield the smallest quota with which some row takes the pod, if it has too small a one."""
+    """Yield the smallest quota increase that makes the pod fit, if one is needed."""
     found = cheapest_row(trial.class_of(pod), trial.tables)
     if found is None or not found[1]:
         return

@@ -1,4 +1,4 @@
-"""The numbers and names behind the refusals of the scheduler's own rules, as sentences."""
+"""Describes rejections by kube-scheduler's filter plugins in detail."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
@@ -17,7 +17,7 @@ _SHORT: Final = "Insufficient "
 
 
 class _RejectedRows(msgspec.Struct, frozen=True):
-    """Rows that refuse a class in the same words."""
+    """Rows that share one rejection."""
 
     pod_class: PodClass
     refusal: Rejection
@@ -28,11 +28,11 @@ class _RejectedRows(msgspec.Struct, frozen=True):
 def describe_plugin_rejection(
     pod_class: PodClass, refusal: Rejection, ledger: Ledger, rows: Sequence[int]
 ) -> str:
-    """Return what these rows lack by the scheduler's rules, empty where the reason says it all."""
-    tell = _FORMATTERS.get(refusal.rule)
-    if tell is None:
+    """Return the details of a rejection, or an empty string if there are none."""
+    formatter = _FORMATTERS.get(refusal.rule)
+    if formatter is None:
         return constraint_cause(pod_class.framework.spec, refusal, ledger, rows)
-    return tell(_RejectedRows(pod_class, refusal, ledger, rows))
+    return formatter(_RejectedRows(pod_class, refusal, ledger, rows))
 
 
 def _resources(case: _RejectedRows) -> str:
@@ -46,15 +46,15 @@ def _resource(reason: str, case: _RejectedRows) -> str:
     if index is None:
         return f"no node has {name}"
     free = int((resources.allocatable[index, rows] - resources.used[index, rows]).max())
-    most = int(resources.allocatable[index, rows].max())
+    allocatable = int(resources.allocatable[index, rows].max())
     if name == PODS:
-        return f"no room for another pod: {most} may run on a node, and as many do"
-    asked = dict(case.pod_class.amounts).get(name, 0)
-    if not most:
-        return f"the node has no {name}, {format_amount(name, asked)} asked"
+        return f"no room for another pod: {allocatable} may run on a node, and as many do"
+    requested = dict(case.pod_class.amounts).get(name, 0)
+    if not allocatable:
+        return f"the node has no {name}, {format_amount(name, requested)} asked"
     return (
-        f"{name}: largest free is {format_amount(name, max(free, 0))} of {format_amount(name, most)}, "
-        f"{format_amount(name, asked)} asked"
+        f"{name}: largest free is {format_amount(name, max(free, 0))} of {format_amount(name, allocatable)}, "
+        f"{format_amount(name, requested)} asked"
     )
 
 

@@ -1,7 +1,7 @@
-"""Changes that give the pod less: of devices and their memory and cores, or of a node's resources.
+"""Suggests smaller requests for devices, device memory, cores or node resources.
 
-Each is the smallest of its kind: with one step more than it says, the pod fits nowhere. That holds
-where less never does worse, which a pod with several containers that ask for devices can break.
+Each suggestion is the largest amount that fits. This assumes that a smaller request never fits
+worse, which may not hold if several containers request devices.
 """
 
 from bisect import bisect_left, bisect_right
@@ -43,11 +43,11 @@ Amounts = npt.NDArray[np.int32] | npt.NDArray[np.int64]
 
 
 def suggest_reductions(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
-    """Yield a change for everything of which the pod could ask less."""
+    """Yield a change for each request whose reduction makes the pod fit."""
     families = trial.tables.families
     for family in families.values():
-        for wish in family.wishes(pod):
-            yield from _reduce_device_request(pod, family, wish, trial)
+        for request in family.wishes(pod):
+            yield from _reduce_device_request(pod, family, request, trial)
     managed = {name for family in families.values() for name in family.resource_names()}
     for name in _requested_names(pod):
         if name not in managed and name != PODS:
@@ -55,48 +55,48 @@ def suggest_reductions(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
 
 
 def _reduce_device_request(
-    pod: Pod, family: DeviceFamily, wish: ReducibleRequest, trial: PodTrial
+    pod: Pod, family: DeviceFamily, request: ReducibleRequest, trial: PodTrial
 ) -> Iterator[SuggestedChange]:
     def fits(amount: int) -> bool:
-        changed = _readmit(reduce_request(pod, wish, amount), trial)
+        changed = _readmit(reduce_request(pod, request, amount), trial)
         return changed is not None and trial.fits(changed)
 
-    value = _largest(wish, fits, _free_of_devices(family.name, wish, trial.tables.ledger))
-    changed = None if value is None else _readmit(reduce_request(pod, wish, value), trial)
+    value = _largest(request, fits, _free_of_devices(family.name, request, trial.tables.ledger))
+    changed = None if value is None else _readmit(reduce_request(pod, request, value), trial)
     if value is not None and changed is not None:
-        words = str(wish.asked), str(value)
-        yield _change(wish.resource, (wish.asked, value), words, changed, trial)
+        formatted = str(request.asked), str(value)
+        yield _change(request.resource, (request.asked, value), formatted, changed, trial)
 
 
-def _largest(wish: ReducibleRequest, fits: Fits, free: Sequence[int]) -> int | None:
-    # Numbers of devices are small, and some are denied between others that are not.
-    if wish.kind is ReducibleKind.DEVICES and wish.asked <= _DEVICES_MAX:
-        smaller = range(wish.asked - 1, wish.least - 1, -1)
+def _largest(request: ReducibleRequest, fits: Fits, free: Sequence[int]) -> int | None:
+    # Search linearly: counts are small, and the valid ones need not be contiguous.
+    if request.kind is ReducibleKind.DEVICES and request.asked <= _DEVICES_MAX:
+        smaller = range(request.asked - 1, request.least - 1, -1)
         return next((count for count in smaller if fits(count)), None)
-    return largest_fitting(wish.least, wish.asked, fits, hints=free)
+    return largest_fitting(request.least, request.asked, fits, hints=free)
 
 
 def _readmit(pod: Pod, trial: PodTrial) -> Pod | None:
     """Return the pod as admission would store it, None if it would be denied."""
     if not trial.class_of(pod).framework.device_model.requires_hami:
         return pod
-    answer = admit_pod(pod, trial.tables.families)
-    return None if isinstance(answer, Rejection) else answer
+    result = admit_pod(pod, trial.tables.families)
+    return None if isinstance(result, Rejection) else result
 
 
-def _free_of_devices(family: str, wish: ReducibleRequest, ledger: Ledger) -> list[int]:
-    """Return the amounts that devices have free, in the unit of the wish."""
+def _free_of_devices(family: str, request: ReducibleRequest, ledger: Ledger) -> list[int]:
+    """Return the distinct free amounts on devices, in the request's unit."""
     columns = ledger.devices.get(family)
     if columns is None:
         return []
-    return _distinct(_free(columns, wish)[: ledger.count])
+    return _distinct(_free(columns, request)[: ledger.count])
 
 
-def _free(columns: DeviceColumns, wish: ReducibleRequest) -> Amounts:
+def _free(columns: DeviceColumns, request: ReducibleRequest) -> Amounts:
     total = columns.memory_total
-    match wish.kind:
+    match request.kind:
         case ReducibleKind.MEMORY:
-            return (total - columns.memory_used) // wish.factor
+            return (total - columns.memory_used) // request.factor
         case ReducibleKind.MEMORY_PART:
             free = (total - columns.memory_used).astype(np.int64)
             return free * _PERCENT // np.maximum(total, 1)
@@ -105,7 +105,7 @@ def _free(columns: DeviceColumns, wish: ReducibleRequest) -> Amounts:
         case ReducibleKind.DEVICES:
             return columns.count
         case _:
-            assert_never(wish.kind)
+            assert_never(request.kind)
 
 
 def _distinct(amounts: Amounts) -> list[int]:
@@ -114,18 +114,18 @@ def _distinct(amounts: Amounts) -> list[int]:
 
 
 def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[SuggestedChange]:
-    step, asked = _step(name), _largest_request(pod, name)
+    step, requested = _step(name), _largest_request(pod, name)
     value = largest_fitting(
         1,
-        -(-asked // step),
+        -(-requested // step),
         lambda steps: trial.fits(_capped(pod, name, steps * step)),
         hints=_free_of_nodes(name, step, trial.tables.ledger),
     )
     if value is None:
         return
     after = value * step
-    words = format_amount(name, asked), format_amount(name, after)
-    yield _change(name, (asked, after), words, _capped(pod, name, after), trial)
+    formatted = format_amount(name, requested), format_amount(name, after)
+    yield _change(name, (requested, after), formatted, _capped(pod, name, after), trial)
 
 
 def _free_of_nodes(name: str, step: int, ledger: Ledger) -> list[int]:
@@ -138,12 +138,12 @@ def _free_of_nodes(name: str, step: int, ledger: Ledger) -> list[int]:
 
 
 def _change(
-    name: str, amounts: tuple[int, int], words: tuple[str, str], changed: Pod, trial: PodTrial
+    name: str, amounts: tuple[int, int], formatted: tuple[str, str], changed: Pod, trial: PodTrial
 ) -> SuggestedChange:
-    """Return the change from one amount to another, which are told in these words."""
+    """Build a change from (before, after) amounts and their formatted values."""
     row = trial.row(changed)
     assert row is not None, "an amount was found that fits"
-    (asked, value), (before, after) = amounts, words
+    (requested, value), (before, after) = amounts, formatted
     return SuggestedChange(
         kind=ChangeKind.ASK_LESS,
         text=f"ask {name}: {after} instead of {before}",
@@ -152,15 +152,15 @@ def _change(
         after=after,
         node=trial.name(row),
         pod=changed,
-        size=(asked - value) / asked,
+        size=(requested - value) / requested,
     )
 
 
-# Amounts of a node's resources, in the scheduler's unit: one container is never asked for more.
+# Node resources, in scheduler units, capped per container
 
 
 def _step(name: str) -> int:
-    """Return the step in which people write this resource."""
+    """Return the search granularity of a resource."""
     return _MIB if is_bytes(name) else 1
 
 
@@ -177,22 +177,22 @@ def _largest_request(pod: Pod, name: str) -> int:
 
 def _amounts(pod: Pod, name: str) -> Iterable[int]:
     spec = pod.spec
-    asked: list[Resources] = [spec.requests]
-    asked += [each.requests for each in (*spec.init_containers, *spec.containers)]
+    requested: list[Resources] = [spec.requests]
+    requested += [each.requests for each in (*spec.init_containers, *spec.containers)]
     return (
         amount(name, quantity)
-        for resources in asked
+        for resources in requested
         if (quantity := lookup(resources, name)) is not None
     )
 
 
-def _capped(pod: Pod, name: str, most: int) -> Pod:
-    """Return the pod with nobody asking more of a resource than this."""
-    quantity = Quantity(nano=most * (NANO // 1000 if name == CPU else NANO))
+def _capped(pod: Pod, name: str, maximum: int) -> Pod:
+    """Return the pod with every request for the resource capped at `maximum`."""
+    quantity = Quantity(nano=maximum * (NANO // 1000 if name == CPU else NANO))
 
     def lower(resources: Resources) -> Resources:
-        asked = lookup(resources, name)
-        if asked is None or amount(name, asked) <= most:
+        requested = lookup(resources, name)
+        if requested is None or amount(name, requested) <= maximum:
             return resources
         return with_quantity(resources, name, quantity)
 
@@ -204,7 +204,11 @@ def _capped(pod: Pod, name: str, most: int) -> Pod:
 
 
 def largest_fitting(least: int, asked: int, fits: Fits, *, hints: Iterable[int] = ()) -> int | None:
-    """Return the largest amount from `least` on and below `asked` that fits, None if none does."""
+    """Return the largest amount in [least, asked) that fits, or None.
+
+    `fits` must be monotonic. `hints` are likely boundaries, such as free amounts; they shorten the
+    binary search without changing its result.
+    """
     if least >= asked or not fits(least):
         return None
     low, high = _bracket(least, asked, fits, sorted(set(hints)))

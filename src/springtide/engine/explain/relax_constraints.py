@@ -1,4 +1,4 @@
-"""Changes to what the pod says about where it may run: one term, annotation or port dropped."""
+"""Suggests removing one selector, affinity term, annotation or host port."""
 
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -15,11 +15,11 @@ from springtide.model.pod import Container, HostPort, Pod, PodSpec
 from springtide.model.pod_affinity import AffinityTerm
 
 Relaxation = tuple[ChangeKind, str, str, Pod]
-"""The kind, what is dropped, the sentence part, and the pod without it."""
+"""The kind, subject and text of a change, and the modified pod."""
 
 
 def suggest_relaxations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
-    """Yield the changes of this kind with which some row takes the pod."""
+    """Yield each single removal that makes the pod fit."""
     for kind, subject, text, changed in (
         *_selector(pod),
         *_node_affinity(pod),
@@ -56,7 +56,7 @@ def _selector(pod: Pod) -> Iterator[Relaxation]:
 
 
 def _node_affinity(pod: Pod) -> Iterator[Relaxation]:
-    """Yield the affinity without one condition of one term, and the pod without any of it."""
+    """Yield the pod without each single requirement, then without any node affinity."""
     terms = pod.spec.required_node_terms
     if terms is None:
         return
@@ -79,7 +79,7 @@ def _node_affinity(pod: Pod) -> Iterator[Relaxation]:
 
 
 def _with_one_less(term: NodeSelectorTerm) -> Iterator[tuple[str, NodeSelectorTerm]]:
-    # A term without any condition matches nothing, so the last one stays.
+    # An empty term matches nothing, so keep the last requirement.
     if len(_all_of(term)) < 2:  # noqa: PLR2004
         return
     for each in term.expressions:
@@ -95,21 +95,24 @@ def _all_of(term: NodeSelectorTerm) -> Sequence[NodeSelectorRequirement]:
 
 
 def _inter_pod_constraints(pod: Pod) -> Iterator[Relaxation]:
-    asked = pod.spec.neighbours
-    for constraint in asked.hard_spread:
-        left = tuple(each for each in asked.spread if each is not constraint)
+    constraints = pod.spec.neighbours
+    for constraint in constraints.hard_spread:
+        left = tuple(each for each in constraints.spread if each is not constraint)
         key = constraint.topology_key
         yield (
             ChangeKind.DROP_AFFINITY,
             f"topology spread over {key}",
             f"drop the topology spread constraint over {key}, or let it be ScheduleAnyway",
-            _with_spec(pod, replace(pod.spec, neighbours=replace(asked, spread=left))),
+            _with_spec(pod, replace(pod.spec, neighbours=replace(constraints, spread=left))),
         )
-    for name, terms in (("affinity", asked.affinity), ("anti_affinity", asked.anti_affinity)):
+    for name, terms in (
+        ("affinity", constraints.affinity),
+        ("anti_affinity", constraints.anti_affinity),
+    ):
         word = f"pod {name.replace('_', '-')}"
         for term in terms:
             kept = tuple(each for each in terms if each is not term)
-            neighbours = replace(asked, **{name: kept})
+            neighbours = replace(constraints, **{name: kept})
             yield (
                 ChangeKind.DROP_AFFINITY,
                 f"{word} over {term.topology_key}",
@@ -135,7 +138,7 @@ def _annotations(pod: Pod, trial: PodTrial) -> Iterator[Relaxation]:
 
 
 def _with_types(text: str, row: int, trial: PodTrial) -> str:
-    """Return the text with the types of the devices that the pod would get to choose from."""
+    """Append the device types that would become available."""
     inventories = (columns.inventory_at(row) for columns in trial.tables.ledger.devices.values())
     types = {device.type for inventory in inventories if inventory for device in inventory.devices}
     return f"{text}, so that it may use {join_truncated(sorted(types))}" if types else text

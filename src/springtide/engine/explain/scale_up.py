@@ -1,4 +1,4 @@
-"""Which node group would take the pod on one more node, and why the others would not."""
+"""Suggests node groups in which one new node would fit the pod."""
 
 import math
 from collections.abc import Iterator, Sequence
@@ -24,10 +24,9 @@ LIMIT = Rejection(rule="limit", reasons=("max node group size reached",), is_unr
 
 
 class NewNodeResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What one more node of a group says: a refusal, or None if it takes the pod.
+    """The result for one new node of a group; `refusal` is None if the pod fits.
 
-    `start` stands for such a node, None where nobody knows what it would be or a shared limit
-    forbids it.
+    `start` is None if the group has no template or a shared limit forbids the node.
     """
 
     group: SizedGroup
@@ -36,7 +35,6 @@ class NewNodeResult(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def may_grow(self) -> bool:
-        """Return whether one more node can be had."""
         return self.start is not None and self.group.size < self.group.group.max_size
 
 
@@ -49,7 +47,7 @@ def evaluate_groups(
     overlay: Overlay,
     clock: Clock,
 ) -> list[NewNodeResult]:
-    """Return what every group says to a pod that fits no node that is there."""
+    """Evaluate the pod on one new node of each group."""
     templates = [each.template for each in groups if isinstance(each.template, NodeTemplate)]
     starts = {
         start.template.group.name: start
@@ -57,27 +55,27 @@ def evaluate_groups(
     }
     batch = PodBatch(pod_class, (pod,))
     tracker = build_tracker(overlay.ledger, shared_quotas(each.group for each in groups))
-    answers = []
+    results = []
     for each in groups:
         start = starts.get(each.group.name)
         if start is None:
             assert isinstance(each.template, Rejection)
-            answers.append(NewNodeResult(group=each, refusal=each.template))
+            results.append(NewNodeResult(group=each, refusal=each.template))
         elif not (allowance := tracker.allowed(start.template, 1)).count:
             reason = start.verdicts[pod_class] or allowance.refusal
-            answers.append(NewNodeResult(group=each, refusal=reason))
+            results.append(NewNodeResult(group=each, refusal=reason))
         else:
-            refusal = _rejection(each, start, batch, overlay=overlay, clock=clock)
-            answers.append(NewNodeResult(group=each, refusal=refusal, start=start))
-    return answers
+            rejection = _rejection(each, start, batch, overlay=overlay, clock=clock)
+            results.append(NewNodeResult(group=each, refusal=rejection, start=start))
+    return results
 
 
 def _rejection(
     item: SizedGroup, start: EstimationContext, batch: PodBatch, *, overlay: Overlay, clock: Clock
 ) -> Rejection | None:
-    refusal = start.verdicts[batch.pod_class]
-    if refusal is not None:
-        return refusal
+    rejection = start.verdicts[batch.pod_class]
+    if rejection is not None:
+        return rejection
     with overlay.trial():
         found = estimate([batch], start, EstimationLimiter([EstimationThreshold(nodes=1)], clock))
     if not found.placed:
@@ -86,12 +84,11 @@ def _rejection(
 
 
 def new_node_name(group: str) -> str:
-    """Return what a node that a group does not have yet is called."""
     return f"a new node of {group}"
 
 
 def add_template_nodes(answers: Sequence[NewNodeResult]) -> dict[int, str]:
-    """Add one more node of every group that may grow to the overlay; return their rows with names."""
+    """Add a node for each group that can scale up; return their display names by row."""
     return {
         each.start.add(each.start.template.node.name): new_node_name(each.group.group.name)
         for each in answers
@@ -100,10 +97,10 @@ def add_template_nodes(answers: Sequence[NewNodeResult]) -> dict[int, str]:
 
 
 def suggest_scale_ups(answers: Sequence[NewNodeResult]) -> Iterator[SuggestedChange]:
-    """Yield a change for every group of which one more node takes the pod, the cheapest first."""
-    for answer in sorted(answers, key=_price):
-        if answer.refusal is None:
-            yield _addition(answer.group)
+    """Yield a scale-up for each group that fits the pod, cheapest first."""
+    for result in sorted(answers, key=_price):
+        if result.refusal is None:
+            yield _addition(result.group)
     # A higher limit is worth proposing only if no group helps within its own.
     if all(each.refusal is not None for each in answers):
         full = (each for each in sorted(answers, key=_price) if each.refusal == LIMIT)
@@ -122,9 +119,9 @@ def _higher_limit(item: SizedGroup) -> SuggestedChange:
     )
 
 
-def _price(answer: NewNodeResult) -> float:
-    """Return what a node of the group costs; those without a price come last."""
-    price = answer.group.group.price
+def _price(result: NewNodeResult) -> float:
+    """Return the node price as a sort key; unknown prices come last."""
+    price = result.group.group.price
     return math.inf if price is None else price
 
 

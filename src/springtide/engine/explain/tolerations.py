@@ -1,7 +1,7 @@
-"""Tolerations that would let the pod onto nodes that keep it away, and nodes that may come back.
+"""Suggests tolerations, or nodes to restore.
 
-The taints that Kubernetes puts on nodes in trouble are nothing to tolerate: there it is the node
-that has to change.
+Taints that reflect node conditions should not be tolerated, so for those the suggestion is to fix
+or uncordon the node.
 """
 
 from collections.abc import Iterator
@@ -25,20 +25,20 @@ Missing = frozenset[Taint]
 
 
 class _TaintGroup(msgspec.Struct, frozen=True):
-    """Taints to tolerate, and the rows that may take the pod then."""
+    """Rows that share the same untolerated taints."""
 
     missing: Missing
     rows: list[int]
 
 
 def suggest_tolerations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
-    """Yield the fewest tolerations that help, and the node that is nearest to being well again."""
-    ways = _taint_groups(pod, trial)
-    for is_trouble in (False, True):
+    """Yield the smallest set of tolerations that helps, and the easiest node to restore."""
+    groups = _taint_groups(pod, trial)
+    for is_condition in (False, True):
         found = (
-            _change(pod, way, trial)
-            for way in ways
-            if _has_condition_taint(way.missing) is is_trouble
+            _change(pod, group, trial)
+            for group in groups
+            if _has_condition_taint(group.missing) is is_condition
         )
         change = next((each for each in found if each is not None), None)
         if change is not None:
@@ -46,13 +46,13 @@ def suggest_tolerations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
 
 
 def _taint_groups(pod: Pod, trial: PodTrial) -> list[_TaintGroup]:
-    """Return the sets of taints that keep the pod from a node that is well otherwise, small first."""
+    """Group otherwise feasible rows by untolerated taints, fewest first."""
     by_taints: dict[Missing, list[int]] = {}
     for row in trial.candidates(_with_tolerations(pod, (_ALL,))).tolist():
         missing = _missing(pod, trial.tables.ledger.nodes[row])
         by_taints.setdefault(missing, []).append(row)
-    ways = [_TaintGroup(missing, rows) for missing, rows in by_taints.items() if missing]
-    return sorted(ways, key=lambda way: len(way.missing))
+    groups = [_TaintGroup(missing, rows) for missing, rows in by_taints.items() if missing]
+    return sorted(groups, key=lambda group: len(group.missing))
 
 
 def _missing(pod: Pod, node: Node) -> Missing:
@@ -71,19 +71,19 @@ def _with_tolerations(pod: Pod, more: tuple[Toleration, ...]) -> Pod:
     return replace(pod, spec=spec)
 
 
-def _change(pod: Pod, way: _TaintGroup, trial: PodTrial) -> SuggestedChange | None:
-    taints = sorted(way.missing, key=lambda taint: (taint.key, taint.value, taint.effect))
+def _change(pod: Pod, group: _TaintGroup, trial: PodTrial) -> SuggestedChange | None:
+    taints = sorted(group.missing, key=lambda taint: (taint.key, taint.value, taint.effect))
     changed = _with_tolerations(pod, tuple(map(_toleration, taints)))
-    row = next((row for row in way.rows if trial.takes(changed, row)), None)
+    row = next((row for row in group.rows if trial.takes(changed, row)), None)
     if row is None:
         return None
     names = " and ".join(map(format_taint, taints))
-    is_trouble = _has_condition_taint(way.missing)
+    is_condition = _has_condition_taint(group.missing)
     node = trial.name(row)
     return SuggestedChange(
-        kind=ChangeKind.RESTORE_NODE if is_trouble else ChangeKind.ADD_TOLERATION,
-        text=_restore_message(node, taints) if is_trouble else f"tolerate the taint {names}",
-        subject=node if is_trouble else names,
+        kind=ChangeKind.RESTORE_NODE if is_condition else ChangeKind.ADD_TOLERATION,
+        text=_restore_message(node, taints) if is_condition else f"tolerate the taint {names}",
+        subject=node if is_condition else names,
         node=node,
         pod=changed,
         size=float(len(taints)),

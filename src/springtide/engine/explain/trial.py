@@ -1,4 +1,4 @@
-"""Tries a pod that was changed: the whole filter, all rules and all devices, over all nodes."""
+"""Runs all filters and device checks for modified pods."""
 
 from collections.abc import Mapping
 from types import MappingProxyType
@@ -11,9 +11,9 @@ from springtide.model.pod import Pod
 
 
 class PodTrial:
-    """Which rows take a pod; equal questions are answered once.
+    """Finds feasible rows for pods, cached by pod class.
 
-    Rows of nodes that do not exist yet have a name of their own in `new`.
+    `new` has display names for the rows of nodes that do not exist yet.
     """
 
     def __init__(
@@ -28,7 +28,7 @@ class PodTrial:
         self._taken: dict[PodClass, int | None] = {}
 
     def row(self, pod: Pod) -> int | None:
-        """Return the first row that takes the pod, None if none does."""
+        """Return the first row that fits the pod, or None."""
         pod_class = self._classifier.classify(pod)
         if pod_class not in self._taken:
             rows = self.tables.candidates(pod_class).tolist()
@@ -37,22 +37,20 @@ class PodTrial:
         return self._taken[pod_class]
 
     def class_of(self, pod: Pod) -> PodClass:
-        """Return the class of a pod."""
         return self._classifier.classify(pod)
 
     def fits(self, pod: Pod) -> bool:
-        """Return whether any row takes the pod."""
         return self.row(pod) is not None
 
     def candidates(self, pod: Pod) -> Rows:
-        """Return the rows that may take the pod, ascending."""
+        """Return the rows that pass the vectorized filters, in ascending order."""
         return self.tables.candidates(self._classifier.classify(pod))
 
     def takes(self, pod: Pod, row: int) -> bool:
-        """Return whether this row takes the pod."""
-        answer = self.tables.place(self._classifier.classify(pod), row)
-        return isinstance(answer, Placement)
+        """Return whether the pod fits this row."""
+        result = self.tables.place(self._classifier.classify(pod), row)
+        return isinstance(result, Placement)
 
     def name(self, row: int) -> str:
-        """Return what the row's node is called."""
+        """Return the row's display name."""
         return self.new.get(row) or self.tables.ledger.names[row]

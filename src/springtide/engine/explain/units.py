@@ -1,4 +1,4 @@
-"""Amounts and lists as people write them."""
+"""Formats amounts for messages."""
 
 from typing import Final
 
@@ -10,12 +10,12 @@ _MIB_A_GIB: Final = 1024
 
 
 def format_memory(mib: int) -> str:
-    """Return device memory in GiB where that is a whole number, otherwise in MiB."""
+    """Format device memory in GiB if it divides evenly, otherwise in MiB."""
     if mib and not mib % _MIB_A_GIB:
         return f"{mib // _MIB_A_GIB} GiB"
     return f"{mib} MiB"
 
 
 def format_counted(number: int, noun: str) -> str:
-    """Return a number with its noun."""
+    """Format a count with a singular or plural noun."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

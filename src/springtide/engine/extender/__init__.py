@@ -1,7 +1,8 @@
-"""The live scheduler's decisions: reservations, inventory, node locks, binds and admission, all pure.
+"""The extender's decisions: inventory, reservations, node locks, binds and admission.
 
-`Live` owns the ledger. What informers and callers tell it are method calls with the time of the
-call; what should be done in the cluster are commands that it returns, whose outcomes are told in turn.
+`DeviceScheduler` owns the ledger and performs no I/O. Informer events and requests arrive as method
+calls with the current time. It returns commands for the API server, and the caller reports their
+results.
 """
 
 from springtide.engine.extender.commands import (

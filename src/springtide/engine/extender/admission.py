@@ -1,4 +1,4 @@
-"""Admission: what a pod that is to be created gets on top, whom it is left to, and why it is denied."""
+"""Admission webhook decisions: defaults, scheduler name and validation."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -29,7 +29,7 @@ def admit(
     quotas: QuotaTracker,
     unsupported: str = "",
 ) -> AdmissionDecision:
-    """Return what admission makes of a pod; `unsupported` is the error for another vendor's devices."""
+    """Mutate or deny a pod. `unsupported` is the error for another vendor's devices."""
     pod = submitted.pod
     if not pod.spec.containers:
         return _deny("pod has no containers")
@@ -42,28 +42,30 @@ def admit(
         return AdmissionDecision(is_allowed=True, message=OTHER_SCHEDULER)
     if unsupported:
         return _deny(unsupported)
-    stored = admit_pod(pod, families)
-    if isinstance(stored, Rejection):
-        return AdmissionDecision(is_allowed=False, code=INTERNAL_ERROR, message=stored.text)
-    added = [family.additions(stored) for family in families.values()]
-    refusal = (
-        _check_pod(submitted, stored, settings, is_taken=any(each.is_taken for each in added))
-        or _check_requests(stored, families)
-        or quota_denial(stored, families, quotas=quotas)
+    mutated = admit_pod(pod, families)
+    if isinstance(mutated, Rejection):
+        return AdmissionDecision(is_allowed=False, code=INTERNAL_ERROR, message=mutated.text)
+    added = [family.additions(mutated) for family in families.values()]
+    rejection = (
+        _check_pod(submitted, mutated, settings, is_taken=any(each.is_taken for each in added))
+        or _check_requests(mutated, families)
+        or quota_denial(mutated, families, quotas=quotas)
     )
-    return _mutate(submitted, stored, settings, added) if refusal is None else _deny(refusal.text)
+    return (
+        _mutate(submitted, mutated, settings, added) if rejection is None else _deny(rejection.text)
+    )
 
 
 def _mutate(
     submitted: SubmittedPod,
-    stored: Pod,
+    mutated: Pod,
     settings: DeviceSchedulerSettings,
     added: Sequence[AdmissionAdditions],
 ) -> AdmissionDecision:
     is_taken = any(each.is_taken for each in added)
     return AdmissionDecision(
         is_allowed=True,
-        spec=None if stored.spec == submitted.pod.spec else stored.spec,
+        spec=None if mutated.spec == submitted.pod.spec else mutated.spec,
         scheduler_name=settings.scheduler_name if is_taken else "",
         runtime_class="" if submitted.has_runtime_class else _runtime_class(added),
         environment=tuple(each for addition in added for each in addition.environment),
@@ -75,27 +77,27 @@ def _runtime_class(added: Sequence[AdmissionAdditions]) -> str:
 
 
 def _check_pod(
-    submitted: SubmittedPod, stored: Pod, settings: DeviceSchedulerSettings, *, is_taken: bool
+    submitted: SubmittedPod, mutated: Pod, settings: DeviceSchedulerSettings, *, is_taken: bool
 ) -> Rejection | None:
-    """Return why a pod that is taken over is denied whatever is free."""
+    """Reject a device pod that is privileged or already has a node."""
     if is_taken and submitted.privileged:
         return _rejection(f"container {submitted.privileged} is privileged")
-    if is_taken and stored.node_name and settings.scheduler_name:
+    if is_taken and mutated.node_name and settings.scheduler_name:
         return _rejection("pod has node assigned")
     return None
 
 
-def _check_requests(stored: Pod, families: Families) -> Rejection | None:
-    """Return why a pod is denied that no node will ever take, with the remedy.
+def _check_requests(mutated: Pod, families: Families) -> Rejection | None:
+    """Reject a pod whose device requests are invalid, with the remedy.
 
-    An annotation that cannot be read can still be mended; what containers ask cannot.
+    Malformed annotations are allowed, because unlike requests they can be fixed later.
     """
-    answers = (family.ask(stored) for family in families.values())
-    found = (each for each in answers if isinstance(each, Rejection) and not each.is_fault)
-    senseless = next(found, None)
-    if senseless is None:
+    results = (family.ask(mutated) for family in families.values())
+    found = (each for each in results if isinstance(each, Rejection) and not each.is_fault)
+    invalid = next(found, None)
+    if invalid is None:
         return None
-    return _rejection(". ".join(part for part in (senseless.text, senseless.detail) if part))
+    return _rejection(". ".join(part for part in (invalid.text, invalid.detail) if part))
 
 
 def _rejection(reason: str) -> Rejection:
@@ -103,7 +105,7 @@ def _rejection(reason: str) -> Rejection:
 
 
 def _reserved_annotation(pod: Pod, families: Families) -> str:
-    """Return the first annotation of a pod that only a scheduler may write, empty if there is none."""
+    """Return the pod's first scheduler-owned annotation, or an empty string."""
     if not pod.annotations:
         return ""
     written = (name for each in families.values() for name in each.written_annotations())
@@ -115,7 +117,7 @@ def _reserved_annotation(pod: Pod, families: Families) -> str:
 
 
 def _is_other_scheduler(name: str, settings: DeviceSchedulerSettings) -> bool:
-    """Return whether another scheduler places pods that name this one."""
+    """Return whether this schedulerName belongs to another scheduler."""
     if not name or (name == DEFAULT_SCHEDULER and settings.forces_default_scheduler):
         return False
     return not settings.scheduler_name or name != settings.scheduler_name

@@ -1,8 +1,7 @@
-"""Who holds which devices: every pod with an allocation, on the node that it is charged to.
+"""Device allocations by pod and node, mirrored in the ledger.
 
-A pod on a node that is not known, or not known to have its devices, counts against its namespace's quota
-all the same. Whatever a node registers next, its pods hold of it what is theirs; of devices that it does
-not register nobody holds anything, and nobody is given anything.
+A pod counts against its namespace quota even if its node or devices are unknown. When a node's
+inventory changes, its allocations are applied again; those on unregistered devices are ignored.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,11 +16,11 @@ from springtide.model.rejection import Rejection
 from springtide.model.resources import AmountList
 
 BlockedFamilies = tuple[tuple[str, str], ...]
-"""Families, each with why nobody knows what a pod holds of it."""
+"""(family, reason) pairs for families whose usage on a node is unknown."""
 
 
 class PodAllocation(msgspec.Struct, frozen=True, kw_only=True):
-    """What one pod holds; without a node, of its namespace's quota alone."""
+    """One pod's allocations. Without a node, they count only against its quota."""
 
     uid: str
     namespace: str
@@ -31,7 +30,7 @@ class PodAllocation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AllocationStore:
-    """All that pods hold, in a ledger that nobody else writes holdings to."""
+    """All allocations. No other component may write holdings to the ledger."""
 
     def __init__(self, ledger: Ledger, families: Mapping[str, DeviceFamily]) -> None:
         self.ledger = ledger
@@ -40,15 +39,12 @@ class AllocationStore:
         self._on: dict[str, set[str]] = {}
 
     def __contains__(self, uid: str) -> bool:
-        """Return whether a pod holds anything."""
         return uid in self._held
 
     def get(self, uid: str) -> PodAllocation | None:
-        """Return what a pod holds."""
         return self._held.get(uid)
 
     def all(self) -> Iterable[PodAllocation]:
-        """Return what every pod holds."""
         return self._held.values()
 
     def on(self, node: str) -> Iterable[str]:
@@ -56,14 +52,14 @@ class AllocationStore:
         return self._on.get(node, ())
 
     def hold(self, held: PodAllocation) -> None:
-        """Record what a pod holds; it must hold nothing yet."""
+        """Add the allocation of a pod that has none."""
         assert held.uid not in self._held, held.uid
         self._held[held.uid] = held
         self._on.setdefault(held.node, set()).add(held.uid)
         self._book(held)
 
     def release(self, uid: str) -> PodAllocation | None:
-        """Free what a pod holds, if anything, and return it."""
+        """Remove and return a pod's allocation, if any."""
         held = self._held.pop(uid, None)
         if held is not None:
             own = self._on[held.node]
@@ -74,7 +70,7 @@ class AllocationStore:
         return held
 
     def exceeded(self, uid: str) -> str:
-        """Return a device of a pod of which more is held than there is, empty if there is none."""
+        """Return the ID of an overcommitted device of the pod, or an empty string."""
         holding = self.ledger.holdings.get(uid)
         if holding is None:
             return ""
@@ -85,7 +81,7 @@ class AllocationStore:
     def seat(
         self, node: Node, inventories: Mapping[str, Inventory], closed: BlockedFamilies
     ) -> None:
-        """Let a node have these devices from now on, and be closed to some families."""
+        """Set a node's inventories and blocked families, and reapply its allocations."""
         pods = self._unbooked(node.name)
         row = self.ledger.rows.get(node.name)
         if not inventories and not closed:
@@ -96,13 +92,13 @@ class AllocationStore:
             self.ledger.renew_node(place, node, inventories)
         else:
             self.ledger.add_node(node, inventories)
-        for family, why in closed:
-            self.ledger.close(self.ledger.rows[node.name], family, "", why)
+        for family, reason in closed:
+            self.ledger.close(self.ledger.rows[node.name], family, "", reason)
         for held in pods:
             self._book(held)
 
     def unseat(self, node: str) -> None:
-        """Let a node have no devices any more."""
+        """Remove a node's devices."""
         self.seat(Node(name=node), {}, ())
 
     def _unbooked(self, node: str) -> list[PodAllocation]:
@@ -127,8 +123,8 @@ class AllocationStore:
                 charges=charges,
             )
         )
-        for family, why in held.closures:
-            self.ledger.close(row, family, held.uid, why)
+        for family, reason in held.closures:
+            self.ledger.close(row, family, held.uid, reason)
 
     def _unbook(self, held: PodAllocation) -> None:
         if held.uid not in self.ledger.holdings:
@@ -150,14 +146,14 @@ class AllocationStore:
         )
 
     def charges(self, allocations: Iterable[Allocation]) -> AmountList:
-        """Return what allocations count for against a quota."""
+        """Return the quota charges of these allocations."""
         return tuple(
             pair for each in allocations for pair in self._families[each.family].charges(each)
         )
 
 
 def _overcommitted_device(view: DeviceView, shares: Iterable[DeviceShare]) -> str:
-    """Return the first of the devices in these shares of which more is in use than it has."""
+    """Return the first of these devices whose slots or memory are overcommitted."""
     for share in shares:
         device, use = view.inventory.devices[share.position], view.uses[share.position]
         if use.slots > device.slots or use.memory_mib > device.memory_mib:
@@ -166,5 +162,5 @@ def _overcommitted_device(view: DeviceView, shares: Iterable[DeviceShare]) -> st
 
 
 def blocked_family(family: str, refusal: Rejection) -> tuple[str, str]:
-    """Return the closure of a family for what cannot be read."""
+    """Block a family because an allocation cannot be decoded."""
     return family, refusal.text

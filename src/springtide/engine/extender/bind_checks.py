@@ -1,4 +1,4 @@
-"""Why a pod with devices must not be bound after all: nobody holds them for it, or no longer rightly."""
+"""Checks that a pod may be bound and that its reservation is still valid."""
 
 from collections.abc import Callable
 
@@ -8,7 +8,7 @@ from springtide.model.pod import Pod
 
 
 class BindChecks:
-    """Looks at reservations before their pods are bound; `leads` says whether this process decides."""
+    """Pre-bind checks. `leads` returns whether this replica is the leader."""
 
     def __init__(
         self, tracking: PodTracker, holders: AllocationStore, *, leads: Callable[[], bool]
@@ -31,7 +31,7 @@ class BindChecks:
         )
 
     def unreserved(self, pod: Pod, node: str) -> str:
-        """Return why a bind to a node must not begin, empty if it may."""
+        """Return an error unless the pod has a reservation on this node."""
         reserved = self._tracking.reservations.get(pod.uid)
         if reserved is None:
             return f"pod {pod.key} has no devices reserved on node {node}: it is scheduled again"
@@ -43,7 +43,7 @@ class BindChecks:
         return ""
 
     def outdated(self, uid: str) -> str:
-        """Return why a reservation that only this process knows of does not count any more."""
+        """Return an error if an unwritten reservation is no longer valid."""
         reserved = self._tracking.reservations.get(uid)
         if reserved is None or not reserved.is_unwritten:
             return ""

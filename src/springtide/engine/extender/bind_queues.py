@@ -1,7 +1,7 @@
-"""Binds under way: those of one node come one after the other, in the order in which they were asked for.
+"""One FIFO queue of binds per node.
 
-A node has one lock, so that of its binds one is at work and the others wait here, not in the
-scheduler's backoff. When it has ended, the next one waits until the plugin has released the lock.
+A node has one lock, so one bind runs while the others wait here instead of in kube-scheduler's
+backoff. The next bind proceeds when the device plugin releases the lock.
 """
 
 from collections import deque
@@ -24,13 +24,13 @@ from springtide.engine.extender.node_cache import NodeCache
 from springtide.engine.extender.node_lock import LockOwner, is_own
 
 QUEUE_MAX: Final = 1024
-"""Binds that wait for one node at the most."""
+"""Maximum number of queued binds per node."""
 
 FinishedBinds = list[BindState]
 
 
 class BindQueues:
-    """All binds that have no answer yet."""
+    """All binds in progress."""
 
     def __init__(self, stock: NodeCache, rules: BindPolicy) -> None:
         self._stock = stock
@@ -40,47 +40,45 @@ class BindQueues:
         self._next: list[str] = []
 
     def __contains__(self, uid: str) -> bool:
-        """Return whether a bind of this pod is under way."""
         return uid in self._binds
 
     def is_full(self, node: str) -> bool:
-        """Return whether no further bind may wait for a node."""
         return len(self._lines.get(node, ())) >= QUEUE_MAX
 
     def begin(self, bind: BindState, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
-        """Begin a bind, now or when it is its turn."""
+        """Start or enqueue a bind."""
         assert bind.uid not in self._binds, bind.uid
         self._binds[bind.uid] = bind
         if not bind.locks:
             command = self._after(bind, binding.begin_without_lock(bind, now_s=now_s))
             return [command] if command else [], []
-        line = self._lines.setdefault(bind.node, deque())
-        line.append(bind.uid)
-        if line[0] != bind.uid:
-            self._let_owner_first(self._binds[line[0]])
+        queue = self._lines.setdefault(bind.node, deque())
+        queue.append(bind.uid)
+        if queue[0] != bind.uid:
+            self._let_owner_first(self._binds[queue[0]])
             return self._feed(bind.uid, TimePassed(), now_s=now_s)
         return self._feed(bind.uid, self._lock_of(bind.node), now_s=now_s)
 
     def outcome(
         self, uid: str, outcome: CommandResult, *, now_s: float
     ) -> tuple[list[Command], FinishedBinds]:
-        """Go on with a bind after what came of its command."""
+        """Resume a bind with the result of its command."""
         return self._feed(uid, outcome, now_s=now_s)
 
     def lock_seen(self, node: str, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
-        """Go on with the first bind of a node whose lock may have changed."""
-        line = self._lines.get(node)
-        if not line:
+        """Resume the first bind of a node whose lock may have changed."""
+        queue = self._lines.get(node)
+        if not queue:
             return [], []
-        return self._feed(line[0], self._lock_of(node), now_s=now_s)
+        return self._feed(queue[0], self._lock_of(node), now_s=now_s)
 
     def pass_time(self, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
-        """Let time pass for everybody who waits."""
+        """Send a tick to all waiting binds."""
         waiting = [uid for uid, bind in self._binds.items() if bind.waits]
         return self._feed_all(waiting, now_s=now_s)
 
     def owner_gone(self, owner: LockOwner, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
-        """Go on with those who wait for the lock of a pod that has ended or is gone."""
+        """Resume the binds that wait for the lock of a finished or deleted pod."""
         text = ",".join(owner)
         waiting = [
             bind.uid
@@ -96,7 +94,7 @@ class BindQueues:
         return uid in self._binds and not self._binds[uid].waits
 
     def pod_ended(self, uid: str, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
-        """End the bind of a pod that is gone, unless a command of its is under way and will fail."""
+        """Cancel a deleted pod's bind. One with a request in flight fails by itself."""
         bind = self._binds.get(uid)
         if bind is None:
             return [], []
@@ -118,7 +116,7 @@ class BindQueues:
     def _feed(
         self, uid: str, event: BindEvent, *, now_s: float
     ) -> tuple[list[Command], FinishedBinds]:
-        """Let an event happen to a bind, and let those begin whose turn it is then."""
+        """Deliver an event to a bind, and start any binds that it unblocks."""
         return self._happened([(uid, event)], now_s=now_s)
 
     def _feed_all(self, uids: list[str], *, now_s: float) -> tuple[list[Command], FinishedBinds]:
@@ -147,7 +145,7 @@ class BindQueues:
         return commands, ended
 
     def _after(self, before: BindState, step: BindStep) -> Command | None:
-        """Keep what a step has come to, and return what is to be done next."""
+        """Store a step's state and return its command."""
         bind, command = step
         self._note_lock(before, bind)
         if bind.is_ended:
@@ -159,45 +157,45 @@ class BindQueues:
         return command
 
     def _let_owner_first(self, bind: BindState) -> None:
-        """Let the owner of the lock go before whoever waits for it, or both would wait for each other.
+        """Move the lock owner to the front of the queue to avoid a deadlock.
 
-        Such a pod was locked for by a process that was killed, or by a bind that was given up.
+        Its lock was left by a killed process or an abandoned bind.
         """
-        line = self._lines.get(bind.node)
-        if bind.phase is not BindPhase.WAITING or not line or line[0] != bind.uid:
+        queue = self._lines.get(bind.node)
+        if bind.phase is not BindPhase.WAITING or not queue or queue[0] != bind.uid:
             return
-        owner = next((uid for uid in line if is_own(bind.lock, self._binds[uid].owner)), None)
+        owner = next((uid for uid in queue if is_own(bind.lock, self._binds[uid].owner)), None)
         if owner is not None:
-            line.remove(owner)
-            line.appendleft(owner)
+            queue.remove(owner)
+            queue.appendleft(owner)
             self._binds[bind.uid] = replace(bind, phase=BindPhase.QUEUED)
             self._next.append(bind.node)
 
     def _leave(self, bind: BindState) -> None:
-        """Take a bind out of its node's line; the next one begins if it was the first."""
-        line = self._lines.get(bind.node)
-        if line is None or bind.uid not in line:
+        """Dequeue a bind and, if it was first, schedule the next one."""
+        queue = self._lines.get(bind.node)
+        if queue is None or bind.uid not in queue:
             return
-        was_first = line[0] == bind.uid
-        line.remove(bind.uid)
-        if not line:
+        was_first = queue[0] == bind.uid
+        queue.remove(bind.uid)
+        if not queue:
             del self._lines[bind.node]
         elif was_first:
             self._next.append(bind.node)
 
     def _lock_of(self, node: str) -> NodeLockSeen:
-        known = self._stock.get(node)
-        if known is None:
+        cached = self._stock.get(node)
+        if cached is None:
             return NodeLockSeen(values={}, version="")
-        return NodeLockSeen(values=known.locks, version=known.version)
+        return NodeLockSeen(values=cached.locks, version=cached.version)
 
     def _note_lock(self, before: BindState, after: BindState) -> None:
-        """Remember what a bind has learned of its node's lock, so that nobody has to read it again."""
-        known = self._stock.get(after.node)
-        if known is None:
+        """Cache the lock state that a bind observed, to save the next bind a read."""
+        cached = self._stock.get(after.node)
+        if cached is None:
             return
         if after.phase is BindPhase.READING:
-            known.version = ""
+            cached.version = ""
         has_locked = before.phase is BindPhase.LOCKING and after.phase is BindPhase.MARKING
         has_released = before.phase is BindPhase.RELEASING and after.is_ended
         has_read = before.phase is BindPhase.READING and after.phase in {
@@ -205,4 +203,4 @@ class BindQueues:
             BindPhase.PROBING,
         }
         if has_locked or has_released or has_read:
-            known.locks, known.version = after.seen, after.version
+            cached.locks, cached.version = after.seen, after.version

@@ -1,8 +1,8 @@
-"""Binding one pod, step by step: lock the node, mark the pod, create the binding; or undo what was done.
+"""The bind state machine: lock the node, annotate the pod, create the Binding.
 
-A machine: `step(state, event)` returns the state after and at most one command, whose outcome is the
-next event. Where the lock is another pod's the machine waits: it is told when the lock has changed, when
-its owner may be gone, and that time passes. The answer is given once, at the end.
+`step` returns the next state and at most one command, whose result is the next event. While another
+pod holds the lock, the bind waits for a lock change, the owner's deletion or a timeout. A failed
+bind releases its lock. The response is sent once, at the end.
 """
 
 from collections.abc import Callable, Mapping
@@ -44,8 +44,6 @@ _RETRIES: Final = "{Duration:100ms Factor:2 Jitter:0.5 Steps:5 Cap:0s}"
 
 
 class BindPhase(Enum):
-    """What a bind is doing."""
-
     QUEUED = "queued"
     READING = "reading the lock"
     PROBING = "looking for the owner of the lock"
@@ -60,11 +58,12 @@ class BindPhase(Enum):
 
 
 class BindPolicy(msgspec.Struct, frozen=True, kw_only=True):
-    """What a bind goes by: when locks are void, and whether a pod is there that a node may yet serve.
+    """The lock timeout, and callbacks into scheduler state.
 
-    `is_meant_elsewhere` says of a pod that is not bound whether it is to go to another node.
-    `is_allocating` returns whether a pod is bound to the node and still waits for its device plugin.
-    `objection` is asked once the node is locked, with the pod's uid: why it must not be bound, if so.
+    - `is_alive`: a lock owner exists and may still need the node.
+    - `is_meant_elsewhere`: an unbound owner has a reservation on another node.
+    - `is_allocating`: an owner is bound to the node and waits for the device plugin.
+    - `objection`: why the pod with this UID must not be bound; called once the node is locked.
     """
 
     lock_timeout_s: float
@@ -106,29 +105,28 @@ class BindState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def owner(self) -> LockOwner:
-        """Return how the pod is named in a lock."""
+        """Return the pod's identity in a node lock."""
         return self.namespace, self.name
 
     @property
     def is_ended(self) -> bool:
-        """Return whether there is an answer."""
         return self.phase is BindPhase.ENDED
 
     @property
     def waits(self) -> bool:
-        """Return whether the bind is waiting for something that is nobody's answer."""
+        """Return whether the bind is waiting with no request in flight."""
         return self.phase in {BindPhase.QUEUED, BindPhase.WAITING}
 
 
 class NodeLockSeen(msgspec.Struct, frozen=True, kw_only=True):
-    """The node's lock as it is known now, with the resource version; none if it must be read."""
+    """The cached node lock. An empty `version` means that it must be read."""
 
     values: Mapping[str, str]
     version: str
 
 
 class TimePassed(msgspec.Struct, frozen=True):
-    """Nothing but time has passed, or the owner of the lock may be gone."""
+    """A tick, or a hint that the lock owner may be gone."""
 
 
 BindEvent = CommandResult | NodeLockSeen | TimePassed
@@ -136,7 +134,7 @@ BindStep = tuple[BindState, Command | None]
 
 
 def step(bind: BindState, event: BindEvent, rules: BindPolicy, *, now_s: float) -> BindStep:
-    """Return the bind after an event, and what to do next."""
+    """Handle one event and return the new state with the next command."""
     match event:
         case NodeLockSeen(values=values, version=version):
             return _with_lock(bind, values, version, rules, now_s=now_s)
@@ -157,22 +155,22 @@ def begin_without_lock(bind: BindState, *, now_s: float) -> BindStep:
     return _mark(bind, now_s)
 
 
-# Taking the lock
+# Acquiring the lock
 
 
 def _with_lock(
-    bind: BindState, values: Mapping[str, str], version: str, rules: BindPolicy, *, now_s: float
+    bind: BindState, values: Mapping[str, str], version: str, policy: BindPolicy, *, now_s: float
 ) -> BindStep:
-    """Go on with what is known of the lock; what is not known is read."""
+    """Continue with the cached lock, or read it if it is unknown."""
     if not bind.waits:
         return bind, None
     if not version:
         return _read_lock(bind, BindPhase.READING)
-    return _evaluate_lock(replace(bind, seen=values, version=version), rules, now_s=now_s)
+    return _evaluate_lock(replace(bind, seen=values, version=version), policy, now_s=now_s)
 
 
-def _evaluate_lock(bind: BindState, rules: BindPolicy, *, now_s: float) -> BindStep:
-    """Decide by the lock as it is."""
+def _evaluate_lock(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
+    """Acquire, wait for or clear the lock, depending on its value."""
     # Locks without an owner come first: probing an owner may end in taking all locks.
     for spec in sorted(bind.locks, key=lambda spec: spec.names_owner):
         found = node_lock.parse(bind.seen[spec.key]) if spec.key in bind.seen else None
@@ -181,17 +179,17 @@ def _evaluate_lock(bind: BindState, rules: BindPolicy, *, now_s: float) -> BindS
             return _release(replace(bind, error=found.fault), [spec.key])
         if found is None or _owns(bind, spec):
             continue
-        timeout_s = spec.timeout_s or rules.lock_timeout_s
-        if found.owner and rules.is_allocating(found.owner, bind.node):
+        timeout_s = spec.timeout_s or policy.lock_timeout_s
+        if found.owner and policy.is_allocating(found.owner, bind.node):
             timeout_s *= ALLOCATION_TIMEOUT_FACTOR
         if (
             node_lock.status(found, bind.owner, now_s=now_s, timeout_s=timeout_s)
             is LockStatus.OTHERS
         ):
-            return _on_contention(bind, found, rules, now_s=now_s)
+            return _on_contention(bind, found, policy, now_s=now_s)
     if bind.written and bind.written.items() <= bind.seen.items():
         # This bind wrote the locks, and the response was lost. Older locks are renewed.
-        return _mark_locked(bind, rules, now_s=now_s)
+        return _mark_locked(bind, policy, now_s=now_s)
     return _lock(bind, now_s)
 
 
@@ -201,55 +199,55 @@ def _owns(bind: BindState, spec: NodeLockSpec) -> bool:
 
 
 def _on_contention(
-    bind: BindState, found: NodeLock, rules: BindPolicy, *, now_s: float
+    bind: BindState, found: NodeLock, policy: BindPolicy, *, now_s: float
 ) -> BindStep:
-    """Wait for the owner, unless it may be gone; a lock without an owner runs out some time."""
+    """Wait for the owner, or check whether it still exists. An ownerless lock must expire."""
     if now_s >= bind.deadline_s:
-        return _fail(bind, _contention_error(bind, rules, now_s))
-    if found.owner is None or rules.is_alive(found.owner, bind.node):
+        return _fail(bind, _contention_error(bind, policy, now_s))
+    if found.owner is None or policy.is_alive(found.owner, bind.node):
         return _wait(bind)
     namespace, name = found.owner
     probing = replace(bind, phase=BindPhase.PROBING)
     return probing, ReadPod(namespace=namespace, name=name, bind=bind.uid)
 
 
-def _on_tick(bind: BindState, rules: BindPolicy, *, now_s: float) -> BindStep:
+def _on_tick(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
     if not bind.waits:
         return bind, None
     if now_s >= bind.deadline_s:
-        return _fail(bind, _contention_error(bind, rules, now_s))
+        return _fail(bind, _contention_error(bind, policy, now_s))
     if bind.phase is BindPhase.QUEUED:
         return bind, None
-    return _evaluate_lock(bind, rules, now_s=now_s)
+    return _evaluate_lock(bind, policy, now_s=now_s)
 
 
-def _contention_error(bind: BindState, rules: BindPolicy, now_s: float) -> str:
+def _contention_error(bind: BindState, policy: BindPolicy, now_s: float) -> str:
     if now_s > bind.begun_s:
         waited = _go_duration(bind.deadline_s - bind.begun_s)
         return f"timed out after {waited} waiting for node {bind.node} to be unlocked: {CONTENTION}"
-    return f"node {bind.node} has been locked within {_go_duration(rules.lock_timeout_s)}: {CONTENTION}"
+    return f"node {bind.node} has been locked within {_go_duration(policy.lock_timeout_s)}: {CONTENTION}"
 
 
-def _on_pod_read(bind: BindState, event: PodRead, rules: BindPolicy, *, now_s: float) -> BindStep:
-    """Go on with what the owner of the lock, or the pod itself, turned out to be."""
+def _on_pod_read(bind: BindState, event: PodRead, policy: BindPolicy, *, now_s: float) -> BindStep:
+    """Continue after reading the lock owner or the pod being bound."""
     if bind.phase is BindPhase.PROBING:
-        return _lock(bind, now_s) if _is_abandoned(bind, event, rules) else _wait(bind)
+        return _lock(bind, now_s) if _is_abandoned(bind, event, policy) else _wait(bind)
     if event.node == bind.node:
         return _end(replace(bind, error=""))
     return _undo(bind, bind.error)
 
 
-def _is_abandoned(bind: BindState, owner: PodRead, rules: BindPolicy) -> bool:
-    """Return whether the plugins of this node will never serve the owner of its lock.
+def _is_abandoned(bind: BindState, owner: PodRead, policy: BindPolicy) -> bool:
+    """Return whether this node's device plugins will never serve the lock owner.
 
-    Two pods whose nodes are chosen anew may each have left a lock on the node of the other.
+    Two rescheduled pods may each have left a lock on the other's node.
     """
     if owner.is_finished or owner.node:
         return owner.is_finished or owner.node != bind.node
     found = None if bind.lock is None else node_lock.parse(bind.lock)
     if not isinstance(found, NodeLock) or found.owner is None:
         return False
-    return rules.is_meant_elsewhere(found.owner, bind.node)
+    return policy.is_meant_elsewhere(found.owner, bind.node)
 
 
 def _wait(bind: BindState) -> BindStep:
@@ -257,12 +255,14 @@ def _wait(bind: BindState) -> BindStep:
 
 
 def _lock(bind: BindState, now_s: float) -> BindStep:
-    notes = {
+    annotations = {
         spec.key: node_lock.encode(now_s, bind.owner if spec.names_owner else ())
         for spec in bind.locks
     }
     locking = replace(bind, phase=BindPhase.LOCKING, attempts=bind.attempts + 1)
-    return replace(locking, seen={**bind.seen, **notes}, written=notes), _patch(bind, notes)
+    return replace(locking, seen={**bind.seen, **annotations}, written=annotations), _patch(
+        bind, annotations
+    )
 
 
 def _release(bind: BindState, keys: list[str]) -> BindStep:
@@ -270,12 +270,12 @@ def _release(bind: BindState, keys: list[str]) -> BindStep:
     return replace(bind, phase=BindPhase.RELEASING, seen=rest), _patch(bind, dict.fromkeys(keys))
 
 
-def _patch(bind: BindState, notes: Mapping[str, str | None]) -> PatchNode:
-    return PatchNode(name=bind.node, annotations=notes, version=bind.version, bind=bind.uid)
+def _patch(bind: BindState, annotations: Mapping[str, str | None]) -> PatchNode:
+    return PatchNode(name=bind.node, annotations=annotations, version=bind.version, bind=bind.uid)
 
 
 def _read_lock(bind: BindState, phase: BindPhase) -> BindStep:
-    """Read the lock, after a pause if it was tried to change it."""
+    """Read the lock, with backoff after a failed update."""
     pause_s = backoff_delay(bind.attempts - 1, FIRST_PAUSE_S) if bind.attempts else 0.0
     command = ReadNode(name=bind.node, after_s=pause_s, bind=bind.uid)
     return replace(bind, phase=phase), command
@@ -285,31 +285,31 @@ def _on_node_read(
     bind: BindState,
     annotations: Mapping[str, str],
     version: str,
-    rules: BindPolicy,
+    policy: BindPolicy,
     *,
     now_s: float,
 ) -> BindStep:
     seen = replace(bind, seen=annotations, version=version)
     if bind.phase is BindPhase.READING:
-        return _evaluate_lock(seen, rules, now_s=now_s)
+        return _evaluate_lock(seen, policy, now_s=now_s)
     assert bind.phase is BindPhase.LOOKING
     owned = [spec.key for spec in bind.locks if _owns(seen, spec)]
     return _release(replace(seen, attempts=bind.attempts + 1), owned) if owned else _end(seen)
 
 
-# Going on
+# Binding
 
 
-def _mark_locked(bind: BindState, rules: BindPolicy, *, now_s: float) -> BindStep:
-    """Go on with a node that is locked, unless something has come up while it was waited for."""
-    objection = rules.objection(bind.uid)
+def _mark_locked(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
+    """Annotate the pod, unless its reservation became invalid while it waited."""
+    objection = policy.objection(bind.uid)
     return _undo(bind, objection) if objection else _mark(bind, now_s)
 
 
-def _on_success(bind: BindState, version: str, rules: BindPolicy, *, now_s: float) -> BindStep:
+def _on_success(bind: BindState, version: str, policy: BindPolicy, *, now_s: float) -> BindStep:
     match bind.phase:
         case BindPhase.LOCKING:
-            return _mark_locked(replace(bind, version=version), rules, now_s=now_s)
+            return _mark_locked(replace(bind, version=version), policy, now_s=now_s)
         case BindPhase.MARKING:
             creating = replace(bind, phase=BindPhase.CREATING)
             command = CreateBinding(
@@ -328,12 +328,12 @@ def _on_success(bind: BindState, version: str, rules: BindPolicy, *, now_s: floa
 
 
 def _mark(bind: BindState, now_s: float) -> BindStep:
-    notes = {BIND_PHASE: BIND_ALLOCATING, BIND_TIME: str(int(now_s))}
+    annotations = {BIND_PHASE: BIND_ALLOCATING, BIND_TIME: str(int(now_s))}
     command = PatchPod(
         uid=bind.uid,
         namespace=bind.namespace,
         name=bind.name,
-        annotations={**bind.annotations, **notes},
+        annotations={**bind.annotations, **annotations},
         labels=bind.labels,
         bind=bind.uid,
     )
@@ -369,13 +369,13 @@ def _check(bind: BindState, failure: CommandFailed) -> BindStep:
 
 
 def _undo(bind: BindState, error: str) -> BindStep:
-    """Release the lock, if there is one to release, and then say why the bind has failed."""
+    """Release the lock, if any, and then fail the bind."""
     failed = replace(bind, error=error, attempts=0)
     return _read_lock(failed, BindPhase.LOOKING) if bind.locks else _end(failed)
 
 
 def _on_lock_failure(bind: BindState, failure: CommandFailed) -> BindStep:
-    """Look again: the change may have been made after all, and another's lock must not be lost."""
+    """Read the lock again: the update may have succeeded, or another pod may hold it."""
     if failure.fault is not FailureKind.NOT_FOUND and bind.attempts < ATTEMPTS_MAX:
         return _read_lock(replace(bind, version=""), BindPhase.READING)
     error = f"failed to set node lock (node={bind.node}, retry strategy={_RETRIES}): "
@@ -383,7 +383,7 @@ def _on_lock_failure(bind: BindState, failure: CommandFailed) -> BindStep:
 
 
 def _on_release_failure(bind: BindState, failure: CommandFailed) -> BindStep:
-    """Try again; a lock that stays is void after some time. The answer is why the bind has failed."""
+    """Retry the release. If that fails too, the lock is left to expire."""
     if failure.fault is not FailureKind.NOT_FOUND and bind.attempts < ATTEMPTS_MAX:
         return _read_lock(replace(bind, attempts=bind.attempts + 1), BindPhase.LOOKING)
     return _end(replace(bind, version=""))
@@ -398,5 +398,5 @@ def _end(bind: BindState) -> BindStep:
 
 
 def _go_duration(seconds: float) -> str:
-    # To the millisecond: sums of clock readings are not exact.
+    # Round to milliseconds, because sums of clock readings are inexact.
     return format_duration(round(seconds * 1000) * (SECOND_NS // 1000))

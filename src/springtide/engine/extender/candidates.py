@@ -1,8 +1,8 @@
-"""Where the scheduler chooses: which nodes take a pod, how well, and a reservation on the one it chose.
+"""Filters, scores and reserves when kube-scheduler chooses the node.
 
-Scores are those by which a filter call would choose, so that the best node here is the best there. Where
-vectors alone cannot tell whether a node takes a pod, the best ones are asked exactly, so many in a call;
-of the others the bind finds out, and the next call knows.
+Scores are the ones that `NodePicker` uses, so both modes prefer the same node. Inexact vectorized
+results are confirmed for a bounded number of the best nodes. On other nodes the bind detects a
+mismatch, and the next request sees it.
 """
 
 from collections.abc import Sequence
@@ -19,33 +19,33 @@ from springtide.model.columns import Float32, Int64, Rows
 from springtide.model.pod import Pod
 
 EXACT_CHECKS_MAX: Final = 64
-"""Nodes that are asked exactly at once, each for some tens of microseconds."""
+"""Nodes confirmed per batch, at tens of microseconds each."""
 
 
 class NodeCandidates:
-    """Answers about pods that ask for devices and hold none."""
+    """Evaluates nodes for pods that request devices and hold none."""
 
     def __init__(self, choosing: NodePicker, tracking: PodTracker) -> None:
         self._choosing = choosing
         self._tracking = tracking
 
     def taking(self, pod_class: PodClass, names: Sequence[str]) -> tuple[str, ...]:
-        """Return those of these nodes that take the pod, in the order of the call."""
+        """Return the feasible nodes, in request order."""
         self._choosing.consider(pod_class)
         tables, rows = self._choosing.tables, self._choosing.rows_of(names)
         table = tables.table(pod_class)
         rows = rows[table.rank.take(rows) > -np.inf]
         while len(rows):
-            unproved = rows[~table.proved.take(rows)]
-            tables.prove(pod_class, _best(unproved, table.rank.take(unproved)))
+            unconfirmed = rows[~table.proved.take(rows)]
+            tables.prove(pod_class, _best(unconfirmed, table.rank.take(unconfirmed)))
             rows = rows[table.rank.take(rows) > -np.inf]
             if table.proved.take(rows).any():
                 break
-        known = self._choosing.ledger.names
-        return tuple(known[row] for row in rows.tolist())
+        node_names = self._choosing.ledger.names
+        return tuple(node_names[row] for row in rows.tolist())
 
     def scores(self, pod_class: PodClass, names: Sequence[str], *, most: int) -> dict[str, int]:
-        """Return how well these nodes suit the pod: 0 to `most`, which only the best ones get."""
+        """Score the nodes from 0 to `most`, which only the best nodes get."""
         ledger, rows = self._choosing.ledger, self._choosing.rows_of(names)
         rank = self._choosing.tables.table(pod_class).rank.take(rows)
         fits = rank > -np.inf
@@ -55,15 +55,15 @@ class NodeCandidates:
         return dict(zip(names, scores[places].tolist(), strict=True))
 
     def reserve(self, pod: Pod, pod_class: PodClass, node: str, *, now_s: float) -> str:
-        """Hold a pod's devices on a node, which the bind writes; return why it has none, if so."""
+        """Reserve devices for the bind to write; return an error if they do not fit."""
         self._tracking.release(pod, now_s=now_s)
         row = self._choosing.ledger.rows.get(node)
         placed = None if row is None else self._choosing.tables.place(pod_class, row)
         if isinstance(placed, Placement):
             self._tracking.reserve(pod, node, placed.allocations, now_s=now_s)
             return ""
-        why = NODE_UNREGISTERED if placed is None else placed.text
-        return f"node {node} does not take pod {pod.key} ({why}): it is scheduled again"
+        reason = NODE_UNREGISTERED if placed is None else placed.text
+        return f"node {node} does not take pod {pod.key} ({reason}): it is scheduled again"
 
 
 def _best(rows: Rows, rank: Float32) -> Rows:
@@ -71,7 +71,7 @@ def _best(rows: Rows, rank: Float32) -> Rows:
 
 
 def _scale(rank: Float32, most: int) -> Int64:
-    """Return whole scores in the order of the ranks; rounding makes none of them the best."""
+    """Scale ranks to integers, without rounding any lower rank up to the maximum."""
     if not len(rank):
         return np.zeros(0, np.int64)
     exact = rank.astype(np.float64)

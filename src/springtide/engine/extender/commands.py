@@ -1,9 +1,9 @@
-"""What the live scheduler wants done in the cluster, and what came of it.
+"""Commands that the scheduler issues to the API server, and their results.
 
-Commands are performed in order, each within a deadline of the shell's; those about one pod or node never
-overtake each other, so that what takes an annotation off cannot meet a later one that was written. Where
-`bind` is not empty, what came of the command is told by `Live.outcome`, and nothing more is asked for that
-bind before. Other operations that need an outcome put their own key in `bind`.
+The caller runs each command with a timeout. Commands for one pod or node must stay in order, so
+that a removal cannot erase a later write. If `bind` is set, the caller reports the result to
+`DeviceScheduler.outcome` under that key, and no other command uses the key until then. Operations
+other than binds use prefixed keys.
 """
 
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ MetadataPatch = Mapping[str, str | None]
 
 
 class PatchNode(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Change annotations of a node; with a `version`, only if its resource version is still this one."""
+    """Patch a node's annotations; `version` is an optional resourceVersion precondition."""
 
     name: str
     annotations: MetadataPatch
@@ -27,7 +27,7 @@ class PatchNode(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class PatchPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Change annotations and labels of a pod, of the one with this uid only."""
+    """Patch a pod's annotations and labels, with a UID precondition."""
 
     uid: str
     namespace: str
@@ -38,7 +38,7 @@ class PatchPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ReadNode(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Read a node from the API server itself, `after_s` from now; its outcome is `NodeRead`."""
+    """Read a node from the API server after a delay of `after_s`; yields `NodeRead`."""
 
     name: str
     after_s: float = 0.0
@@ -46,7 +46,7 @@ class ReadNode(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ReadPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Read a pod from the API server itself, `after_s` from now; its outcome is `PodRead`.
+    """Read a pod from the API server after a delay of `after_s`; yields `PodRead`.
 
     With a `uid`, another pod of the same name counts as not found.
     """
@@ -78,7 +78,7 @@ class EvictPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class AnswerBind(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Answer the bind call of this pod: an empty error is success. There is no outcome."""
+    """Respond to a pod's bind request; an empty error means success. Has no result."""
 
     uid: str
     error: str = ""
@@ -91,7 +91,7 @@ Commands = tuple[Command, ...]
 
 
 class FailureKind(StrEnum):
-    """Why a command failed, sorted by what follows from it."""
+    """The kinds of failure that the scheduler handles differently."""
 
     CONFLICT = "Conflict"
     NOT_FOUND = "NotFound"
@@ -99,27 +99,27 @@ class FailureKind(StrEnum):
 
 
 class CommandSucceeded(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The command was performed; `version` is the new resource version of what was patched."""
+    """Success. `version` is the resource version of the patched object."""
 
     version: str = ""
 
 
 class CommandFailed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The command failed, in the words of the API server. A lost answer is `OTHER`."""
+    """A failure with the API server's message. A lost response is `OTHER`."""
 
     fault: FailureKind
     message: str
 
 
 class NodeRead(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A node was read: all of its annotations, and its resource version."""
+    """A node's annotations and resource version."""
 
     annotations: Mapping[str, str]
     version: str
 
 
 class PodRead(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A pod was read, with its node if it is bound; one that is not there is `Failed`, `NOT_FOUND`."""
+    """A pod's state, with its node if bound. A missing pod fails with `NOT_FOUND`."""
 
     is_finished: bool
     node: str = ""

@@ -1,4 +1,4 @@
-"""The events that people read on a pod, in the words that others match."""
+"""Pod events. Filter and bind messages match HAMi's, because other tools parse them."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
@@ -13,33 +13,32 @@ BINDING_FAILED: Final = "BindingFailed"
 BINDING_SUCCEED: Final = "BindingSucceed"
 
 NAMES_MAX: Final = 16
-"""Nodes that an event names; it must not be longer than a kilobyte."""
+"""Maximum node names per event, to stay within the 1 KiB message limit."""
 
 
 def no_node_fits(pod: Pod, refusals: Mapping[str, str], *, asked: int) -> tuple[RecordEvent, ...]:
-    """Return what is said of a pod that no node takes: one event a reason, and the sum."""
+    """Return one event per rejection reason, followed by a summary."""
     by_reason: dict[str, list[str]] = {}
     reasons = {text: tuple(parse_reasons(text)) for text in set(refusals.values())}
     for name, text in refusals.items():
         for reason in reasons[text]:
             by_reason.setdefault(reason, []).append(name)
-    told = [
+    messages = [
         f"{len(names)} nodes {reason}({_listed(sorted(names))})"
         for reason, names in sorted(by_reason.items())
     ]
-    told.append(f"no available node, {asked} nodes do not meet")
-    return tuple(filtering_failed(pod, text) for text in told)
+    messages.append(f"no available node, {asked} nodes do not meet")
+    return tuple(filtering_failed(pod, text) for text in messages)
 
 
 def filtering_failed(pod: Pod, message: str) -> RecordEvent:
-    """Return what is said of a pod for which no node could be found."""
     return _event(pod, FILTERING_FAILED, message, is_warning=True)
 
 
 def filtering_succeeded(
     pod: Pod, node: str, scores: Sequence[tuple[str, float]], *, asked: int, fits: int
 ) -> RecordEvent:
-    """Return what is said of a pod that gets a node; the scores are those of all that fit, ascending, or of the best."""
+    """Return the success event; `scores` has all feasible nodes, ascending, or the best."""
     best = ",".join(f"{name}:{score:.2f}" for name, score in scores)
     listed = best if len(scores) == fits else f"...,{best}"
     text = f"find fit node({node}), {asked - fits} nodes not fit, {fits} nodes fit({listed})"
@@ -47,12 +46,10 @@ def filtering_succeeded(
 
 
 def binding_succeeded(pod: Pod, node: str) -> RecordEvent:
-    """Return what is said of a pod that is bound."""
     return _event(pod, BINDING_SUCCEED, f"Successfully binding node [{node}] to {pod.key}")
 
 
 def binding_failed(pod: Pod, message: str) -> RecordEvent:
-    """Return what is said of a pod that could not be bound."""
     return _event(pod, BINDING_FAILED, message, is_warning=True)
 
 

@@ -1,4 +1,4 @@
-"""The answer to a filter call: the node with its reservation, or why there is none, and what is said of it."""
+"""Handles a filter request: reserves devices on a node, or reports the rejections."""
 
 from collections.abc import Mapping, Sequence
 
@@ -16,7 +16,7 @@ from springtide.model.rejection import Rejection
 
 
 class DeviceFilter:
-    """Answers for pods that ask for devices and hold none."""
+    """Filters nodes for pods that request devices and hold none."""
 
     def __init__(
         self,
@@ -26,7 +26,7 @@ class DeviceFilter:
         *,
         offering: NodeCandidates | None,
     ) -> None:
-        """Choose a node, or leave that to the caller where there is an offering."""
+        """With `offering`, return all feasible nodes instead of choosing one."""
         self._families = families
         self._choosing = choosing
         self._tracking = tracking
@@ -35,7 +35,7 @@ class DeviceFilter:
     def answer(
         self, pod: Pod, pod_class: PodClass, names: Sequence[str], *, now_s: float
     ) -> FilterDecision:
-        """Return which of these nodes the pod gets, and hold its devices there."""
+        """Filter the nodes, and reserve devices if one node is chosen."""
         if pod_class.refusal is not None:
             return self._senseless(pod, names)
         if self._offering is not None:
@@ -43,10 +43,10 @@ class DeviceFilter:
         placement = self._choosing.best(pod_class, names)
         if placement is None:
             return self._refused(pod, self._choosing.refusals(pod_class, names), len(names))
-        told = self._told(pod, pod_class, placement, names)
+        recorded = self._told(pod, pod_class, placement, names)
         node = self._choosing.ledger.names[placement.row]
         patch = self._tracking.reserve(pod, node, placement.allocations, now_s=now_s)
-        return FilterDecision(node=node, patch=patch, events=(told,))
+        return FilterDecision(node=node, patch=patch, events=(recorded,))
 
     def reject(self, pod: Pod, names: Sequence[str], reason: str) -> FilterDecision:
         """Reject all nodes for one reason."""
@@ -58,35 +58,35 @@ class DeviceFilter:
         nodes = offering.taking(pod_class, names)
         if not nodes:
             return self._refused(pod, self._choosing.refusals(pod_class, names), len(names))
-        # What an earlier attempt has left must be off the pod before the bind writes anew.
+        # Remove the annotations of an earlier attempt before the bind writes new ones.
         return FilterDecision(nodes=nodes, patch=self._tracking.clearing(pod))
 
     def _told(
         self, pod: Pod, pod_class: PodClass, placement: Placement, names: Sequence[str]
     ) -> RecordEvent:
-        known = self._choosing.ledger.names
+        node_names = self._choosing.ledger.names
         fits, best = self._choosing.fitting(pod_class, names, placement.row, most=events.NAMES_MAX)
-        named = [known[row] for row in best.rows.tolist()]
-        # The sign only says which end a policy prefers.
+        named = [node_names[row] for row in best.rows.tolist()]
+        # The sign only encodes the policy's direction.
         scores = list(zip(named, map(abs, best.scores), strict=True))
         return events.filtering_succeeded(
-            pod, known[placement.row], scores, asked=len(names), fits=fits
+            pod, node_names[placement.row], scores, asked=len(names), fits=fits
         )
 
     def _refused(self, pod: Pod, refusals: Mapping[str, str], asked: int) -> FilterDecision:
-        told = events.no_node_fits(pod, refusals, asked=asked)
-        return FilterDecision(refusals=refusals, events=(*self._tracking.clear(pod), *told))
+        recorded = events.no_node_fits(pod, refusals, asked=asked)
+        return FilterDecision(refusals=refusals, events=(*self._tracking.clear(pod), *recorded))
 
     def _senseless(self, pod: Pod, names: Sequence[str]) -> FilterDecision:
-        """Answer for a pod that asks for what makes no sense: no node will ever take it."""
-        refusal = self._refusal(pod)
-        if not refusal.is_fault:
-            return self.reject(pod, names, refusal.text)
-        error = f"calcScore failed {refusal.text} for pod {pod.name}"
-        told = events.filtering_failed(pod, error)
-        return FilterDecision(error=error, events=(*self._tracking.clear(pod), told))
+        """Reject a pod whose device requests are invalid."""
+        rejection = self._refusal(pod)
+        if not rejection.is_fault:
+            return self.reject(pod, names, rejection.text)
+        error = f"calcScore failed {rejection.text} for pod {pod.name}"
+        recorded = events.filtering_failed(pod, error)
+        return FilterDecision(error=error, events=(*self._tracking.clear(pod), recorded))
 
     def _refusal(self, pod: Pod) -> Rejection:
-        """Return the refusal of a senseless ask, with the names of the pod's own containers."""
-        answers = (family.ask(pod) for family in self._families.values())
-        return next(answer for answer in answers if isinstance(answer, Rejection))
+        """Parse the request again, so that the error has the pod's own container names."""
+        results = (family.ask(pod) for family in self._families.values())
+        return next(result for result in results if isinstance(result, Rejection))

@@ -1,7 +1,7 @@
-"""The lock of a node: which pod's devices its plugins allocate next, as an annotation that all agree on.
+"""HAMi's node lock, an annotation that identifies the pod being allocated on a node.
 
-The value is `<RFC 3339>,<namespace>,<name>`, or the time alone as older schedulers wrote it. Whoever
-holds it for too long, or is gone, has lost it.
+Its value is `<RFC 3339>,<namespace>,<name>`; older schedulers wrote only the time. A lock can be
+taken over once it expires or its owner is gone.
 """
 
 from datetime import UTC, datetime
@@ -10,26 +10,26 @@ from enum import Enum
 import msgspec
 
 LockOwner = tuple[str, str]
-"""A namespace and the name of a pod."""
+"""A pod's namespace and name."""
 
 _PARTS = 3
 
 
 class NodeLock(msgspec.Struct, frozen=True, kw_only=True):
-    """A lock that was taken: when, and by whom; an older scheduler's has no owner."""
+    """A held lock. The legacy format has no owner."""
 
     taken_s: float
     owner: LockOwner | None = None
 
 
 class MalformedLock(msgspec.Struct, frozen=True):
-    """A value that is no lock: nobody knows whose it is, and it would never run out."""
+    """An unparsable value, which has no owner and would never expire."""
 
     fault: str
 
 
 class LockStatus(Enum):
-    """What a lock says to a pod that wants it."""
+    """The state of a lock from one pod's point of view."""
 
     FREE = "free"
     OWN = "own"
@@ -38,17 +38,16 @@ class LockStatus(Enum):
 
 
 def encode(now_s: float, owner: LockOwner | tuple[()]) -> str:
-    """Return the value by which a pod takes the lock."""
+    """Return the annotation value that acquires the lock."""
     moment = datetime.fromtimestamp(int(now_s), UTC)
     return ",".join((moment.strftime("%Y-%m-%dT%H:%M:%SZ"), *owner))
 
 
 def parse(value: str) -> NodeLock | MalformedLock:
-    """Return the lock in a value."""
     parts = value.split(",")
     if len(parts) not in {1, _PARTS}:
-        fault = f"malformed lock annotation: expected 3 parts, got {len(parts)} from {value}"
-        return MalformedLock(fault)
+        error = f"malformed lock annotation: expected 3 parts, got {len(parts)} from {value}"
+        return MalformedLock(error)
     try:
         moment = datetime.fromisoformat(parts[0])
     except ValueError:
@@ -70,7 +69,7 @@ def is_own(value: str | None, owner: LockOwner) -> bool:
 def status(
     lock: NodeLock | None, owner: LockOwner, *, now_s: float, timeout_s: float
 ) -> LockStatus:
-    """Return what a lock says to this pod."""
+    """Classify a lock for the pod that wants it."""
     if lock is None:
         return LockStatus.FREE
     if lock.owner == owner:

@@ -1,4 +1,4 @@
-"""Which of the nodes in a call a pod gets: devices alone decide, as kube-scheduler has applied its filters."""
+"""Chooses a node by devices alone; kube-scheduler has already run its own filters."""
 
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -22,19 +22,19 @@ from springtide.model.columns import Int64, Rows
 from springtide.model.ledger import Ledger
 
 CACHED_FITS_MAX: Final = 4_096
-"""Nodes that run for long are seldom used alike, so that few questions are asked twice."""
+"""Small, because long-running nodes rarely have identical device usage."""
 _ROW_BYTES: Final = np.dtype(np.intp).itemsize
 
 
 class FeasibleRows(msgspec.Struct, frozen=True, kw_only=True):
-    """Which rows of a call take a pod, with their scores; the highest is preferred."""
+    """Feasible rows and their scores; higher is better."""
 
     rows: Rows
     scores: tuple[float, ...]
 
 
 class NodePicker:
-    """The tables of all classes, and where the names of calls are in them."""
+    """The class tables, and a cached mapping from node names to rows."""
 
     def __init__(
         self,
@@ -44,9 +44,9 @@ class NodePicker:
     ) -> None:
         self.ledger = ledger
         self._policies = policies
-        rules = Framework(FrameworkConfig(filters=(), pre_filters=frozenset()))
+        framework = Framework(FrameworkConfig(filters=(), pre_filters=frozenset()))
         self.tables = ClassTables(
-            ledger, rules, families, policies=policies, answers_max=CACHED_FITS_MAX
+            ledger, framework, families, policies=policies, answers_max=CACHED_FITS_MAX
         )
         self._layout = -1
         self._order: Int64 = np.zeros(0, np.int64)
@@ -55,12 +55,12 @@ class NodePicker:
         self._rows: Rows = np.zeros(0, np.intp)
 
     def consider(self, pod_class: PodClass) -> None:
-        """Let policies that learn from what is asked know of a pod."""
+        """Report a pod to policies that learn from demand."""
         if self._policies is not None:
             self._policies.see(pod_class)
 
     def best(self, pod_class: PodClass, names: Sequence[str]) -> Placement | None:
-        """Return the placement on the best node of these, the smallest name among equal ones."""
+        """Return the placement on the best node; the smallest name wins ties."""
         self.consider(pod_class)
         rows = self.rows_of(names)
         return best_among(pod_class, self.tables, rows, order=self._order)
@@ -73,10 +73,10 @@ class NodePicker:
     def fitting(
         self, pod_class: PodClass, names: Sequence[str], best: int, *, most: int
     ) -> tuple[int, FeasibleRows]:
-        """Return how many of these nodes take the pod, and the best one's row with its score.
+        """Return the number of feasible nodes, and the rows to report with their scores.
 
-        Up to so many nodes, each of them is asked exactly and told, the best one last. Of more, some
-        may be counted that would not take the pod after all.
+        Up to `most` nodes are confirmed exactly and returned, best last. Beyond that, only `best`
+        is returned and the count is an upper bound.
         """
         rows = self.rows_of(names)
         table = self.tables.table(pod_class)
@@ -84,42 +84,42 @@ class NodePicker:
         count = int(np.count_nonzero(fits))
         if count > most:
             return count, FeasibleRows(rows=np.array([best]), scores=(float(table.rank[best]),))
-        taking = [
+        feasible = [
             row
             for row in rows[fits].tolist()
             if isinstance(self.tables.place(pod_class, row), Placement)
         ]
-        rows = np.array(taking, np.intp)
+        rows = np.array(feasible, np.intp)
         rank = table.rank.take(rows)
         order = np.lexsort((-self._order.take(rows), rank))
         return len(rows), FeasibleRows(rows=rows[order], scores=tuple(rank[order].tolist()))
 
     def refusals(self, pod_class: PodClass, names: Sequence[str]) -> dict[str, str]:
-        """Return why each of these nodes, none of which takes the pod, refuses it."""
+        """Return each node's rejection reason. None of the nodes may be feasible."""
         count = self.ledger.count
         which = np.zeros(count + 1, np.intp)
         texts = [NODE_UNREGISTERED]
-        for refusal, rows in self.tables.refusals(pod_class, below=count).items():
+        for rejection, rows in self.tables.refusals(pod_class, below=count).items():
             which[rows] = len(texts)
-            texts.append(refusal.text)
-        told = map(texts.__getitem__, which[self.places_of(names)].tolist())
-        return dict(zip(names, told, strict=True))
+            texts.append(rejection.text)
+        reasons = map(texts.__getitem__, which[self.places_of(names)].tolist())
+        return dict(zip(names, reasons, strict=True))
 
     def rows_of(self, names: Sequence[str]) -> Rows:
-        """Return the rows of those of these names that are known, in the order of the call."""
+        """Return the rows of the known names, in request order."""
         if not self._has_moved() and names == self._names:
             return self._rows
         self._names, self._rows = names, self._found(names)
         return self._rows
 
     def places_of(self, names: Sequence[str]) -> Rows:
-        """Return the row of each name; one that is not known stands behind the last row."""
+        """Return each name's row; unknown names map to `ledger.count`."""
         self._has_moved()
         unknown = _code(self.ledger.count)
         return _rows(map(self._codes.get, names, repeat(unknown)))
 
     def _has_moved(self) -> bool:
-        """Learn who has which row, and return whether that has changed."""
+        """Refresh the name index and return whether it changed."""
         layout = self.ledger.named
         if layout == self._layout:
             return False
@@ -136,7 +136,7 @@ class NodePicker:
         return _rows(map(self._codes.get, names, repeat(b"")))
 
     def _ordered(self) -> Int64:
-        """Return each row's place in the order of names."""
+        """Return each row's rank in name order."""
         order = np.empty(self.ledger.count, np.int64)
         names = self.ledger.names
         by_name = sorted(range(self.ledger.count), key=names.__getitem__)
@@ -145,7 +145,7 @@ class NodePicker:
 
 
 def _code(row: int) -> bytes:
-    """Return a row as it is in memory: joining these is faster than making an array of numbers."""
+    """Encode a row index. Joining bytes is faster than building an array from ints."""
     return row.to_bytes(_ROW_BYTES, sys.byteorder)
 
 

@@ -1,4 +1,4 @@
-"""What of a reservation is written on its pod, and what takes it off again, as patches."""
+"""Pod patches that write and remove reservations."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -17,11 +17,11 @@ from springtide.model.device import Allocation
 from springtide.model.pod import Pod
 
 LABEL_MAX: Final = 63
-"""Characters that the value of a label may have; the name of a node may have more."""
+"""Maximum length of a label value. Node names can be longer."""
 
 
 class ReservationPatches:
-    """Writes in the words of the families."""
+    """Builds patches in each device family's annotation format."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
         self._families = families
@@ -32,28 +32,36 @@ class ReservationPatches:
     def reserving(
         self, pod: Pod, node: str, allocations: Iterable[Allocation], *, at_s: int
     ) -> PatchPod:
-        """Return what says that a pod has these devices on a node, chosen at this time."""
-        notes: dict[str, str | None] = {NODE: node, RESERVED_AT: str(at_s)}
+        """Return the patch that records a reservation made at `at_s`."""
+        annotations: dict[str, str | None] = {NODE: node, RESERVED_AT: str(at_s)}
         for each in allocations:
-            notes |= self._families[each.family].encode(each, at_s=at_s)
-        # What an earlier attempt has left would be read as that this one failed or is over.
-        left = (pod.annotations.keys() & self._written) - notes.keys()
+            annotations |= self._families[each.family].encode(each, at_s=at_s)
+        # Annotations from an earlier attempt would make this one look failed or finished.
+        stale = (pod.annotations.keys() & self._written) - annotations.keys()
         if pod.annotations.get(BIND_PHASE) == BIND_FAILED:
-            left |= {BIND_PHASE, BIND_TIME}
-        left |= pod.annotations.keys() & {RETRY_AT}
-        notes |= dict.fromkeys(sorted(left))
+            stale |= {BIND_PHASE, BIND_TIME}
+        stale |= pod.annotations.keys() & {RETRY_AT}
+        annotations |= dict.fromkeys(sorted(stale))
         labels: MetadataPatch = {NODE: node} if len(node) <= LABEL_MAX else {}
         return PatchPod(
-            uid=pod.uid, namespace=pod.namespace, name=pod.name, annotations=notes, labels=labels
+            uid=pod.uid,
+            namespace=pod.namespace,
+            name=pod.name,
+            annotations=annotations,
+            labels=labels,
         )
 
     def clearing(self, pod: Pod, allocations: Iterable[Allocation]) -> PatchPod:
-        """Return what takes a reservation off a pod, with what these devices would have written."""
+        """Return the patch that removes a reservation, including these allocations' keys."""
         written = pod.annotations.keys() & self._written
         for each in allocations:
             written |= self._families[each.family].encode(each, at_s=0).keys()
-        notes = dict.fromkeys((NODE, RESERVED_AT, *sorted(written)))
+        annotations = dict.fromkeys((NODE, RESERVED_AT, *sorted(written)))
         labels = {NODE: None}
         return PatchPod(
-            uid=pod.uid, namespace=pod.namespace, name=pod.name, annotations=notes, labels=labels
+            uid=pod.uid,
+            namespace=pod.namespace,
+            name=pod.name,
+            annotations=annotations,
+            labels=labels,
         )

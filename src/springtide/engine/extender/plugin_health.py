@@ -1,12 +1,12 @@
-"""Whether the devices that a node registers are there: what its kubelet counts and its plugin answers.
+"""Device plugin health, from the handshake annotation and the kubelet's device count.
 
-Scheduler and plugin overwrite the handshake in turn: the scheduler writes when it asks, and a plugin
-that is alive overwrites that. A request that nobody has answered for a while is a sign of death only
-where the kubelet counts no devices either. Plugins that never answer are judged by that count: where
-devices have vanished they stay away until they are counted again or a newer registration is written.
+The scheduler writes a handshake request, and a live plugin overwrites it. An expired request marks
+the plugin as down only if the kubelet also counts no devices. For plugins that never respond, the
+count decides: vanished devices stay unavailable until they are counted again or the registration
+changes.
 
-The request is left standing where devices are taken away. So a process that starts later comes to the
-same conclusion, and devices do not come back for a while each time somebody asks anew.
+An expired request is left in place. A restarted scheduler then reaches the same conclusion, and
+devices do not reappear with each new request.
 """
 
 from datetime import UTC, datetime
@@ -19,9 +19,10 @@ from springtide.model.node import Node
 
 
 class PluginHealth(msgspec.Struct, frozen=True, kw_only=True):
-    """What is remembered of one kind of device on one node.
+    """The health of one device kind on one node.
 
-    `is_in` says that its devices are used, `has_vanished` that they were counted once and are not any more.
+    `is_in` means that the devices are schedulable, and `has_vanished` that the kubelet's count
+    dropped to zero.
     """
 
     count: int = 0
@@ -31,7 +32,7 @@ class PluginHealth(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PluginHealthResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The judgement: what to remember, whether to ask the plugin, and when time alone may change it."""
+    """The new health, whether to request a handshake (`asks`), and when to check again."""
 
     seen: PluginHealth
     asks: bool = False
@@ -39,7 +40,7 @@ class PluginHealthResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _HandshakeStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """What the handshake says: alive, and whether something new was said since it was asked."""
+    """Whether the plugin is alive, and whether it overwrote the last request (`is_new`)."""
 
     is_alive: bool
     is_new: bool = False
@@ -55,29 +56,31 @@ def check_health(
     timeout_s: float,
     offset_s: int = 0,
 ) -> PluginHealthResult:
-    """Return whether the devices of this kind are in use on this node now.
+    """Determine whether a node's devices of one kind are schedulable.
 
-    `offset_s` is local time's from UTC, in which handshakes are written.
+    `offset_s` is the UTC offset of the time zone in which handshakes are written.
     """
-    answer = _handshake_status(kind, node, now_s=now_s, timeout_s=timeout_s, offset_s=offset_s)
+    handshake = _handshake_status(kind, node, now_s=now_s, timeout_s=timeout_s, offset_s=offset_s)
     registered = node.annotations.get(kind.annotations[0])
     if kind.is_counted:
         after = _health_from_count(
-            seen, answer, count=kubelet_count(kind, node), registered=registered
+            seen, handshake, count=kubelet_count(kind, node), registered=registered
         )
     else:
-        after = PluginHealth(registered=registered, is_in=_is_available(seen, answer))
-    # kube-scheduler may have heard of devices that are back before us, and tried its pods in vain: to be
-    # asked for is a change of the node that lets it try them again.
+        after = PluginHealth(registered=registered, is_in=_is_available(seen, handshake))
+    # kube-scheduler may have seen the devices return first and retried its pods too early. A
+    # handshake request updates the node, which triggers another retry.
     is_back = after.is_in and not seen.is_in and seen.registered is not None
-    asks = (answer.is_new or is_back) and registered is not None and not after.has_vanished
+    needs_handshake = (
+        (handshake.is_new or is_back) and registered is not None and not after.has_vanished
+    )
     return PluginHealthResult(
-        seen=after, asks=asks, until_s=answer.until_s if after.is_in else None
+        seen=after, asks=needs_handshake, until_s=handshake.until_s if after.is_in else None
     )
 
 
 def handshake_request(now_s: float, *, offset_s: int) -> str:
-    """Return what the scheduler writes to ask a plugin whether it is there."""
+    """Return the annotation value that requests a handshake."""
     return (
         f"{REQUESTING}_{datetime.fromtimestamp(int(now_s) + offset_s, UTC).strftime(TIME_FORMAT)}"
     )
@@ -88,21 +91,21 @@ def _handshake_status(
 ) -> _HandshakeStatus:
     if REQUESTING not in node.annotations.get(kind.handshake, ""):
         return _HandshakeStatus(is_alive=True, is_new=True)
-    asked_s = down_since(kind, node, offset_s=offset_s)
-    if asked_s is None:
+    requested_s = down_since(kind, node, offset_s=offset_s)
+    if requested_s is None:
         return _HandshakeStatus(is_alive=True)
-    is_waiting = now_s < asked_s + timeout_s
+    is_waiting = now_s < requested_s + timeout_s
     return _HandshakeStatus(
-        is_alive=is_waiting, until_s=asked_s + timeout_s if is_waiting else None
+        is_alive=is_waiting, until_s=requested_s + timeout_s if is_waiting else None
     )
 
 
-def _is_available(seen: PluginHealth, answer: _HandshakeStatus) -> bool:
-    return answer.is_alive and (seen.is_in or answer.is_new)
+def _is_available(seen: PluginHealth, handshake: _HandshakeStatus) -> bool:
+    return handshake.is_alive and (seen.is_in or handshake.is_new)
 
 
 def _health_from_count(
-    seen: PluginHealth, answer: _HandshakeStatus, *, count: int, registered: str | None
+    seen: PluginHealth, handshake: _HandshakeStatus, *, count: int, registered: str | None
 ) -> PluginHealth:
     if count:
         return PluginHealth(count=count, registered=registered, is_in=True)
@@ -110,6 +113,6 @@ def _health_from_count(
     has_vanished = bool(seen.count) or (seen.has_vanished and is_same)
     if has_vanished:
         return PluginHealth(registered=registered, has_vanished=True)
-    is_new = answer.is_new or seen.has_vanished
-    is_in = answer.is_alive and (seen.is_in or is_new)
-    return PluginHealth(registered=registered, is_in=is_in)
+    is_new = handshake.is_new or seen.has_vanished
+    is_available = handshake.is_alive and (seen.is_in or is_new)
+    return PluginHealth(registered=registered, is_in=is_available)

@@ -1,6 +1,6 @@
-"""The quotas of namespaces as they come and go: which limits are in force now.
+"""Cache of ResourceQuotas and the device limits that they set.
 
-Of several objects that limit the same resource of a namespace, the one that was seen last counts.
+If several quotas limit the same resource in a namespace, the last one updated wins.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ _INT64_MAX: Final = 2**63 - 1
 
 
 class QuotaCache:
-    """All quotas that were seen and are still there, the last seen at the end."""
+    """Existing quotas, in order of their last update."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
         self._factors = {
@@ -26,7 +26,7 @@ class QuotaCache:
         self._seen: dict[tuple[str, str], NamespaceQuota] = {}
 
     def see(self, quota: NamespaceQuota) -> bool:
-        """Take in a quota as it is now, and return whether anything has changed."""
+        """Add or update a quota, and return whether its limits changed."""
         key = quota.namespace, quota.name
         before = self._seen.get(key)
         if before is not None and before.limits == quota.limits:
@@ -36,15 +36,14 @@ class QuotaCache:
         return True
 
     def forget(self, namespace: str, name: str) -> bool:
-        """Forget a quota that is gone, and return whether it was there."""
+        """Remove a quota, and return whether it was cached."""
         return self._seen.pop((namespace, name), None) is not None
 
     def all(self) -> tuple[NamespaceQuota, ...]:
-        """Return all quotas that there are."""
         return tuple(self._seen.values())
 
     def limits(self) -> NamespaceLimits:
-        """Return the limits in force, in the unit in which devices are counted."""
+        """Return the effective limits, in device units."""
         found: dict[str, dict[str, int]] = {}
         for quota in self._seen.values():
             for resource, quantity in quota.limits:
@@ -56,6 +55,6 @@ class QuotaCache:
 
 
 def _whole(quantity: Quantity) -> int | None:
-    """Return a number that limits something; parts of a device limit nothing, as for HAMi."""
+    """Return an int64 limit, or None. As in HAMi, fractional limits are ignored."""
     units, rest = divmod(quantity.nano, NANO)
     return None if rest or not -_INT64_MAX <= units <= _INT64_MAX else units

@@ -1,8 +1,8 @@
-"""Which pods hold devices, from their annotations and from what was just decided about them.
+"""Tracks device allocations and reservations, from pod annotations and local decisions.
 
-A pod that is bound holds what its annotations say, until it has ended. A pod that is not holds what
-was chosen for it last: by this process, as long as nothing newer is written on the pod, or by another
-one, which wrote it there. That is a reservation, and ends when nobody binds the pod for too long.
+A bound pod holds the devices in its annotations until it finishes. A pending pod holds its latest
+reservation: the one made by this process, unless the pod is annotated with a newer one.
+Reservations expire if the pod is not bound in time.
 """
 
 from collections.abc import Mapping
@@ -44,10 +44,10 @@ BOUND_EXTERNALLY: Final = (
 
 
 class Reservation(msgspec.Struct, frozen=True, kw_only=True):
-    """What is held for a pod that is not bound: where, since when, and whether it was chosen here.
+    """Devices reserved for a pending pod.
 
-    `stamp` is the time of the choice as it is written on the pod, and `is_unwritten` says that it is
-    not written there before the pod is bound.
+    `stamp` is the timestamp in the pod's annotation. `is_own` means that this process made the
+    reservation, and `is_unwritten` that it is written only at bind time.
     """
 
     node: str
@@ -58,12 +58,12 @@ class Reservation(msgspec.Struct, frozen=True, kw_only=True):
     is_binding: bool = False
 
     def outlasts(self, stamp: int) -> bool:
-        """Return whether what was written on the pod at this time says nothing newer."""
+        """Return whether this reservation overrides an annotation with this timestamp."""
         return self.is_binding or (self.is_own and stamp <= self.stamp)
 
 
 class _Lookup(msgspec.Struct):
-    """When to read a pod next that is known only from a filter call."""
+    """The next read of a pod that is known only from a filter call."""
 
     due_s: float
     count: int = 0
@@ -95,27 +95,27 @@ class PodTracker:
         self.reservations: dict[str, Reservation] = {}
         self.expired = 0
 
-    # What informers tell
+    # Informer events
 
     def see(self, pod: Pod, *, now_s: float) -> Commands:
-        """Take in a pod as it is now."""
+        """Handle a pod add or update."""
         self._unseen.pop(pod.uid, None)
         if pod.is_finished:
             self.forget(pod.uid)
             return ()
         if pod.node_name:
-            told = self._overlooked(pod)
+            warnings = self._overlooked(pod)
             self._see_bound(pod)
-            return told
+            return warnings
         return self._see_waiting(pod, now_s=now_s)
 
     def forget(self, uid: str) -> None:
-        """Forget a pod that has ended or is gone."""
+        """Remove a finished or deleted pod."""
         self._drop(uid)
         self._settled(uid)
 
     def _settled(self, uid: str) -> None:
-        """Forget what mattered while a pod waited."""
+        """Drop the state kept for a pending pod."""
         self.waiting.pop(uid, None)
         self._dismissed.pop(uid, None)
         self._marked.discard(uid)
@@ -123,14 +123,14 @@ class PodTracker:
         self._unseen.pop(uid, None)
 
     def _overlooked(self, pod: Pod) -> Commands:
-        """Return what is said of a pod that was bound by somebody else before its devices were written."""
-        reserved = self.reservations.get(pod.uid)
-        if reserved is None or not reserved.is_unwritten or NODE in pod.annotations:
+        """Warn if another component bound the pod before its reservation was written."""
+        reservation = self.reservations.get(pod.uid)
+        if reservation is None or not reservation.is_unwritten or NODE in pod.annotations:
             return ()
         return (events.binding_failed(pod, BOUND_EXTERNALLY),)
 
     def _see_bound(self, pod: Pod) -> None:
-        uid, place = pod.uid, pod.annotations.get(NODE)
+        uid, assigned_node = pod.uid, pod.annotations.get(NODE)
         self._settled(uid)
         # Next to a native sidecar, only the phase shows that init containers have ended.
         phase = pod.phase if pod.spec.init_containers else ""
@@ -139,47 +139,47 @@ class PodTracker:
             self.bound[uid] = pod
             return
         self._drop(uid)
-        if place is None:
+        if assigned_node is None:
             return
-        # A pod that runs elsewhere than its devices are has none of them.
-        held = self._decoded(pod, node=place if place == pod.node_name else "")
+        # A pod bound to another node than its allocation holds no devices.
+        held = self._decoded(pod, node=assigned_node if assigned_node == pod.node_name else "")
         if held is not None:
             self._holders.hold(held)
             self._read[uid] = read
             self.bound[uid] = pod
 
     def _see_waiting(self, pod: Pod, *, now_s: float) -> Commands:
-        uid, place = pod.uid, pod.annotations.get(NODE)
+        uid, assigned_node = pod.uid, pod.annotations.get(NODE)
         self.waiting[uid] = pod
-        reserved = self.reservations.get(uid)
-        if reserved is None and uid in self._holders:
-            # It has been bound since.
+        reservation = self.reservations.get(uid)
+        if reservation is None and uid in self._holders:
+            # Stale event: the pod has been bound since.
             return ()
         stamp = _stamp(pod)
-        if reserved is not None and reserved.outlasts(stamp):
+        if reservation is not None and reservation.outlasts(stamp):
             return ()
-        if place is not None and stamp <= self._dismissed.get(uid, -1):
+        if assigned_node is not None and stamp <= self._dismissed.get(uid, -1):
             return (self._writing.clearing(pod, ()),)
         written_s = min(max(stamp, _seconds(pod.annotations.get(BIND_TIME))), now_s)
-        since_s = written_s or (now_s if reserved is None else reserved.since_s)
+        since_s = written_s or (now_s if reservation is None else reservation.since_s)
         self._drop(uid)
         is_late = now_s - since_s > self._settings.reservation_timeout_s
-        held = None if place is None or is_late else self._decoded(pod, node=place)
+        held = None if assigned_node is None or is_late else self._decoded(pod, node=assigned_node)
         if held is not None:
             self._holders.hold(held)
             self.reservations[uid] = Reservation(node=held.node, stamp=stamp, since_s=since_s)
         return ()
 
     def _decoded(self, pod: Pod, *, node: str) -> PodAllocation | None:
-        """Return what is written on a pod, None if that is nothing."""
-        answers = [(name, family.decode(pod)) for name, family in self._families.items()]
+        """Decode a pod's allocation annotations; None if it has none."""
+        results = [(name, family.decode(pod)) for name, family in self._families.items()]
         held = PodAllocation(
             uid=pod.uid,
             namespace=pod.namespace,
             node=node,
-            allocations=tuple(each for _, each in answers if isinstance(each, Allocation)),
+            allocations=tuple(each for _, each in results if isinstance(each, Allocation)),
             closures=tuple(
-                blocked_family(name, a) for name, a in answers if isinstance(a, Rejection)
+                blocked_family(name, a) for name, a in results if isinstance(a, Rejection)
             ),
         )
         return held if held.allocations or held.closures else None
@@ -222,19 +222,19 @@ class PodTracker:
         held = self._holders.get(uid)
         return lookup.is_finished or lookup.node not in {"", held.node if held else ""}
 
-    # What is decided here
+    # Local decisions
 
     def reserve(
         self, pod: Pod, node: str, allocations: tuple[Allocation, ...], *, now_s: float
     ) -> PatchPod | None:
-        """Hold devices for a pod that holds none, and return what is to be written on it now."""
+        """Reserve devices for a pod that holds none; return the patch if it is due now."""
         uid = pod.uid
         held = PodAllocation(uid=uid, namespace=pod.namespace, node=node, allocations=allocations)
         self._holders.hold(held)
         at_s = int(now_s)
         self.hear_of(pod, now_s=now_s)
         self._dismissed.pop(uid, None)
-        # What is written must never be another choice than the last one.
+        # An earlier reservation on the pod must be overwritten immediately.
         is_written = NODE in pod.annotations or uid in self._marked
         is_unwritten = self._settings.writes_at_bind and not is_written
         self.reservations[uid] = Reservation(
@@ -245,26 +245,26 @@ class PodTracker:
         return self._writing.reserving(pod, node, allocations, at_s=at_s)
 
     def begin_binding(self, uid: str) -> PatchPod | None:
-        """Keep a reservation while the pod is being bound, and return what the bind is to write of it."""
-        reserved = self.reservations[uid]
-        self.reservations[uid] = replace(reserved, is_binding=True)
+        """Pin a reservation during a bind, and return the patch that the bind must write."""
+        reservation = self.reservations[uid]
+        self.reservations[uid] = replace(reservation, is_binding=True)
         held = self._holders.get(uid)
-        if held is None or not (reserved.is_own and self._settings.writes_at_bind):
+        if held is None or not (reservation.is_own and self._settings.writes_at_bind):
             return None
         self._marked.add(uid)
         pod = self.waiting[uid]
-        return self._writing.reserving(pod, held.node, held.allocations, at_s=reserved.stamp)
+        return self._writing.reserving(pod, held.node, held.allocations, at_s=reservation.stamp)
 
     def give_up(self, uid: str) -> PodAllocation | None:
-        """Free what is reserved for a pod, and remember that it must not be read from it again."""
-        reserved = self.reservations.get(uid)
-        if reserved is None:
+        """Release a reservation, and ignore it if it reappears in the pod's annotations."""
+        reservation = self.reservations.get(uid)
+        if reservation is None:
             return None
-        self._dismissed[uid] = reserved.stamp
+        self._dismissed[uid] = reservation.stamp
         return self._drop(uid)
 
     def withdraw(self, uid: str) -> Commands:
-        """Give up a reservation, and take it off the pod."""
+        """Release a reservation and remove its annotations."""
         held = self.give_up(uid)
         pod = self.waiting.get(uid)
         if held is None or pod is None:
@@ -272,19 +272,19 @@ class PodTracker:
         return (self._writing.clearing(pod, held.allocations),)
 
     def clear(self, pod: Pod) -> Commands:
-        """Take off a waiting pod what is written of an earlier reservation, if anything is."""
+        """Return the patch of `clearing` as commands."""
         patch = self.clearing(pod)
         return () if patch is None else (patch,)
 
     def clearing(self, pod: Pod) -> PatchPod | None:
-        """Return what takes off a waiting pod what is written of an earlier reservation."""
+        """Return a patch that removes an earlier reservation from a pending pod, if any."""
         if NODE not in pod.annotations:
             return None
         self._dismiss(pod.uid, _stamp(pod))
         return self._writing.clearing(pod, ())
 
     def release(self, pod: Pod, *, now_s: float) -> None:
-        """Free what a pod holds, before it is asked again what it gets."""
+        """Release a pod's devices before it is scheduled again."""
         # A delayed watch event may still show the old reservation, and must not restore it.
         self.give_up(pod.uid)
         self._drop(pod.uid)
@@ -292,17 +292,17 @@ class PodTracker:
 
     def end_binding(self, uid: str, *, is_bound: bool, is_marked: bool) -> Commands:
         """Make a reservation permanent, or release it and remove what was written on the pod."""
-        reserved = self.reservations.get(uid)
-        if reserved is None:
+        reservation = self.reservations.get(uid)
+        if reservation is None:
             return ()
         if is_bound:
             del self.reservations[uid]
             return ()
         clearing = self.withdraw(uid)
-        return clearing if is_marked or not reserved.is_unwritten else ()
+        return clearing if is_marked or not reservation.is_unwritten else ()
 
     def expire(self, *, now_s: float) -> Commands:
-        """Withdraw the reservations that nobody has bound in time."""
+        """Withdraw the reservations that were not bound in time."""
         limit_s = now_s - self._settings.reservation_timeout_s
         late = [
             uid
@@ -330,7 +330,7 @@ class PodTracker:
 
 
 def _stamp(pod: Pod) -> int:
-    """Return when devices were last chosen for a pod, as it is written on it, 0 if it is not."""
+    """Return the reservation timestamp in a pod's annotations, or 0."""
     return _seconds(pod.annotations.get(RESERVED_AT))
 
 

@@ -1,4 +1,4 @@
-"""What the live scheduler answers to its callers."""
+"""Inputs and results of filter and admission requests."""
 
 from collections.abc import Mapping
 
@@ -9,14 +9,17 @@ from springtide.model.pod import Pod, PodSpec
 
 
 class FilterDecision(msgspec.Struct, frozen=True, kw_only=True):
-    """Where a pod may go.
+    """The result of a filter request.
 
-    With a `node`, a reservation is held there; `patch`, if there is one, is to be written on the pod, and
-    `Live.take_back` to be called if that fails, whose commands are to be performed; without one the bind
-    writes it. With `nodes`, the caller chooses one of them, and nothing is held. `passes` says that the pod asks for no devices: all names are let through, nothing is held.
-    `refusals` gives each refused node's reason where no node is found, `error` says that the question
-    could not be answered. `events` are to be recorded, those of a success once the patch has been written.
-    `commands` are to be performed first, whether or not the patch succeeds.
+    - `node`: devices are reserved there. The caller writes `patch`, and on failure runs the
+      commands of `DeviceScheduler.take_back`. Without a patch, the bind writes the reservation.
+    - `nodes`: kube-scheduler chooses among these; nothing is reserved.
+    - `passes`: the pod requests no devices, so all nodes pass.
+    - `refusals`: no node fits; the reason for each.
+    - `error`: the request failed.
+
+    Run `commands` first, regardless of the patch. Record the `events` of a success only after the
+    patch is written.
     """
 
     node: str | None = None
@@ -30,10 +33,10 @@ class FilterDecision(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SubmittedPod(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod that is to be created, with what admission reads beyond the pod.
+    """A pod under admission, with the fields that `Pod` does not have.
 
-    `scheduler_name` is as it is written, empty if it is not. `privileged` names the first privileged
-    container, init containers first.
+    `scheduler_name` is empty if unset. `privileged` names the first privileged container, checking
+    init containers first.
     """
 
     pod: Pod
@@ -43,11 +46,10 @@ class SubmittedPod(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AdmissionDecision(msgspec.Struct, frozen=True, kw_only=True):
-    """What admission makes of a pod.
+    """The result of admission. A denial has an HTTP `code` and a message.
 
-    `spec` is the pod's with the resources of its containers filled in, None where nothing of it
-    changes; of `scheduler_name`, `runtime_class` and `environment` (container, name, value, to be
-    appended) the empty ones change nothing. A denied pod has a `code` of HTTP and a message.
+    `spec` has defaulted resources, or is None if unchanged. `environment` has (container, name,
+    value) entries to append. Empty fields change nothing.
     """
 
     is_allowed: bool

@@ -1,4 +1,4 @@
-"""The live scheduler: what is known of a cluster's devices, and what follows from it."""
+"""The device scheduler behind the extender's endpoints."""
 
 from collections.abc import Collection, Mapping, Sequence
 
@@ -41,7 +41,7 @@ from springtide.model.quotas import NamespaceLimits, NamespaceQuota
 
 LOG_MAX = 1_000_000
 LOG_KEPT = 100_000
-"""Changes of the ledger that are remembered for tables that nobody has looked at for long."""
+"""Change log entries kept after truncation, for tables that are rarely read."""
 
 SUPERSEDED = "the bind was cancelled because the pod is being scheduled again"
 
@@ -49,11 +49,11 @@ BindProgress = tuple[list[Command], FinishedBinds]
 
 
 class DeviceScheduler:
-    """One cluster's devices and who holds them; single threaded, without I/O and clock.
+    """The devices and allocations of one cluster. Single-threaded, without I/O or a clock.
 
-    Times are Unix seconds. A process that does not lead hears of everything, and asks for nothing. One
-    that is not entitled to lead any more, which it may know by the clock before it is told, binds no pod
-    whose reservation nobody else can know of.
+    Times are Unix seconds. A follower processes all events but issues no writes. `is_entitled`
+    turns false when the lease expires by the clock, which may precede the change of `is_leading`.
+    Pods with unwritten reservations are then no longer bound.
     """
 
     def __init__(
@@ -63,7 +63,7 @@ class DeviceScheduler:
         *,
         policies: PolicyTable | None = None,
     ) -> None:
-        """Begin with nothing; `policies` are those that pods and families may name beside their own."""
+        """Start empty. `policies` are available in addition to the families' built-in ones."""
         assert settings.writes_at_bind or not settings.leaves_choice, "nothing is reserved before"
         self.families = families
         self.settings = settings
@@ -93,30 +93,30 @@ class DeviceScheduler:
         self._names: dict[LockOwner, str] = {}
         self._keys: dict[str, LockOwner] = {}
         self._objecting = BindChecks(self.tracking, self.holders, leads=self._may_write)
-        rules = BindPolicy(
+        policy = BindPolicy(
             lock_timeout_s=settings.lock_timeout_s,
             is_alive=self._is_awaited,
             is_meant_elsewhere=self._is_meant_elsewhere,
             is_allocating=self._is_allocating,
             objection=self._objecting.outdated,
         )
-        self._queues = BindQueues(self.stock, rules)
+        self._queues = BindQueues(self.stock, policy)
 
-    # What the informers tell
+    # Informer events
 
     def node_seen(self, node: Node, *, now_s: float, version: str = "") -> Commands:
-        """Learn how a node is now; `version` is its resource version."""
+        """Handle a node add or update; `version` is its resource version."""
         wanted = self.stock.see(node, version=version, now_s=now_s)
         progress = self._queues.lock_seen(node.name, now_s=now_s)
         return (*self._asking(node.name, wanted), *self._went_on(progress))
 
     def node_gone(self, name: str, *, now_s: float) -> Commands:
-        """Learn that a node is gone."""
+        """Handle a node deletion."""
         self.stock.forget(name)
         return self._went_on(self._queues.lock_seen(name, now_s=now_s))
 
     def pod_seen(self, pod: Pod, *, now_s: float) -> Commands:
-        """Learn how a pod is now."""
+        """Handle a pod add or update."""
         found = self.tracking.see(pod, now_s=now_s)
         if pod.is_finished:
             return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
@@ -129,42 +129,42 @@ class DeviceScheduler:
         return self._led(found)
 
     def pod_gone(self, uid: str, *, now_s: float) -> Commands:
-        """Learn that a pod is gone, by its deletion or because a new list does not have it."""
+        """Handle a pod that was deleted or is missing from a relist."""
         self.tracking.forget(uid)
         return self._ended(uid, now_s=now_s)
 
     def quota_seen(self, quota: NamespaceQuota) -> None:
-        """Learn how a quota is now."""
+        """Handle a ResourceQuota add or update."""
         if self._limiting.see(quota):
             self.restrict(self._limiting.limits())
 
     def quota_gone(self, namespace: str, name: str) -> None:
-        """Learn that a quota is gone."""
+        """Handle a ResourceQuota deletion."""
         if self._limiting.forget(namespace, name):
             self.restrict(self._limiting.limits())
 
     def lead(self, *, is_leading: bool, now_s: float) -> Commands:
-        """Begin or stop to ask for changes of the cluster."""
+        """Handle a change of leadership."""
         self.is_leading = is_leading
         return self._judged_again(self.stock.all(), now_s=now_s) if is_leading else ()
 
     def tick(self, *, now_s: float) -> Commands:
-        """Let time pass; called every second or so, which is how exact waits are."""
+        """Process timeouts. Call about once a second; the interval is their resolution."""
         changes = self.ledger.changes
         if changes.position - changes.start > LOG_MAX:
             changes.forget(changes.position - LOG_KEPT)
-        judged = self._judged_again(self.stock.overdue(now_s), now_s=now_s)
+        handshakes = self._judged_again(self.stock.overdue(now_s), now_s=now_s)
         expired = self._led(self.tracking.expire(now_s=now_s))
         binds = self._went_on(self._queues.pass_time(now_s=now_s))
-        commands = (*judged, *expired, *binds, *self.tracking.lookups(now_s=now_s))
+        commands = (*handshakes, *expired, *binds, *self.tracking.lookups(now_s=now_s))
         if not self._may_write():
             return commands
         return (*commands, *self.preemption.tick(now_s=now_s), *self._retries.wake(now_s=now_s))
 
-    # What callers ask
+    # Requests
 
     def filter(self, pod: Pod, names: Sequence[str], *, now_s: float) -> FilterDecision:
-        """Return which of these nodes the pod gets, and hold its devices there, or which take it."""
+        """Reserve devices on the best node or, with `leaves_choice`, list the feasible nodes."""
         pod_class = self.class_of(pod)
         unsupported = self._unsupported.scheduling_error(pod)
         if not pod_class.asks and pod_class.refusal is None and not unsupported:
@@ -172,7 +172,7 @@ class DeviceScheduler:
             return FilterDecision(passes=True)
         held = self.holders.get(pod.uid)
         if held is not None and not pod.node_name and pod.uid not in self.tracking.reservations:
-            # Whoever asks has not heard of it yet; what the pod runs on must not be given away.
+            # The caller's view is stale. Do not release the devices of a bound pod.
             return FilterDecision(error=f"pod {pod.key} is bound to node {held.node} already")
         if self._queues.is_in_flight(pod.uid):
             return FilterDecision(error=f"pod {pod.key} is being bound already")
@@ -182,12 +182,12 @@ class DeviceScheduler:
         if unsupported:
             return replace(self._filtering.reject(pod, names, unsupported), commands=cancelled)
         with self.nominations.applied_to(pod):
-            answer = self._filtering.answer(pod, pod_class, names, now_s=now_s)
-        if answer.refusals and pod_class.refusal is None:
+            result = self._filtering.answer(pod, pod_class, names, now_s=now_s)
+        if result.refusals and pod_class.refusal is None:
             self.preemption.rejected(pod, names, now_s=now_s)
         else:
             self.preemption.accepted(pod.uid)
-        return replace(answer, commands=cancelled)
+        return replace(result, commands=cancelled)
 
     def preempt(
         self, pod: Pod, victims: Mapping[str, Collection[str]], *, now_s: float
@@ -201,7 +201,7 @@ class DeviceScheduler:
         return self.preemption.review(pod, victims, now_s=now_s)
 
     def prioritize(self, pod: Pod, names: Sequence[str], *, most: int) -> dict[str, int]:
-        """Return how well these nodes suit the pod, from 0 to `most`, which the best ones get."""
+        """Score the nodes from 0 to `most`, which only the best nodes get."""
         reserved = self.tracking.reservations.get(pod.uid)
         if reserved is not None:
             return {name: most if name == reserved.node else 0 for name in names}
@@ -211,31 +211,28 @@ class DeviceScheduler:
         return self._offering.scores(pod_class, names, most=most)
 
     def take_back(self, uid: str) -> Commands:
-        """Give up the reservation of a pod on which it could not be written.
-
-        If an earlier one is written there, or this one was written after all, it is taken off.
-        """
+        """Roll back a reservation whose patch failed, and clear any that is on the pod."""
         self.tracking.give_up(uid)
         pod = self.tracking.waiting.get(uid)
         return () if pod is None else self._led(self.tracking.clear(pod))
 
     def bind(self, *, uid: str, namespace: str, name: str, node: str, now_s: float) -> Commands:
-        """Begin to bind a pod; an `AnswerBind` comes with these commands or with later ones."""
+        """Start a bind. Its `AnswerBind` is among these commands or later ones."""
         pod = self.tracking.waiting.get(uid)
         if pod is None or (uid in self.holders and uid not in self.tracking.reservations):
             return self._unknown(uid, name, node)
         if uid in self._queues:
             return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
         if node not in self.stock:
-            told = events.binding_failed(pod, f"failed to get node {node}")
-            return self._refused(pod, f'node "{node}" not found', told)
+            event = events.binding_failed(pod, f"failed to get node {node}")
+            return self._refused(pod, f'node "{node}" not found', event)
         has_devices, locks = self._asks_devices(pod), self._locks_of(pod)
-        fault = self._prepare_bind(pod, node, has_devices=has_devices, now_s=now_s)
+        error = self._prepare_bind(pod, node, has_devices=has_devices, now_s=now_s)
         if has_devices and not locks:
             # Other binds are checked once they hold their locks.
-            fault = fault or self._objecting.outdated(uid)
-        if fault:
-            return self._refused(pod, fault, events.binding_failed(pod, fault))
+            error = error or self._objecting.outdated(uid)
+        if error:
+            return self._refused(pod, error, events.binding_failed(pod, error))
         writes = self.tracking.begin_binding(uid) if has_devices else None
         wait_s = self.settings.lock_wait_s if pod.gang_links else self.settings.single_wait_s
         bind = BindState(
@@ -252,7 +249,7 @@ class DeviceScheduler:
         return self._went_on(self._queues.begin(bind, now_s=now_s))
 
     def outcome(self, bind: str, outcome: CommandResult, *, now_s: float) -> Commands:
-        """Learn what came of the command that was last asked for a bind or another operation."""
+        """Handle the result of the last command issued under this key."""
         if bind in self._queues:
             return self._went_on(self._queues.outcome(bind, outcome, now_s=now_s))
         if bind.startswith(EVICTION):
@@ -262,7 +259,7 @@ class DeviceScheduler:
         return self.pod_gone(uid, now_s=now_s) if self.tracking.is_obsolete(uid, outcome) else ()
 
     def admit(self, submitted: SubmittedPod) -> AdmissionDecision:
-        """Return what admission makes of a pod."""
+        """Mutate or deny a pod."""
         quotas = self.ledger.quotas
         unsupported = self._unsupported.admission_error(submitted.pod)
         return admission.admit(
@@ -270,22 +267,20 @@ class DeviceScheduler:
         )
 
     def class_of(self, pod: Pod) -> PodClass:
-        """Return the pod's class: what it asks of devices."""
         return self._classes.of(pod)
 
     def quotas(self) -> tuple[NamespaceQuota, ...]:
-        """Return the quotas that were seen."""
         return self._limiting.all()
 
     # Binding
 
     def _is_meant_elsewhere(self, owner: LockOwner, node: str) -> bool:
-        """Return whether devices are held on another node for a pod that is not bound."""
+        """Return whether an unbound pod has a reservation on another node."""
         reserved = self.tracking.reservations.get(self._names.get(owner, ""))
         return reserved is not None and reserved.node != node
 
     def _is_awaited(self, owner: LockOwner, node: str) -> bool:
-        """Return whether a pod is there that a node may yet have to serve: none that is on another one."""
+        """Return whether a lock owner exists and may still need this node."""
         uid = self._names.get(owner)
         if uid is None or self._is_meant_elsewhere(owner, node):
             return False
@@ -305,7 +300,7 @@ class DeviceScheduler:
         return tuple(dict.fromkeys(filter(None, locks)))
 
     def _unknown(self, uid: str, name: str, node: str) -> Commands:
-        """Answer a bind of a pod that does not wait: it is gone, or bound already."""
+        """Respond to a bind for a pod that is deleted or already bound."""
         held = self.holders.get(uid)
         if held is not None and held.node == node:
             return (AnswerBind(uid=uid),)
@@ -325,13 +320,13 @@ class DeviceScheduler:
         with self.nominations.applied_to(pod):
             return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
 
-    def _refused(self, pod: Pod, error: str, told: Command) -> Commands:
-        """Answer a bind that cannot begin; the reservation is of no use any more."""
+    def _refused(self, pod: Pod, error: str, event: Command) -> Commands:
+        """Fail a bind before it starts, and release its reservation."""
         withdrawn = self.tracking.withdraw(pod.uid)
-        return (told, *self._led(withdrawn), AnswerBind(uid=pod.uid, error=error))
+        return (event, *self._led(withdrawn), AnswerBind(uid=pod.uid, error=error))
 
     def _went_on(self, progress: BindProgress) -> Commands:
-        """Return what binds ask for, with the answers of those that have ended."""
+        """Return the binds' commands, with responses for those that finished."""
         commands, ended = progress
         for bind in ended:
             commands += self._answered(bind)
@@ -342,30 +337,30 @@ class DeviceScheduler:
             bind.uid, is_bound=not bind.error, is_marked=bool(bind.marked_s)
         )
         pod = self.tracking.waiting.get(bind.uid) or self._nominal(bind)
-        told = (
+        event = (
             events.binding_failed(pod, bind.error)
             if bind.error
             else events.binding_succeeded(pod, bind.node)
         )
         # After a change of leader, the annotations may already be the new leader's.
         return (
-            told,
+            event,
             *(clearing if self._may_write() else ()),
             AnswerBind(uid=bind.uid, error=bind.error),
         )
 
     def _nominal(self, bind: BindState) -> Pod:
-        """Return what stands for a pod that does not wait any more."""
+        """Return a placeholder for a pod that is no longer pending."""
         return Pod(namespace=bind.namespace, name=bind.name, uid=bind.uid, spec=PodSpec())
 
-    # Knowing
+    # Bookkeeping
 
     def _know(self, pod: Pod) -> None:
         key = pod.namespace, pod.name
         self._names[key], self._keys[pod.uid] = pod.uid, key
 
     def _ended(self, uid: str, *, now_s: float) -> Commands:
-        """Let binds go on that wait for a pod which has ended, and give up its own."""
+        """Cancel a finished pod's bind, and resume the binds that wait for its lock."""
         self.preemption.forget(uid)
         self.eviction_policy.spare(uid)
         key = self._keys.pop(uid, None)
@@ -377,12 +372,12 @@ class DeviceScheduler:
         return (*self._went_on(own), *self._went_on(self._queues.owner_gone(key, now_s=now_s)))
 
     def restrict(self, limits: NamespaceLimits) -> None:
-        """Let these limits be in force; what tables say of namespaces with limits is judged anew."""
+        """Set the quota limits and invalidate the results that depend on them."""
         self.ledger.quotas.limits = limits
         self._classes.renew()
         self.ledger.log_quotas()
 
-    # Asking for changes
+    # Writes
 
     def _may_write(self) -> bool:
         return self.is_leading and self.is_entitled

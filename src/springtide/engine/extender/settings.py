@@ -1,4 +1,4 @@
-"""What may be set of the live scheduler. Times are in seconds; texts are as HAMi's flags take them."""
+"""Settings of the device scheduler. String values use the syntax of HAMi's flags."""
 
 from collections.abc import Mapping
 
@@ -10,21 +10,19 @@ MINUTE_S = 60.0
 
 
 class DeviceSchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings of one process.
+    """Settings of one scheduler process. Times are in seconds.
 
-    `scheduler_name` is written to pods that ask for devices; empty, none is. `node_selector` names the
-    labels of the nodes that are looked at. A node lock is void `lock_timeout_s` after it was taken.
-    A bind waits for the lock of its node for `lock_wait_s` if its pod belongs to a group, otherwise for
-    `single_wait_s`. A reservation that nobody binds is given up after `reservation_timeout_s`.
-    With `writes_at_bind`, a reservation is written on its pod when that is bound; otherwise when its node
-    is chosen. Plugins are asked again after `handshake_again_s` at the soonest, and given
-    `handshake_timeout_s`. `utc_offset_s` is that of local time, in which handshakes are written.
-
-    Where it `leaves_choice`, a filter call names all nodes that take the pod and holds nothing; a bind
-    reserves on the node that the scheduler chose, and writes that as well.
-
-    `evicts` enables the eviction of lower-priority pods to free devices. `unsupported_resources` maps
-    the configured resources that no device family allocates to their vendors.
+    - `scheduler_name`: set on pods that request devices, unless empty.
+    - `node_selector`: labels of the nodes to manage.
+    - `lock_timeout_s`: lifetime of a node lock.
+    - `lock_wait_s`, `single_wait_s`: how long gang members and other pods wait for the lock.
+    - `reservation_timeout_s`: lifetime of a reservation that is not bound.
+    - `writes_at_bind`: annotate the pod during bind instead of filter.
+    - `handshake_again_s`: minimum interval between handshake requests.
+    - `utc_offset_s`: offset of the local time in which handshakes are written.
+    - `leaves_choice`: filter returns all feasible nodes, and bind makes the reservation.
+    - `evicts`: evict lower-priority pods to free devices.
+    - `unsupported_resources`: vendors of the configured resources that no family allocates.
     """
 
     scheduler_name: str = ""

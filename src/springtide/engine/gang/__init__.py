@@ -1,6 +1,5 @@
-"""Gangs: pods of which a minimum runs, or none is started.
+"""Gang scheduling: at least a minimum number of pods is placed, or none.
 
-`tally` counts how far a gang gets, `settling` decides which gangs get their places and in which
-order, and `shortfall` says what a gang lacks. Where pods are placed, and how that is undone, is a
-`Ground` that the caller provides: the nodes that are there, or these and all that a plan may add.
+`allocation` places gangs, `tally` counts their pods, and `shortfall` explains failures. The caller
+supplies a `PlacementTarget`: the existing nodes, or a planner that can add more.
 """

@@ -1,11 +1,9 @@
-"""Which gangs get their places, and in which order.
+"""Places pods and gangs so that each gang gets its minimum or nothing.
 
-First all pods are placed as if there were no gangs. If every gang has its minimum then, that is the
-answer. If not, gangs that would not get theirs even with everything to themselves are left out, as if
-they were not there. The others that fell short take their turn by themselves, by priority and in
-input order, between the pods before and behind them: the pods that such a gang needs are placed all
-or not at all, and what it has beyond its minimum is placed with the pods behind it. A gang that
-must share a topology domain always takes its own turn.
+All pods are first placed without regard to gangs, which is enough if every gang reaches its
+minimum. Otherwise, gangs that would not fit even alone are dropped. The other unmet gangs are
+placed atomically, in priority and input order, and their surplus pods join the pods that follow. A
+gang that must share a topology domain is always placed atomically.
 """
 
 from collections.abc import Hashable, Iterable, Sequence
@@ -20,17 +18,13 @@ from springtide.model.gang import Gang
 from springtide.model.pod import Pod
 
 GangId = tuple[str, str, str]
-"""What tells gangs apart."""
 
 ATTEMPTS_MAX: Final = 2
-"""How often the order is made anew for gangs that fell short only then, before all take turns."""
+"""Passes that add newly unmet gangs to the atomic set before all gangs become atomic."""
 
 
 class GangAllocation(msgspec.Struct, frozen=True):
-    """What is left over: pods that fit nowhere, by priority, and gangs of which none was placed.
-
-    Pods of these gangs are not among those left.
-    """
+    """Unplaced pods in priority order, and unmet gangs, whose pods are not in `left`."""
 
     left: tuple[Pod, ...]
     unmet: tuple[Gang, ...] = ()
@@ -39,7 +33,7 @@ class GangAllocation(msgspec.Struct, frozen=True):
 def allocate_gangs(
     pods: Sequence[Pod], gangs: Sequence[Gang], ground: PlacementTarget
 ) -> GangAllocation:
-    """Place the pods and hold what fits, of every gang at least its minimum or nothing."""
+    """Place the pods, giving each gang at least its minimum or nothing."""
     if not gangs:
         return GangAllocation(ground.place(pods))
     ground.fork()
@@ -55,7 +49,7 @@ def allocate_gangs(
 
 
 def retry_gangs(settled: GangAllocation, ground: PlacementTarget) -> GangAllocation:
-    """Try gangs that were not met once more, because there is more room now."""
+    """Retry the unmet gangs after capacity was added."""
     left, unmet = settled.left, []
     for gang in settled.unmet:
         others = try_gang(gang, ground)
@@ -72,7 +66,7 @@ def _unmet(gangs: Iterable[Gang], left: Iterable[Pod]) -> list[Gang]:
 
 
 class _GangAllocator:
-    """The order of pods and gangs, while it is found."""
+    """Finds the gangs that must be placed atomically."""
 
     def __init__(self, pods: Sequence[Pod], gangs: Sequence[Gang], ground: PlacementTarget) -> None:
         self.ground = ground
@@ -81,36 +75,36 @@ class _GangAllocator:
         self.of_pod = {pod.uid: gang for gang in gangs for pod in gang.pods}
 
     def run(self, unmet: Sequence[Gang]) -> GangAllocation:
-        hopeless = self._hopeless(unmet)
-        by_turns = {gang.identity for gang in unmet} - hopeless
-        everyone = {gang.identity for gang in self.gangs} - hopeless
+        infeasible = self._hopeless(unmet)
+        atomic = {gang.identity for gang in unmet} - infeasible
+        feasible = {gang.identity for gang in self.gangs} - infeasible
         for _ in range(ATTEMPTS_MAX):
             self.ground.fork()
-            answer = _AllocationPass(self, hopeless, by_turns).run()
-            fallen = {gang.identity for gang in answer.unmet} - hopeless - by_turns
-            if not fallen:
+            result = _AllocationPass(self, infeasible, atomic).run()
+            newly_unmet = {gang.identity for gang in result.unmet} - infeasible - atomic
+            if not newly_unmet:
                 self.ground.commit()
-                return answer
+                return result
             self.ground.revert()
-            by_turns |= fallen
-        return _AllocationPass(self, hopeless, everyone).run()
+            atomic |= newly_unmet
+        return _AllocationPass(self, infeasible, feasible).run()
 
     def _hopeless(self, unmet: Sequence[Gang]) -> set[GangId]:
         """Return the gangs that would not get their minimum even if they came first."""
         known: dict[Hashable, bool] = {}
         found: set[GangId] = set()
         for gang in unmet:
-            alike = equivalence_key(gang, self.ground)
-            if alike not in known:
+            key = equivalence_key(gang, self.ground)
+            if key not in known:
                 with trial(self.ground):
-                    known[alike] = try_gang(gang, self.ground) is None
-            if known[alike]:
+                    known[key] = try_gang(gang, self.ground) is None
+            if known[key]:
                 found.add(gang.identity)
         return found
 
 
 class _AllocationPass:
-    """One walk through all pods and gangs in their order."""
+    """One pass over all pods and gangs. Gangs in `by_turns` are placed atomically."""
 
     def __init__(
         self, settling: _GangAllocator, hopeless: set[GangId], by_turns: set[GangId]
@@ -135,7 +129,7 @@ class _AllocationPass:
                 self._take(gang)
         self._place_waiting()
         if self.ground.is_moving:
-            # What was placed since may have made room.
+            # Later placements may have made a rejected gang feasible.
             again, self.refused = self.refused, []
             for gang in again:
                 self._take_turn(gang)
@@ -152,15 +146,15 @@ class _AllocationPass:
 
     def _take_turn(self, gang: Gang) -> None:
         self._place_waiting()
-        alike = equivalence_key(gang, self.ground)
-        left = None if alike in self.failed else try_gang(gang, self.ground)
+        key = equivalence_key(gang, self.ground)
+        left = None if key in self.failed else try_gang(gang, self.ground)
         if left is not None:
             self.waiting.extend(left)
             return
         self.refused.append(gang)
         if not self.ground.is_moving:
-            # Placements only take room away.
-            self.failed.add(alike)
+            # Placements only consume capacity, so equivalent gangs will fail too.
+            self.failed.add(key)
 
     def _place_waiting(self) -> None:
         if self.waiting:
@@ -168,9 +162,9 @@ class _AllocationPass:
             self.waiting = []
 
     def _answer(self) -> GangAllocation:
-        refused = {gang.identity for gang in self.refused}
-        others = (gang for gang in self.settling.gangs if gang.identity not in refused)
-        unmet = refused.union(gang.identity for gang in _unmet(others, self.left))
+        rejected = {gang.identity for gang in self.refused}
+        others = (gang for gang in self.settling.gangs if gang.identity not in rejected)
+        unmet = rejected.union(gang.identity for gang in _unmet(others, self.left))
         left = {pod.uid for pod in self.left}
         return GangAllocation(
             left=tuple(pod for pod in self.settling.ordered if pod.uid in left),
@@ -179,14 +173,14 @@ class _AllocationPass:
 
 
 def try_gang(gang: Gang, ground: PlacementTarget) -> tuple[Pod, ...] | None:
-    """Place what the gang needs; return its pods without a place, None if it got none at all."""
+    """Place a gang's minimum and return its other pods, or roll back and return None."""
     needed = required_pods(gang)
     for place in alternatives(gang, ground):
         others = without(gang.pods, needed)
         ground.fork()
         left = place(needed)
         if left and others:
-            # Others of its pods may do where those that come first do not fit.
+            # Surplus pods may fit where the first choices did not.
             others = place(others)
         left = (*left, *others)
         if is_met(gang, {pod.uid for pod in left}):

@@ -1,4 +1,4 @@
-"""What a gang lacks: how many of its pods would run beside everything else, and which fit nowhere."""
+"""Determines how much of an unmet gang would fit."""
 
 from collections.abc import Callable
 from typing import TypeVar
@@ -15,27 +15,27 @@ ResultT = TypeVar("ResultT")
 
 
 class GangShortfall(msgspec.Struct, frozen=True, kw_only=True):
-    """How far a gang gets on some ground; `left` are its pods that fit nowhere, those it needs first."""
+    """A partial placement. `left` has the pods that do not fit, required ones first."""
 
     tally: GangTally
     left: tuple[Pod, ...]
 
 
 def shortfall(gang: Gang, ground: PlacementTarget) -> GangShortfall:
-    """Return how far the gang gets; nothing of it stays on the ground."""
-    return explain_shortfall(gang, ground, lambda lack: lack)
+    """Return the gang's shortfall, leaving the target unchanged."""
+    return explain_shortfall(gang, ground, lambda result: result)
 
 
 def explain_shortfall(
     gang: Gang, ground: PlacementTarget, explain: Callable[[GangShortfall], ResultT]
 ) -> ResultT:
-    """Return what `explain` makes of the shortfall while the pods that fit are still there."""
+    """Call `explain` while the gang is partially placed, then roll back."""
     with trial(ground):
         return explain(place_partially(gang, ground))
 
 
 def place_partially(gang: Gang, ground: PlacementTarget) -> GangShortfall:
-    """Place what fits of the gang, the pods that it needs first, and return what is left."""
+    """Place as many of the gang's pods as fit, required ones first."""
     place = _best_placer(gang, ground)
     left = _place(gang, place)
     if left and place != ground.place:
@@ -45,7 +45,7 @@ def place_partially(gang: Gang, ground: PlacementTarget) -> GangShortfall:
 
 
 def _best_placer(gang: Gang, ground: PlacementTarget) -> Placer:
-    """Return the first way to place the gang that leaves it the least short."""
+    """Return the first placer with the fewest missing pods."""
     options = list(alternatives(gang, ground))
     if len(options) == 1:
         return options[0]

@@ -1,4 +1,4 @@
-"""Counting the pods of a gang: which of them it starts with, and whether it has enough."""
+"""Counts a gang's pods against its overall and per-task minimums."""
 
 from collections import Counter
 from collections.abc import Collection, Iterable
@@ -10,7 +10,7 @@ from springtide.model.pod import Pod
 
 
 class TaskTally(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One task of a gang: how many of its pods must run, and how many would."""
+    """The required and the placed pod count of one task."""
 
     name: str
     minimum: int
@@ -18,12 +18,11 @@ class TaskTally(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def missing(self) -> int:
-        """Return how many pods it lacks."""
         return max(0, self.minimum - self.running)
 
 
 class GangTally(msgspec.Struct, frozen=True, kw_only=True):
-    """How many pods of a gang would run, in all and of every task that has a minimum."""
+    """The required and the placed pod count of a gang, overall and by task."""
 
     minimum: int
     running: int
@@ -37,7 +36,7 @@ class GangTally(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def tally(gang: Gang, left: Collection[str]) -> GangTally:
-    """Return how far the gang gets if all of its pods but those `left`, by uid, have a place."""
+    """Count the gang as if all pods were placed except the UIDs in `left`."""
     placed = [member for member in gang.waiting if member.pod.uid not in left]
     of_tasks = Counter(member.task for member in placed) if gang.tasks else Counter()
     return GangTally(
@@ -53,14 +52,14 @@ def tally(gang: Gang, left: Collection[str]) -> GangTally:
 
 
 def is_met(gang: Gang, left: Collection[str]) -> bool:
-    """Return whether the gang may start if all of its pods but those `left` have a place."""
+    """Return whether the gang can start without the UIDs in `left`."""
     return not tally(gang, left).missing
 
 
 def required_pods(gang: Gang) -> tuple[Pod, ...]:
-    """Return as few pods as let the gang start: what its tasks need, then in their order.
+    """Return the fewest pending pods that start the gang, meeting task minimums first.
 
-    There may be fewer than it takes. None is returned if enough have their places already.
+    The result falls short if the gang has too few pods, and is empty if enough are already bound.
     """
     wanted = {task.name: task.minimum - task.standing for task in gang.tasks}
     needed: set[str] = set()
@@ -77,6 +76,6 @@ def required_pods(gang: Gang) -> tuple[Pod, ...]:
 
 
 def without(pods: Iterable[Pod], some: Iterable[Pod]) -> tuple[Pod, ...]:
-    """Return the pods that are not among some of them."""
+    """Return the pods that are not in `some`."""
     uids = {pod.uid for pod in some}
     return tuple(pod for pod in pods if pod.uid not in uids)

@@ -1,4 +1,4 @@
-"""The ground that gangs are placed on: somewhere that pods are put, and taken away again."""
+"""The placement target of gang scheduling, with transactional placement."""
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -22,22 +22,22 @@ from springtide.model.pod import Pod
 
 
 class PlacementTarget(Protocol):
-    """Where pods are placed.
+    """Places pods, with nested fork, revert and commit.
 
-    With `is_moving`, a placement may also make room for others, because rules read other pods.
+    `is_moving` means that a placement can make other pods feasible, as with pod affinity.
     """
 
     @property
     def is_moving(self) -> bool: ...
 
     def likeness(self, pod: Pod) -> Hashable:
-        """Return what a pod has in common with those that find room wherever it does."""
+        """Return a key shared by pods that fit the same nodes."""
 
     def place(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
-        """Place what fits, hold it, and return the pods that fit nowhere."""
+        """Place as many pods as fit and return the rest."""
 
     def fork(self) -> None:
-        """Open a level that can be reverted or committed."""
+        """Start a nested transaction."""
 
     def revert(self) -> None:
         """Undo everything since the last fork."""
@@ -48,7 +48,7 @@ class PlacementTarget(Protocol):
 
 @contextmanager
 def trial(ground: PlacementTarget) -> Iterator[None]:
-    """Open a level that is reverted at the end, whatever happens inside."""
+    """Fork, and always revert on exit."""
     ground.fork()
     try:
         yield
@@ -62,7 +62,7 @@ def alternatives(gang: Gang, ground: PlacementTarget) -> Iterable[Placer]:
 
 
 def equivalence_key(gang: Gang, ground: PlacementTarget) -> Hashable:
-    """Return what gangs have in common that fare alike on this ground."""
+    """Return a key shared by gangs that get the same result on this target."""
     tasks = {task.name for task in gang.tasks}
     return (
         gang.minimum - gang.standing,
@@ -75,7 +75,7 @@ def equivalence_key(gang: Gang, ground: PlacementTarget) -> Hashable:
 
 
 class ExistingNodes:
-    """The nodes that are there, as a ground: pods go where the plan would put them."""
+    """A `PlacementTarget` limited to existing nodes, chosen as the planner would."""
 
     def __init__(self, tables: ClassTables, overlay: Overlay, classifier: PodClassifier) -> None:
         self._tables = tables
@@ -84,11 +84,9 @@ class ExistingNodes:
 
     @property
     def is_moving(self) -> bool:
-        """Return whether a placement may make room for other pods."""
         return self._classifier.has_rules_between or self._tables.has_shared_devices
 
     def likeness(self, pod: Pod) -> Hashable:
-        """Return the pod's class."""
         return self._classifier.classify(pod)
 
     def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
@@ -100,18 +98,14 @@ class ExistingNodes:
         return list_domains(key, self._overlay.ledger, {})
 
     def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
-        """Place what fits, hold it, and return the pods that fit nowhere."""
         among = None if domain is None else domain.rows
         return fill_nodes(pods, self._tables, self._overlay, self._classifier, among=among).left
 
     def fork(self) -> None:
-        """Open a level that can be reverted or committed."""
         self._overlay.fork()
 
     def revert(self) -> None:
-        """Undo everything since the last fork."""
         self._overlay.revert()
 
     def commit(self) -> None:
-        """Keep everything since the last fork."""
         self._overlay.commit()

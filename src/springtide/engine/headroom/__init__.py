@@ -1,9 +1,8 @@
-"""How many more pods of one class fit, node by node, and what refuses the next one.
+"""Headroom: how many more pods of a class fit each node, and what limits them.
 
-`room` answers for a class: by columns (`columns`) where a placement changes its own row only, pod by
-pod on an overlay (`stepping`) where a rule reads other nodes or a quota comes to its end. Where a device
-family cannot tell from columns, `walking` places on each distinct state of devices. All of them equal placing one by one
-until it fails, and leave the ledger as it was.
+`compute` uses `vectorized` if placements are node-local, and otherwise places one pod at a time.
+`exact` covers devices that a family cannot evaluate from columns. All paths give the result of
+sequential placement and leave the ledger unchanged.
 """
 
 from springtide.engine.headroom.compute import ClassHeadroom, compute_headroom

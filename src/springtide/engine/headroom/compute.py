@@ -1,4 +1,4 @@
-"""How many more pods of a class fit on every row, and why the next one does not."""
+"""Computes the headroom of a pod class, vectorized where possible."""
 
 from typing import Final
 
@@ -22,21 +22,21 @@ __all__ = ["ClassHeadroom", "compute_headroom"]
 def compute_headroom(
     pod_class: PodClass, tables: ClassTables, overlay: Overlay, walks: ExactHeadroom
 ) -> ClassHeadroom:
-    """Return the room for the class on the ledger of the tables, which the overlay lies over."""
+    """Return the headroom of a class. `overlay` must wrap the ledger of `tables`."""
     if not is_node_local(pod_class, tables):
         return sequential_headroom(pod_class, tables, overlay)
     if not pod_class.quota:
         return vectorized_headroom(pod_class, tables, walks)
     found = vectorized_headroom(without_quota(pod_class), tables, walks)
-    # One more than there is room for: what refuses the next pod may be the quota.
+    # Add one, because the quota may be what rejects the next pod.
     is_bound = tables.quotas_bind([(pod_class, int(found.counts.sum()) + 1)])
     return sequential_headroom(pod_class, tables, overlay) if is_bound else found
 
 
 def is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
-    """Return whether placing a pod of the class changes what its rules say of one row only.
+    """Return whether placing a pod of the class affects its results on that row only.
 
-    What pods that run say about others stands; only rules of the class itself follow its own pods.
+    Constraints of existing pods are constant, so only those of the class matter.
     """
     table = tables.table(pod_class)
     assert table.prepared is not None
@@ -54,7 +54,11 @@ def is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
 def sequential_headroom(
     pod_class: PodClass, tables: ClassTables, overlay: Overlay
 ) -> ClassHeadroom:
-    """Return the room for the class, at most `PODS_MAX` pods."""
+    """Place up to `PODS_MAX` pods one at a time, for inter-pod constraints and quotas.
+
+    Each pod goes to the highest-scoring node or, without devices, to the next feasible node after
+    the last match.
+    """
     counts = np.zeros(tables.ledger.count, np.int64)
     last = -1
     with overlay.trial():
@@ -67,8 +71,8 @@ def sequential_headroom(
             overlay.hold(holding_of(f"headroom-{number}", pod_class, placement))
             last = placement.row
             counts[last] += 1
-        refusals = list(current_rejections(pod_class, tables))
-    return ClassHeadroom(counts=counts, refusals=refusals, is_cut=True)
+        rejections = list(current_rejections(pod_class, tables))
+    return ClassHeadroom(counts=counts, refusals=rejections, is_cut=True)
 
 
 def _next_placement(pod_class: PodClass, tables: ClassTables, last: int) -> Placement | None:

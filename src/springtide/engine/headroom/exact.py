@@ -1,7 +1,7 @@
-"""The room that only exact placements can tell: pod after pod on each distinct state of devices.
+"""Device headroom by repeated exact placement.
 
-Rows whose devices are equal but for their ids, and in equal use, take equally many pods, so that one
-of them is walked for all. What a placement answers is remembered by the tables.
+Rows whose devices and usage differ only in IDs have the same headroom, so only one of them is
+simulated. The class tables cache the placements.
 """
 
 from collections.abc import Iterator, Mapping
@@ -20,25 +20,25 @@ Views = Mapping[str, DeviceView]
 
 
 class ExactHeadroom:
-    """Walks over the devices of one ledger that does not change meanwhile."""
+    """Computes exact device headroom. The ledger must not change during its lifetime."""
 
     def __init__(self, tables: ClassTables) -> None:
         self._tables = tables
         self._alike: dict[str, list[int]] = {}
 
     def over(self, pod_class: PodClass, rows: Rows, limits: Int64, counts: Int64) -> RejectedRows:
-        """Write into `counts` what each row takes, at most its limit; yield why devices refuse."""
+        """Write each row's headroom, up to its limit, to `counts`; yield device rejections."""
         for group in self._groups(pod_class, rows):
-            mine = rows[group]
-            views = {ask.family: self._view(ask.family, int(mine[0])) for ask in pod_class.asks}
-            taken, refusal = self._walk(pod_class, views, int(limits[group].max()))
-            counts[mine] = np.minimum(taken, limits[group])
-            full = mine[limits[group] > taken]
-            if refusal is not None and len(full):
-                yield refusal, full
+            own = rows[group]
+            views = {ask.family: self._view(ask.family, int(own[0])) for ask in pod_class.asks}
+            taken, rejection = self._walk(pod_class, views, int(limits[group].max()))
+            counts[own] = np.minimum(taken, limits[group])
+            full = own[limits[group] > taken]
+            if rejection is not None and len(full):
+                yield rejection, full
 
     def _walk(self, pod_class: PodClass, views: Views, limit: int) -> tuple[int, Rejection | None]:
-        """Return how many pods these devices take, at most the limit, and why not another one."""
+        """Return how many pods fit, up to `limit`, and the rejection of the next one."""
         for taken in range(limit):
             following = self._step(pod_class, views)
             if isinstance(following, Rejection):
@@ -50,15 +50,15 @@ class ExactHeadroom:
         after = dict(views)
         for ask in pod_class.asks:
             view = after[ask.family]
-            answer = self._tables.place_on(ask, view)
-            if isinstance(answer, Rejection):
-                return answer
+            result = self._tables.place_on(ask, view)
+            if isinstance(result, Rejection):
+                return result
             family = self._tables.families[ask.family]
-            after[ask.family] = view.plus(family.shares(answer, view.inventory))
+            after[ask.family] = view.plus(family.shares(result, view.inventory))
         return after
 
     def _groups(self, pod_class: PodClass, rows: Rows) -> Iterator[Rows]:
-        """Yield which of the rows are in one state."""
+        """Yield groups of indices into `rows` that have the same device state."""
         if any(ask.reads_ids for ask in pod_class.asks):
             yield from (np.array([index], np.intp) for index in range(len(rows)))
             return
@@ -74,7 +74,7 @@ class ExactHeadroom:
         return view
 
     def _states(self, family: str) -> list[int]:
-        """Return a number for the state of each row's devices."""
+        """Return a code for each row's device state."""
         known = self._alike.get(family)
         if known is None:
             known = self._alike[family] = _state_codes(self._tables.ledger, family)
@@ -107,7 +107,7 @@ def _state_codes(ledger: Ledger, family: str) -> list[int]:
 
 
 def _kind(inventory: Inventory) -> Inventory | None:
-    """Return what columns do not say of an inventory, None if they say it all."""
+    """Return the inventory without IDs, or None if the columns describe it fully."""
     devices = inventory.devices
     is_plain = not any(
         device.links or device.mig_profiles or device.network is not None for device in devices

@@ -1,4 +1,4 @@
-"""Rows with equal verdicts, found without a step of Python per row and device."""
+"""Groups rows by rejection without a Python loop over devices."""
 
 from collections.abc import Callable, Iterator
 
@@ -25,7 +25,7 @@ RejectedRows = Iterator[tuple[Rejection, Rows]]
 
 
 def current_rejections(pod_class: PodClass, tables: ClassTables) -> RejectedRows:
-    """Yield why rows refuse the class as they are, with the rows."""
+    """Yield the class's current rejections with their rows."""
     table = tables.told(pod_class)
     code = table.code[: tables.ledger.count]
 
@@ -43,25 +43,25 @@ def current_rejections(pod_class: PodClass, tables: ClassTables) -> RejectedRows
 def plugin_rejections(
     pod_class: PodClass, tables: ClassTables, verdicts: FilterResults, rows: Rows
 ) -> RejectedRows:
-    """Yield the refusals that the verdicts over these rows stand for."""
+    """Yield the distinct rejections in filter results, with their rows."""
     prepared = tables.table(pod_class).prepared
     assert prepared is not None
     framework = tables.framework_of(pod_class)
     key = _pack_key(verdicts.rule, verdicts.detail, verdicts.unresolvable)
     for first, group in _groups(key):
-        refusal = framework.refusal(
+        rejection = framework.refusal(
             prepared,
             int(verdicts.rule[first]),
             int(verdicts.detail[first]),
             bool(verdicts.unresolvable[first]),
         )
-        yield refusal, rows[group]
+        yield rejection, rows[group]
 
 
 def device_rejections(
     ask: PodDeviceRequest, tables: ClassTables, codes: npt.NDArray[np.uint8], rows: Rows
 ) -> RejectedRows:
-    """Yield the refusals that a family's codes over these rows stand for."""
+    """Yield the distinct rejections in device check codes, with their rows."""
     ordered = np.sort(codes, axis=1)
     family = tables.families[ask.family]
     yield from (
@@ -70,14 +70,14 @@ def device_rejections(
 
 
 def _group_rejections(
-    rows: Rows, key: npt.NDArray[np.uint8], refusal: Callable[[int], Rejection]
+    rows: Rows, key: npt.NDArray[np.uint8], rejection: Callable[[int], Rejection]
 ) -> RejectedRows:
     for first, group in _groups(key):
-        yield refusal(int(rows[first])), rows[group]
+        yield rejection(int(rows[first])), rows[group]
 
 
 def _devices_key(table: ClassTable, rows: Rows) -> npt.NDArray[np.uint8]:
-    # A refusal counts its devices, so their order does not matter.
+    # A rejection only counts devices, so their order does not matter.
     codes = np.sort(table.device_codes[rows], axis=1)
     return np.column_stack([table.family[rows], codes])
 
@@ -95,7 +95,7 @@ def _pack_key(
 
 
 def _groups(key: npt.NDArray[np.uint8]) -> Iterator[tuple[int, Rows]]:
-    """Yield the rows of the key that are equal, each group with its first one."""
+    """Group equal rows of `key`; yield each group's first index and all its indices."""
     if not len(key):
         return
     whole = np.ascontiguousarray(key)

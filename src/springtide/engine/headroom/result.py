@@ -1,4 +1,4 @@
-"""What is known of the room for one class."""
+"""The headroom of one pod class."""
 
 from collections.abc import Collection, Sequence
 
@@ -10,10 +10,10 @@ from springtide.model.rejection import Rejection
 
 
 class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
-    """How many more pods each row takes, and why each refuses the next one.
+    """The number of additional pods per row, and why the next one is rejected.
 
-    `counts` [rows]; `refusals` name every row once, or those that were left open where the search was
-    cut short (`is_cut`: there may be room for more).
+    `refusals` covers each row once. With `is_cut`, the search hit its limit: more pods may fit, and
+    rows that are not full have no rejection.
     """
 
     counts: Int64
@@ -24,5 +24,5 @@ class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
         """Return the result for these rows only."""
         keep = np.zeros(len(self.counts), np.bool_)
         keep[list(rows)] = True
-        refusals = [(refusal, own[keep[own]]) for refusal, own in self.refusals]
-        return ClassHeadroom(counts=self.counts * keep, refusals=refusals, is_cut=self.is_cut)
+        rejections = [(rejection, own[keep[own]]) for rejection, own in self.refusals]
+        return ClassHeadroom(counts=self.counts * keep, refusals=rejections, is_cut=self.is_cut)

@@ -1,7 +1,7 @@
-"""The room for a class whose placements change their own row only: all rows at once.
+"""Vectorized headroom for classes whose placements affect only their own node.
 
-What a row takes is the least of what its resources, ports and devices take. Why it refuses the next
-pod is what the same rules say of a copy of the columns in which these pods are placed.
+A row's headroom is the minimum over resources, ports and devices. The limiting reason comes from
+filtering a copy of the columns with those pods added.
 """
 
 import copy
@@ -27,11 +27,11 @@ from springtide.model.columns import Bool, Int64, Rows
 from springtide.model.ledger import Ledger
 
 HEADROOM_MAX: Final = 100_000
-"""More pods than any node takes; reached only where no rule counts pods."""
+"""An upper bound, reached only if no plugin limits the pod count."""
 
 
 class _FamilyCounts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the devices of n rows take, family by family, and what is told of them otherwise."""
+    """Device headroom of n rows. `is_walked` marks rows that need exact placement."""
 
     counts: Int64
     fillings: tuple[DeviceHeadroom, ...]
@@ -41,22 +41,21 @@ class _FamilyCounts(msgspec.Struct, frozen=True, kw_only=True):
 def vectorized_headroom(
     pod_class: PodClass, tables: ClassTables, walks: ExactHeadroom
 ) -> ClassHeadroom:
-    """Return the room for the class."""
     rows = tables.candidates(pod_class)
     counts = np.zeros(tables.ledger.count, np.int64)
-    refusals = list(current_rejections(pod_class, tables))
+    rejections = list(current_rejections(pod_class, tables))
     if not len(rows):
-        return ClassHeadroom(counts=counts, refusals=refusals)
+        return ClassHeadroom(counts=counts, refusals=rejections)
     limits = np.minimum(
         _resource_headroom(pod_class, tables, rows), _port_headroom(pod_class, tables)
     )
     counts[rows] = limits
     registered = rows[has_all_families(pod_class, tables.ledger, rows)]
     if len(registered):
-        refusals += _limit_by_devices(pod_class, tables, walks, registered, counts)
-    refusals += _by_plugins(pod_class, tables, rows, counts)
+        rejections += _limit_by_devices(pod_class, tables, walks, registered, counts)
+    rejections += _by_plugins(pod_class, tables, rows, counts)
     return ClassHeadroom(
-        counts=counts, refusals=refusals, is_cut=bool((counts >= HEADROOM_MAX).any())
+        counts=counts, refusals=rejections, is_cut=bool((counts >= HEADROOM_MAX).any())
     )
 
 
@@ -73,23 +72,26 @@ def _limit_by_devices(
 
 
 def _resource_headroom(pod_class: PodClass, tables: ClassTables, rows: Rows) -> Int64:
-    room = np.full(len(rows), HEADROOM_MAX, np.int64)
+    headroom = np.full(len(rows), HEADROOM_MAX, np.int64)
     resources, framework = tables.ledger.resources, tables.framework_of(pod_class)
     for name, quantity in pod_class.amounts:
         index = resources.known(name)
         if quantity > 0 and index is not None and framework.counts(name, pod_class.framework):
-            have = resources.allocatable[index, rows]
+            allocatable = resources.allocatable[index, rows]
             # These rows passed the filter, so their devices provide what they do not list.
             np.minimum(
-                room, (have - resources.used[index, rows]) // quantity, out=room, where=have > 0
+                headroom,
+                (allocatable - resources.used[index, rows]) // quantity,
+                out=headroom,
+                where=allocatable > 0,
             )
-    return room
+    return headroom
 
 
 def _port_headroom(pod_class: PodClass, tables: ClassTables) -> int:
-    """Return that a node has each port once."""
-    has_say = tables.framework_of(pod_class).judges("NodePorts")
-    return 1 if pod_class.ports and has_say else HEADROOM_MAX
+    """Return 1 if the pod uses host ports, otherwise no limit."""
+    is_enabled = tables.framework_of(pod_class).judges("NodePorts")
+    return 1 if pod_class.ports and is_enabled else HEADROOM_MAX
 
 
 def _device_headroom(pod_class: PodClass, tables: ClassTables, rows: Rows) -> _FamilyCounts:
@@ -98,53 +100,55 @@ def _device_headroom(pod_class: PodClass, tables: ClassTables, rows: Rows) -> _F
     fillings = []
     for ask in pod_class.asks:
         columns = tables.ledger.devices[ask.family]
-        filling = tables.families[ask.family].fill(ask, columns, rows)
-        fillings.append(filling)
-        np.minimum(counts, filling.counts, out=counts)
-        is_walked |= ~filling.is_known
+        headroom = tables.families[ask.family].fill(ask, columns, rows)
+        fillings.append(headroom)
+        np.minimum(counts, headroom.counts, out=counts)
+        is_walked |= ~headroom.is_known
     return _FamilyCounts(counts=counts, fillings=tuple(fillings), is_walked=is_walked)
 
 
 def _by_plugins(
     pod_class: PodClass, tables: ClassTables, rows: Rows, counts: Int64
 ) -> RejectedRows:
-    """Yield what rules of the framework say once the pods are placed, where they refuse."""
+    """Yield the filter plugins' rejections once the rows are filled."""
     table = tables.table(pod_class)
     assert table.prepared is not None
     held = rows[counts[rows] > 0]
     ledger = _with_pods(tables.ledger, pod_class, held, counts[held])
     verdicts = tables.framework_of(pod_class).evaluate_usage(table.prepared, ledger, held)
-    refused = verdicts.rule != PASSES
-    yield from plugin_rejections(pod_class, tables, mask_results(verdicts, refused), held[refused])
+    rejected = verdicts.rule != PASSES
+    yield from plugin_rejections(
+        pod_class, tables, mask_results(verdicts, rejected), held[rejected]
+    )
 
 
 def _with_pods(ledger: Ledger, pod_class: PodClass, rows: Rows, counts: Int64) -> Ledger:
-    """Return a copy to look at, with so many more pods of the class on each of these rows."""
-    shown, resources = copy.copy(ledger), copy.copy(ledger.resources)
+    """Return a read-only copy of the ledger with `counts` more pods on these rows."""
+    filled, resources = copy.copy(ledger), copy.copy(ledger.resources)
     resources.used = resources.used.copy()
     for name, quantity in pod_class.amounts:
         index = resources.known(name)
         if index is not None:
             resources.used[index, rows] += quantity * counts
-    shown.resources = resources
+    filled.resources = resources
     if pod_class.ports:
         taken = dict.fromkeys(pod_class.ports, 1)
-        shown.ports = {**ledger.ports}
+        filled.ports = {**ledger.ports}
         for row in rows.tolist():
-            shown.ports[row] = {**ledger.ports.get(row, {}), **taken}
-    return shown
+            filled.ports[row] = {**ledger.ports.get(row, {}), **taken}
+    return filled
 
 
 def _by_devices(
     pod_class: PodClass, tables: ClassTables, rows: Rows, devices: _FamilyCounts, is_full: Bool
 ) -> RejectedRows:
-    """Yield what the first family says that takes no further pod."""
+    """Yield the rejections of the first family that is full on each row."""
     left = is_full
-    for ask, filling in zip(pod_class.asks, devices.fillings, strict=True):
-        mine = left & (filling.counts == devices.counts)
-        left = left & ~mine
-        if mine.any():
-            family, told = tables.families[ask.family], rows[mine]
-            codes = family.evaluate(ask, filling.after, told).codes
-            yield from device_rejections(ask, tables, codes, told)
+    for ask, headroom in zip(pod_class.asks, devices.fillings, strict=True):
+        own = left & (headroom.counts == devices.counts)
+        left = left & ~own
+        if own.any():
+            family, full_rows = tables.families[ask.family], rows[own]
+            codes = family.evaluate(ask, headroom.after, full_rows).codes
+            yield from device_rejections(ask, tables, codes, full_rows)
     assert not left.any()

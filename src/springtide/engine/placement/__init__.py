@@ -1,6 +1,5 @@
-"""Which device: what the engine knows about a family, and what all families share.
+"""Pod placement: filter plugins, device families, quotas and extenders combined.
 
-`family` declares the protocol that every vendor package implements, `reasons` the words in which
-devices refuse. The shared algorithms (collapsing a pod's grants, scores, device order) follow
-HAMi's scheduler; `spec` sections are named where they apply.
+`classes` groups interchangeable pods, `tables` caches each class's result per node, and `best_fit`
+chooses a node. Device allocation follows HAMi's scheduler.
 """

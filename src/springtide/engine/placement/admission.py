@@ -1,6 +1,6 @@
-"""Admission: by all device families, one after the other, and by the quota of the namespace.
+"""Admission by device families and by namespace quota.
 
-What a quota says depends on what the namespace holds at that moment, so that it is asked apart.
+The quota check is separate, because it depends on current usage.
 """
 
 from collections.abc import Mapping
@@ -15,33 +15,33 @@ from springtide.model.quotas import QuotaTracker
 from springtide.model.rejection import Rejection
 
 EXCEEDED: Final = "exceeding resource quota"
-"""What admission says, in HAMi's words."""
+"""HAMi's denial message."""
 
 Families = Mapping[str, DeviceFamily]
 
 
 def admit_pod(pod: Pod, families: Families) -> Pod | Rejection:
-    """Return a pod that is to be created as admission would store it, or why it would be denied."""
+    """Apply each family's admission defaults, or return the first denial."""
     for family in families.values():
-        answer = family.admit(pod)
-        if isinstance(answer, Rejection):
-            return answer
-        pod = replace(pod, spec=answer)
+        result = family.admit(pod)
+        if isinstance(result, Rejection):
+            return result
+        pod = replace(pod, spec=result)
     return pod
 
 
 def quota_denial(pod: Pod, families: Families, *, quotas: QuotaTracker) -> Rejection | None:
-    """Return why admission would deny a pod whose spec has its defaults, or None if it would not.
+    """Return the quota denial for a defaulted pod, or None.
 
-    What is asked as a part of a card is nobody's number yet: only placing the pod can tell.
+    Percentage requests are not checked, because their size depends on the device.
     """
     if not quotas.limited(pod.namespace):
         return None
     for name, family in families.items():
-        stated = family.stated(pod)
-        if not any(amount for _, amount in stated):
+        declared = family.stated(pod)
+        if not any(amount for _, amount in declared):
             continue
-        short = shortages(pod.namespace, stated, quotas=quotas, families=families)
+        short = shortages(pod.namespace, declared, quotas=quotas, families=families)
         if short:
             detail = "; ".join(each.text for each in short)
             return Rejection(rule=name, reasons=(EXCEEDED,), is_unresolvable=True, detail=detail)

@@ -1,7 +1,7 @@
-"""Which of the nodes that take a pod gets it: the one that scores best and places it exactly.
+"""Chooses the highest-scoring node on which exact placement succeeds.
 
-Of rows with the same score the first one is taken, or the one that is first by name. Where a family's
-vector verdict is an upper bound, rows are tried from the best one down until one places the pod.
+Ties go to the first row, or to the first by name. Vectorized results may be optimistic, so rows are
+tried in descending score.
 """
 
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ from springtide.model.columns import Float32, Int64, Rows
 
 
 def best_fit(pod_class: PodClass, tables: ClassTables) -> Placement | None:
-    """Return the placement on the best row that takes a pod of this class, None if none does."""
+    """Return the placement on the best feasible row, or None."""
     count = tables.ledger.count
     if not count:
         return None
@@ -33,9 +33,9 @@ def best_fit(pod_class: PodClass, tables: ClassTables) -> Placement | None:
 def best_among(
     pod_class: PodClass, tables: ClassTables, rows: Rows, *, order: Int64
 ) -> Placement | None:
-    """Return the placement on the best of these rows, None if none of them takes the pod.
+    """Return the placement on the best of these rows, or None.
 
-    Of rows with the same score the first in `order`, which has a place for every row, is taken.
+    `order` ranks all ledger rows; the lowest rank wins ties.
     """
     while len(rows):
         rank = tables.table(pod_class).rank.take(rows)
@@ -56,7 +56,7 @@ def by_score(rows: Rows, scores: Float32) -> Iterator[int]:
         return
     best = int(np.argmax(scores))
     yield int(rows[best])
-    # Seldom asked for: the best row takes the pod unless only an exact placement can tell.
+    # Sort lazily, because the best row almost always fits.
     for index in np.argsort(-scores, kind="stable").tolist():
         if index != best:
             yield int(rows[index])

@@ -1,7 +1,7 @@
-"""Classes of pods: everything about a pod that any rule reads.
+"""Pod classes: sets of pods that every filter treats alike.
 
-Two pods of one class get the same verdict from every rule, so verdicts are kept per class. A class
-is the framework's ask plus one ask per device family; names and uids are not part of it.
+A class consists of a `PodInfo` and one request per device family, without names or UIDs. Results
+are cached per class.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -37,20 +37,22 @@ from springtide.model.resources import AmountList
 from springtide.model.volumes import DiskVolume
 
 NO_QUOTAS: Final = QuotaTracker()
-"""What classifies where no namespace has a quota."""
+"""The default: no namespace has a quota."""
 
 PODS_MAX: Final = 262_144
-"""Pods whose class is remembered by uid."""
+"""Size of the cache of classes by pod UID."""
 
 
 class PodClass(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
-    """What a set of interchangeable pods asks for. Hashable.
+    """The hashable requirements of a set of interchangeable pods.
 
-    `asks` holds one ask per device family, in the order of the families; `refusal` is set if an
-    ask makes no sense, and then no node fits. `amounts` includes `pods: 1`. `presence` is what the
-    pods show to rules between pods once they are placed, None where there are no such rules.
-    `appearance` stands for what scheduler extenders see of the pods beyond that, empty where none is
-    asked. `quota` is their namespace where it has a quota of what they ask.
+    - `asks`: one device request per family, in family order.
+    - `refusal`: set if a request is invalid, so that no node fits.
+    - `amounts`: resource requests, including `pods: 1`.
+    - `presence`: what inter-pod constraints see of a placed pod; None if there are none.
+    - `unstated`: the non-zero request defaults used for scoring.
+    - `appearance`: identifies the pod as sent to scheduler extenders; empty without any.
+    - `quota`: the namespace, if it has a quota on the requested devices.
     """
 
     framework: PodInfo
@@ -77,22 +79,21 @@ class PodClass(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
 
 
 _Key = tuple[PodInfo, tuple[tuple[str, str], ...], str, str]
-"""The framework's ask, the annotations that families read, the appearance, the limited namespace."""
+"""Pod info, device annotations, appearance and quota namespace."""
 
 
 def without_quota(pod_class: PodClass) -> PodClass:
-    """Return the class of pods that ask the same in a namespace without a quota."""
+    """Return the same class without a namespace quota."""
     return replace(pod_class, quota="")
 
 
 class PodClassifier:
-    """Finds the class of a pod; equal pods get the identical class object.
+    """Maps pods to interned classes.
 
-    `keys` are the labels that rules between pods read. With None there are no such rules, and
-    namespaces and labels do not part classes. With `devices` it is known what pods claim. `appearance`
-    says what scheduler extenders see of a pod; without it none is asked. `defaults` knows who is spread
-    by default, and `quotas` which namespaces are limited. `device_model` selects each pod's device
-    model; the default is HAMi's.
+    `keys` are the labels used by inter-pod constraints; with None, namespaces and labels do not
+    split classes. `devices` resolves DRA claims. `appearance` identifies a pod for scheduler
+    extenders, which are not called without it. `defaults` supplies default spread selectors.
+    `device_model` selects each pod's device model; the default is HAMi's.
     """
 
     def __init__(
@@ -121,19 +122,19 @@ class PodClassifier:
         self._by_uid: dict[str, tuple[Pod, PodClass]] = {}
 
     def classify(self, pod: Pod) -> PodClass:
-        """Return the pod's class."""
+        """Return the pod's class, cached by UID."""
         known = self._by_uid.get(pod.uid)
         if known is not None and known[0] is pod:
             return known[1]
         found = self.found(pod)
-        # A plan asks for the same pods in every step; a process that runs for ever asks for new ones.
+        # A plan repeats the same pods, but a long-running process keeps seeing new ones.
         if len(self._by_uid) >= PODS_MAX:
             self._by_uid.clear()
         self._by_uid[pod.uid] = (pod, found)
         return found
 
     def found(self, pod: Pod) -> PodClass:
-        """Return the pod's class, and keep nothing of the pod itself."""
+        """Return the pod's class without retaining the pod."""
         annotations = pod.annotations
         read = self._read_by_families(annotations) if annotations else ()
         ask = build_pod_info(
@@ -151,7 +152,7 @@ class PodClassifier:
         if found is None:
             found = self._build(pod, ask, appearance)
             if self._quotas.limits:
-                # Of pods that no quota bounds, the namespace does not count.
+                # Pods that no quota limits share a class across namespaces.
                 found = self._equal.setdefault(found, found)
             self._classes[key] = found
         return found
@@ -163,15 +164,15 @@ class PodClassifier:
 
     @property
     def has_rules_between(self) -> bool:
-        """Return whether any rule of any pod reads other pods."""
+        """Return whether any pod has inter-pod constraints."""
         return self._keys is not None
 
     def _build(self, pod: Pod, ask: PodInfo, appearance: str) -> PodClass:
-        asks, refusal = self._device_requests(pod, ask.device_model)
+        asks, rejection = self._device_requests(pod, ask.device_model)
         return PodClass(
             framework=ask,
             asks=tuple(asks),
-            refusal=refusal,
+            refusal=rejection,
             amounts=held_amounts(pod.spec),
             ports=pod_host_ports(pod.spec),
             claims=held_claims(pod),
@@ -193,14 +194,14 @@ class PodClassifier:
         if model.per_node and isinstance(mutated := admit_pod(pod, self._families), Pod):
             pod = mutated
         asks: list[PodDeviceRequest] = []
-        refusal: Rejection | None = None
+        rejection: Rejection | None = None
         for family in self._families.values():
-            answer = family.ask(pod)
-            if isinstance(answer, Rejection):
-                refusal = refusal or answer
-            elif answer is not None:
-                asks.append(answer)
-        return asks, refusal
+            result = family.ask(pod)
+            if isinstance(result, Rejection):
+                rejection = rejection or result
+            elif result is not None:
+                asks.append(result)
+        return asks, rejection
 
     def _quota_of(self, pod: Pod, asks: Sequence[PodDeviceRequest]) -> str:
         families = (self._families[ask.family] for ask in asks)
@@ -209,12 +210,12 @@ class PodClassifier:
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def held_amounts(spec: PodSpec) -> tuple[tuple[str, int], ...]:
-    """Return what a pod of this spec takes of a node's resources, itself as one of `pods`."""
+    """Return a spec's resource requests, including `pods: 1`."""
     return ((PODS, 1), *sorted(pod_requests(spec).items()))
 
 
 def bound_amounts(pod: Pod) -> tuple[tuple[str, int], ...]:
-    """Return what a pod that runs already takes of its node, a resize in progress included."""
+    """Return a bound pod's requests, taking an in-place resize into account."""
     if pod.resize is None:
         return held_amounts(pod.spec)
     return ((PODS, 1), *sorted(held_requests(pod).items()))
@@ -228,10 +229,7 @@ def bound_holding(
     presence: IndexedPod | None = None,
     charges: AmountList = (),
 ) -> Holding:
-    """Return what a pod that runs already holds of its row.
-
-    Shares, presence and charges against a quota are the caller's.
-    """
+    """Return a bound pod's holding, with the given shares, presence and quota charges."""
     return Holding(
         uid=pod.uid,
         row=row,

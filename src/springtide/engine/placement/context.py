@@ -1,4 +1,4 @@
-"""What verdicts of classes rest on: the ledger, the rules of each scheduler, families and policies."""
+"""The shared inputs of class tables: ledger, frameworks, families and policies."""
 
 from collections.abc import Mapping
 
@@ -13,9 +13,9 @@ from springtide.model.ledger import Ledger
 
 
 class PlacementContext(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod is judged by the framework of the scheduler that it names, or else by the first one.
+    """Pods use the framework of their schedulerName, falling back to `framework`.
 
-    Strictly, the devices of all families count for a node's score, as they do in HAMi.
+    With `is_strict`, node scores count the devices of all families, as in HAMi.
     """
 
     ledger: Ledger
@@ -26,13 +26,13 @@ class PlacementContext(msgspec.Struct, frozen=True, kw_only=True):
     is_strict: bool = False
 
     def framework_of(self, pod_class: PodClass) -> Framework:
-        """Return the framework that judges pods of this class."""
+        """Return the framework for the class's scheduler."""
         if not self.by_scheduler:
             return self.framework
         return self.by_scheduler.get(pod_class.framework.spec.scheduler_name, self.framework)
 
     def asks_of(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
-        """Return the asks of the class, bounded by what the quota of its namespace leaves now."""
+        """Return the class's device requests, constrained by the remaining quota."""
         if not pod_class.quota:
             return pod_class.asks
         quota, families = pod_class.quota, self.families

@@ -1,7 +1,7 @@
-"""Classes of pods by what they ask of devices, whatever else they ask, so that there are few tables.
+"""Classifies pods by device requests only, which keeps the number of tables small.
 
-For those who decide about devices alone: the live scheduler and simulations, whose callers have applied
-kube-scheduler's filters.
+Used by the extender and the simulation service, whose callers have already run kube-scheduler's
+filters.
 """
 
 from collections.abc import Mapping
@@ -17,11 +17,11 @@ from springtide.model.resources import Resources
 
 SPECS_MAX: Final = 16_384
 CLASSIFIED_MAX: Final = 100_000
-"""Classes are looked up anew after so many pods, so that those of long ago do not stay for ever."""
+"""The cache is reset after this many pods, to drop unused classes."""
 
 
 class DeviceClassifier:
-    """The classes of pods by what they ask of devices."""
+    """Maps pods to classes, ignoring everything but devices."""
 
     def __init__(self, families: Mapping[str, DeviceFamily], ledger: Ledger) -> None:
         self._families = families
@@ -34,19 +34,18 @@ class DeviceClassifier:
         self._classifier = PodClassifier(families, quotas=ledger.quotas)
 
     def of(self, pod: Pod) -> PodClass:
-        """Return the class of a pod."""
         if self._count >= CLASSIFIED_MAX:
             self.renew()
         self._count += 1
         return self._classifier.found(replace(pod, spec=self._bare_of(pod.spec), node_name=""))
 
     def renew(self) -> None:
-        """Forget all classes, as is needed where namespaces have other limits."""
+        """Clear the cache. Required when quota limits change."""
         self._count = 0
         self._classifier = PodClassifier(self._families, quotas=self._ledger.quotas)
 
     def _bare_of(self, spec: PodSpec) -> PodSpec:
-        """Return what a spec says of devices."""
+        """Return the spec reduced to its device resources."""
         bare = self._bare.get(spec)
         if bare is None:
             if len(self._bare) >= SPECS_MAX:

@@ -1,4 +1,4 @@
-"""Exact placements on one node's devices; equal questions are answered once."""
+"""Cached exact device allocation on one node."""
 
 from typing import Final
 
@@ -9,11 +9,11 @@ from springtide.model.device import Allocation, DeviceView
 from springtide.model.rejection import Rejection
 
 CACHED_FITS_MAX: Final = 65_536
-"""What many new nodes alike ask for; each takes about a kilobyte."""
+"""Sized for many identical new nodes. An entry takes about 1 KiB."""
 
 
 class ExactFit:
-    """What families say of one ask on one node, in the order that a policy may give the devices."""
+    """Calls `DeviceFamily.place` with the policy's device order, and caches the result."""
 
     def __init__(self, grounds: PlacementContext, *, answers_max: int = CACHED_FITS_MAX) -> None:
         self._ledger = grounds.ledger
@@ -33,10 +33,10 @@ class ExactFit:
         policy = self._policies.for_devices(ask)
         ranks = () if policy is None else policy.ranks(ask, view)
         key = (ask, view, ranks)
-        answer = self._answers.get(key)
-        if answer is None:
+        result = self._answers.get(key)
+        if result is None:
             if len(self._answers) >= self._answers_max:
                 self._answers.clear()
-            answer = self._families[ask.family].place(ask, view, ranks=ranks)
-            self._answers[key] = answer
-        return answer
+            result = self._families[ask.family].place(ask, view, ranks=ranks)
+            self._answers[key] = result
+        return result

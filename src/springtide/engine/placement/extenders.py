@@ -1,12 +1,11 @@
-"""Scheduler extenders: who else has a say in where a pod goes, and what they have said.
+"""Filtering by scheduler extenders, after plugins and devices.
 
-After the framework and the devices, every extender that is interested in a pod is given the nodes
-that are left, those that may fail last, and each sees what the one before it kept. An extender that
-fails is passed over if it is ignorable; if not, the pod is not placed at all, and its error is the
-reason.
+Each interested extender receives the nodes that the previous one kept, with ignorable extenders
+last. A failing extender is skipped if it is ignorable; otherwise its error makes the pod
+unschedulable.
 
-What an extender says depends on the pod and the node alone, because that is all that it is sent. So it
-is asked once for each pair, and copies of a template are one node. How it is asked is the caller's.
+An extender sees only the pod and the node, so results are cached per pair, and copies of a template
+count as one node. The caller supplies the transport.
 """
 
 from collections import Counter
@@ -20,23 +19,23 @@ from springtide.model.pod import PodSpec
 from springtide.model.rejection import Rejection
 
 RULE: Final = "ExtenderFilter"
-"""The rule of a refusal that an extender gave for a node."""
+"""The `rule` of a rejection by an extender."""
 FAILURE: Final = "SchedulerError"
-"""The rule of a refusal that stands for a failed extender: kube-scheduler's reason for such a pod."""
+"""The `rule` for a failed extender; kube-scheduler's condition reason for such a pod."""
 RESULTS_MAX: Final = 1 << 21
 
 
 class ExtenderQuery(msgspec.Struct, frozen=True, kw_only=True):
-    """What a filter call asks: which of these nodes would do for pods that look like this."""
+    """One filter request: a pod, identified by `appearance`, and its candidate nodes."""
 
     appearance: str
     nodes: tuple[str, ...]
 
 
 class ExtenderVerdict(msgspec.Struct, frozen=True, kw_only=True):
-    """The nodes that an extender keeps, and why it does not keep others, where it says so.
+    """The nodes that an extender keeps, and its reasons for the others.
 
-    Of a node in both maps, eviction does not help. A kept node counts as kept whatever the maps say.
+    `kept` overrides both maps, and `unresolvable` overrides `failed`.
     """
 
     kept: Sequence[str]
@@ -45,45 +44,42 @@ class ExtenderVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExtenderFailure(msgspec.Struct, frozen=True, kw_only=True):
-    """The call as a whole failed. `is_answer`: the extender was reached, and itself says so."""
+    """A failed call. `is_answer` means that the extender itself returned the error."""
 
     text: str
     is_answer: bool = False
 
 
 class FilterExtender(Protocol):
-    """One extender that filters nodes; its name is what kube-scheduler calls it, its address."""
+    """A client of one extender's filter verb."""
 
     @property
     def name(self) -> str:
-        """Return the name."""
+        """Return the extender's URL, which kube-scheduler uses as its name."""
         ...
 
     @property
     def is_ignorable(self) -> bool:
-        """Return whether pods may be placed although it fails."""
+        """Return whether scheduling continues if the extender fails."""
         ...
 
     def is_interested(self, spec: PodSpec) -> bool:
-        """Return whether it has a say in pods of this spec."""
+        """Return whether the extender handles pods with this spec."""
         ...
 
     def filter(
         self, questions: Sequence[ExtenderQuery]
     ) -> Sequence[ExtenderVerdict | ExtenderFailure]:
-        """Return the answer to each of these questions, none of which depends on another."""
+        """Return one result per query. The queries are independent."""
         ...
 
 
 ClassNodes = Sequence[tuple[PodClass, Sequence[str]]]
-"""Classes of pods, each with the names of nodes."""
+"""Pod classes with their candidate node names."""
 
 
 class ExtenderChain:
-    """The extenders in the order in which they are called, and their answers so far.
-
-    `failures` counts for each the questions that it failed to answer, by how.
-    """
+    """Extenders in call order, with cached results. `failures` counts errors per extender."""
 
     def __init__(self, members: Iterable[FilterExtender]) -> None:
         self.members = tuple(sorted(members, key=lambda each: each.is_ignorable))
@@ -94,7 +90,7 @@ class ExtenderChain:
         self._failed: dict[str, Rejection] = {}
 
     def answers(self, pod_class: PodClass, nodes: Sequence[str]) -> list[Rejection | None]:
-        """Return why each of these nodes is refused to the class, None where it is not."""
+        """Return each node's rejection, or None where it passes."""
         self.learn([(pod_class, nodes)])
         appearance = pod_class.appearance
         failed = self._failed.get(appearance)
@@ -103,7 +99,7 @@ class ExtenderChain:
         return [self._answers[appearance, node] for node in nodes]
 
     def learn(self, asked: ClassNodes) -> None:
-        """Ask whatever is not known yet of all of this, so that `answers` need not."""
+        """Fetch and cache all missing results."""
         left = [(pod_class, self._unknown(pod_class, nodes)) for pod_class, nodes in asked]
         count = sum(len(nodes) for _, nodes in left)
         if not count:
@@ -111,8 +107,8 @@ class ExtenderChain:
         if count + len(self._answers) > RESULTS_MAX:
             self._answers.clear()
             left = [(pod_class, self._unknown(pod_class, nodes)) for pod_class, nodes in asked]
-        for member in self.members:
-            left = self._through(member, left)
+        for extender in self.members:
+            left = self._through(extender, left)
         for pod_class, nodes in left:
             for node in nodes:
                 self._answers[pod_class.appearance, node] = None
@@ -121,70 +117,70 @@ class ExtenderChain:
         appearance = pod_class.appearance
         if appearance in self._failed:
             return ()
-        answers = self._answers
-        return tuple(dict.fromkeys(node for node in nodes if (appearance, node) not in answers))
+        results = self._answers
+        return tuple(dict.fromkeys(node for node in nodes if (appearance, node) not in results))
 
     def _through(
-        self, member: FilterExtender, left: Sequence[tuple[PodClass, tuple[str, ...]]]
+        self, extender: FilterExtender, left: Sequence[tuple[PodClass, tuple[str, ...]]]
     ) -> list[tuple[PodClass, tuple[str, ...]]]:
-        """Return what one extender leaves of the nodes of each class."""
-        asked = [
+        """Return the nodes of each class that pass one extender."""
+        queried = [
             index
             for index, (pod_class, nodes) in enumerate(left)
-            if nodes and member.is_interested(pod_class.framework.spec)
+            if nodes and extender.is_interested(pod_class.framework.spec)
         ]
-        questions = [
+        queries = [
             ExtenderQuery(appearance=pod_class.appearance, nodes=nodes)
-            for pod_class, nodes in (left[index] for index in asked)
+            for pod_class, nodes in (left[index] for index in queried)
         ]
         through = list(left)
-        for index, question, answer in zip(
-            asked, questions, member.filter(questions) if questions else (), strict=True
+        for index, query, result in zip(
+            queried, queries, extender.filter(queries) if queries else (), strict=True
         ):
-            through[index] = (left[index][0], self._taken(member, question, answer))
+            through[index] = (left[index][0], self._taken(extender, query, result))
         return through
 
     def _taken(
         self,
-        member: FilterExtender,
-        question: ExtenderQuery,
-        answer: ExtenderVerdict | ExtenderFailure,
+        extender: FilterExtender,
+        query: ExtenderQuery,
+        result: ExtenderVerdict | ExtenderFailure,
     ) -> tuple[str, ...]:
-        """Take in an answer and return the nodes that are left, in the order of the question."""
-        answer = _validate(member.name, question, answer)
-        if isinstance(answer, ExtenderFailure):
-            return self._without(member, question, answer)
-        kept = frozenset(answer.kept)
-        for node in question.nodes:
+        """Cache a response and return the remaining nodes, in query order."""
+        result = _validate(extender.name, query, result)
+        if isinstance(result, ExtenderFailure):
+            return self._without(extender, query, result)
+        kept = frozenset(result.kept)
+        for node in query.nodes:
             if node not in kept:
-                self._answers[question.appearance, node] = _rejection(member.name, node, answer)
-        return tuple(node for node in question.nodes if node in kept)
+                self._answers[query.appearance, node] = _rejection(extender.name, node, result)
+        return tuple(node for node in query.nodes if node in kept)
 
     def _without(
-        self, member: FilterExtender, question: ExtenderQuery, answer: ExtenderFailure
+        self, extender: FilterExtender, query: ExtenderQuery, result: ExtenderFailure
     ) -> tuple[str, ...]:
-        """Return what is left if the extender fails: all nodes, or none if it must agree."""
-        name = member.name
-        self.failures[member][answer] += 1
-        if member.is_ignorable:
-            return question.nodes
-        detail = "" if name in answer.text else f"from extender {name}"
-        self._failed[question.appearance] = Rejection(
-            rule=FAILURE, reasons=(answer.text,), detail=detail
+        """Record a failure; return all nodes if the extender is ignorable, otherwise none."""
+        name = extender.name
+        self.failures[extender][result] += 1
+        if extender.is_ignorable:
+            return query.nodes
+        detail = "" if name in result.text else f"from extender {name}"
+        self._failed[query.appearance] = Rejection(
+            rule=FAILURE, reasons=(result.text,), detail=detail
         )
         return ()
 
 
 def _validate(
-    name: str, question: ExtenderQuery, answer: ExtenderVerdict | ExtenderFailure
+    name: str, query: ExtenderQuery, result: ExtenderVerdict | ExtenderFailure
 ) -> ExtenderVerdict | ExtenderFailure:
-    """Return the answer, or a failure if it keeps what it was not asked about, or keeps it twice."""
-    if isinstance(answer, ExtenderFailure):
-        return answer
-    asked = frozenset(question.nodes)
+    """Turn a response with unknown or duplicate nodes into a failure."""
+    if isinstance(result, ExtenderFailure):
+        return result
+    queried = frozenset(query.nodes)
     seen: set[str] = set()
-    for node in answer.kept:
-        if node not in asked:
+    for node in result.kept:
+        if node not in queried:
             return ExtenderFailure(
                 text=f'extender "{name}" claims a filtered node "{node}" which is not found in the '
                 "input node list"
@@ -192,13 +188,13 @@ def _validate(
         if node in seen:
             return ExtenderFailure(text=f'extender "{name}" returns the node "{node}" twice')
         seen.add(node)
-    return answer
+    return result
 
 
-def _rejection(name: str, node: str, answer: ExtenderVerdict) -> Rejection:
-    is_unresolvable = node in answer.unresolvable
-    told = (answer.unresolvable if is_unresolvable else answer.failed).get(node, "")
-    if not told:
+def _rejection(name: str, node: str, result: ExtenderVerdict) -> Rejection:
+    is_unresolvable = node in result.unresolvable
+    message = (result.unresolvable if is_unresolvable else result.failed).get(node, "")
+    if not message:
         return Rejection(
             rule=RULE,
             reasons=(f"node(s) filtered out by extender {name}",),
@@ -206,7 +202,7 @@ def _rejection(name: str, node: str, answer: ExtenderVerdict) -> Rejection:
         )
     return Rejection(
         rule=RULE,
-        reasons=(told,),
+        reasons=(message,),
         is_unresolvable=is_unresolvable,
         detail=f"says extender {name}",
     )

@@ -1,9 +1,7 @@
-"""The protocol of a policy: what is preferred among the nodes and devices that take a pod.
+"""The protocol for placement policies that rank feasible nodes and devices.
 
-A class names its policies: the one for nodes scores rows in place of the devices' family, the one for
-devices ranks those of a node before the family compares them in its own way. A policy never makes
-possible what a family refuses. It is pure: equal questions are answered alike as long as `version` stays
-the same; once that changes, all that the policy said before is out of date.
+A node policy replaces the family's node scores. A device policy ranks devices ahead of the family's
+own order. Neither affects feasibility. Results must be deterministic for a given `version`.
 """
 
 from collections.abc import Mapping
@@ -16,34 +14,34 @@ from springtide.model.device import DeviceView
 from springtide.model.ledger import Ledger
 
 Ranks = tuple[int, ...]
-"""A number per device of a node, by position; the lowest is tried first. Empty: all are equal."""
+"""One rank per device position; the lowest is tried first. Empty means no preference."""
 
 
 class PlacementPolicy(Protocol):
-    """How nodes and devices are preferred where a class of pods, or the configuration, names it."""
+    """A named policy, selected by a pod or by the configuration."""
 
     @property
     def version(self) -> int:
-        """Return a number that changes when everything it said is out of date."""
+        """Return a number that changes whenever earlier results become invalid."""
         ...
 
     def see(self, pod_class: PodClass, count: int = 1) -> None:
-        """Count pods that ask for a place or hold one; once a pod, before it is placed."""
+        """Record demand. Called once per pending or bound pod, before placement."""
         ...
 
     def scores(self, pod_class: PodClass, ledger: Ledger, rows: Rows) -> Float32:
-        """Return the scores of rows that take a pod of this class; the highest is preferred."""
+        """Score feasible rows; higher is better."""
         ...
 
     def ranks(self, ask: PodDeviceRequest, view: DeviceView) -> Ranks:
-        """Return in which order the devices of a node are tried."""
+        """Rank the devices of a node."""
         ...
 
 
 class PolicyTable:
-    """The policies that there are beside those of the families, and who goes by which.
+    """Policies by name, in addition to the families' built-in ones.
 
-    `by_default` scores nodes for classes that ask for no device, and so name no policy.
+    `by_default` names the node policy for classes without device requests.
     """
 
     def __init__(self, named: Mapping[str, PlacementPolicy], *, by_default: str = "") -> None:
@@ -51,19 +49,19 @@ class PolicyTable:
         self._by_default = named.get(by_default)
 
     def for_nodes(self, pod_class: PodClass) -> PlacementPolicy | None:
-        """Return what scores nodes for this class, None where its families do."""
+        """Return the class's node policy, or None to use the family's."""
         if not pod_class.asks:
             return self._by_default
         return self._named.get(pod_class.asks[0].node_policy)
 
     def for_devices(self, ask: PodDeviceRequest) -> PlacementPolicy | None:
-        """Return what ranks devices for this ask, None where its family alone does."""
+        """Return the request's device policy, or None to use the family's."""
         if not self._named:
             return None
         tokens = (token.strip() for token in ask.device_policy.split(","))
         return next((self._named[token] for token in tokens if token in self._named), None)
 
     def see(self, pod_class: PodClass, count: int = 1) -> None:
-        """Let every policy count pods that ask for a place or hold one, before they are placed."""
+        """Record demand in every policy."""
         for policy in self._named.values():
             policy.see(pod_class, count)

@@ -1,8 +1,8 @@
-"""What quotas of namespaces have to say: when they bound an ask, what they refuse, and how much is short.
+"""Namespace quotas on device resources.
 
-A quota is a limit of the namespace, so that it reads what pods hold on all nodes. An ask that no quota
-can bind any more, because more is left than the pod could take anywhere, is the ask as it is: then
-nothing has to be judged again when others of the namespace come and go.
+A quota depends on usage across all nodes. A request is constrained only when the remaining quota is
+below its largest possible charge. Until then, its cached results survive usage changes in the
+namespace.
 """
 
 from collections.abc import Iterable, Mapping
@@ -21,9 +21,9 @@ Families = Mapping[str, DeviceFamily]
 
 
 class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One resource of which a namespace has too little left for a pod.
+    """A resource with too little quota left for a pod.
 
-    Amounts are in the unit in which devices are counted, `factor` times the one of limits.
+    Amounts are in device units, which are quota units times `factor`.
     """
 
     namespace: str
@@ -35,22 +35,21 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def enough(self) -> int:
-        """Return the smallest limit that would do, in the unit of limits."""
+        """Return the smallest sufficient limit, in quota units."""
         return -(-(self.used + self.asked) // self.factor)
 
     @property
     def name(self) -> str:
-        """Return what a quota calls it."""
+        """Return the key in the ResourceQuota."""
         return f"{LIMITS_PREFIX}{self.resource}"
 
     @property
     def stated(self) -> int:
-        """Return the limit as the quota states it."""
+        """Return the current limit, in quota units."""
         return self.limit // self.factor
 
     @property
     def text(self) -> str:
-        """Return the numbers, as a sentence part."""
         return (
             f"{self.resource} of namespace {self.namespace}: {self.asked} asked, "
             f"{self.used} of {self.limit} used"
@@ -58,7 +57,7 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def is_limited(families: Iterable[DeviceFamily], namespace: str, *, quotas: QuotaTracker) -> bool:
-    """Return whether a namespace has a limit of anything that these families count."""
+    """Return whether the namespace limits any resource of these families."""
     limits = quotas.limited(namespace)
     return bool(limits) and any(not limits.keys().isdisjoint(f.quota_factors()) for f in families)
 
@@ -66,7 +65,7 @@ def is_limited(families: Iterable[DeviceFamily], namespace: str, *, quotas: Quot
 def cap_requests(
     asks: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
 ) -> tuple[PodDeviceRequest, ...]:
-    """Return the asks with what the namespace's quota leaves of what they might take."""
+    """Constrain the requests by the namespace's remaining quota."""
     left = ledger.quotas.left(namespace)
     return tuple(
         _cap_request(ask, families[ask.family], ledger.devices.get(ask.family), left)
@@ -82,8 +81,8 @@ def _cap_request(
 ) -> PodDeviceRequest:
     if columns is None:
         return ask
-    most = family.most(ask, columns)
-    short = {name: left[name] for name, amount in most if name in left and left[name] < amount}
+    maximum = family.most(ask, columns)
+    short = {name: left[name] for name, amount in maximum if name in left and left[name] < amount}
     return family.within(ask, short) if short else ask
 
 
@@ -93,7 +92,7 @@ def may_exceed(
     ledger: Ledger,
     families: Families,
 ) -> bool:
-    """Return whether so many pods of namespaces may take more than a quota leaves them."""
+    """Return whether these (namespace, requests, pod count) entries may exceed a quota."""
     sums: dict[str, dict[str, int]] = {}
     for namespace, asks, count in wanted:
         taken = sums.setdefault(namespace, {})
@@ -110,19 +109,19 @@ def may_exceed(
 def _max_charges(
     asks: Iterable[PodDeviceRequest], ledger: Ledger, families: Families
 ) -> dict[str, int]:
-    """Return the most that a pod of these asks could take on any node, by resource."""
-    most: dict[str, int] = {}
+    """Return one pod's largest possible charge on any node, by resource."""
+    maximum: dict[str, int] = {}
     for ask in asks:
         columns = ledger.devices.get(ask.family)
         for name, amount in () if columns is None else families[ask.family].most(ask, columns):
-            most[name] = most.get(name, 0) + amount
-    return most
+            maximum[name] = maximum.get(name, 0) + amount
+    return maximum
 
 
 def shortages(
     namespace: str, charges: AmountList, *, quotas: QuotaTracker, families: Families
 ) -> tuple[QuotaShortage, ...]:
-    """Return of what a namespace has too little left for a pod that takes so much."""
+    """Return the resources whose quota these charges would exceed."""
     limits = quotas.limited(namespace)
     factors = {
         name: f for family in families.values() for name, f in family.quota_factors().items()
@@ -142,16 +141,16 @@ def shortages(
 
 
 def is_rejected_by_quota(refusal: Rejection) -> bool:
-    """Return whether a quota has a part in this refusal."""
+    """Return whether a quota contributed to the rejection."""
     return any(DeviceReason.RESOURCE_QUOTA_NOT_FIT in reason for reason in refusal.reasons)
 
 
 def describe_remaining(
     asks: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
 ) -> str:
-    """Return how little a namespace's quota leaves of what these asks might take, for people."""
-    most = _max_charges(asks, ledger, families)
+    """Describe the remaining quota of the resources that these requests may exceed."""
+    maximum = _max_charges(asks, ledger, families)
     limits, left = ledger.quotas.limited(namespace), ledger.quotas.left(namespace)
-    short = [name for name, amount in most.items() if name in left and left[name] < amount]
+    short = [name for name, amount in maximum.items() if name in left and left[name] < amount]
     parts = (f"{max(left[name], 0)} of {limits[name]} {name}" for name in short)
     return f"namespace {namespace} has {' and '.join(parts)} left" if short else ""

@@ -1,7 +1,7 @@
-"""Whether it is only a quota that keeps a pod from its place, and how much more it would take.
+"""Determines whether only a quota blocks a pod, and by how much.
 
-The pod is asked about as if its namespace had no quota; of the rows that take it then the one counts on
-which it takes the least, since parts of cards are more on larger ones.
+The pod is evaluated without its quota. Percentage requests cost more on larger cards, so the
+feasible row with the smallest shortage is reported.
 """
 
 from springtide.engine.placement.classes import PodClass, without_quota
@@ -18,7 +18,7 @@ from springtide.model.resources import AmountList
 
 
 def quota_shortages(pod_class: PodClass, tables: ClassTables) -> tuple[QuotaShortage, ...]:
-    """Return what the quota lacks for one more pod, empty if it does not or if nothing else fits."""
+    """Return the quota shortages for one more pod, if it would otherwise fit."""
     found = cheapest_row(pod_class, tables)
     return () if found is None else found[1]
 
@@ -26,7 +26,7 @@ def quota_shortages(pod_class: PodClass, tables: ClassTables) -> tuple[QuotaShor
 def cheapest_row(
     pod_class: PodClass, tables: ClassTables
 ) -> tuple[int, tuple[QuotaShortage, ...]] | None:
-    """Return the row that would take the pod with the smallest quota, and what that one lacks."""
+    """Return the feasible row that needs the least quota, with its shortages."""
     if not tables.quotas_bind([(pod_class, 1)]):
         return None
     free = without_quota(pod_class)
@@ -48,7 +48,7 @@ def cheapest_row(
 def with_quota_detail(
     detail: str, refusal: Rejection, *, pod_class: PodClass, tables: ClassTables
 ) -> str:
-    """Return the numbers behind a refusal with those of the quota, where it has a part in that."""
+    """Append the remaining quota to `detail` if the quota contributed to the rejection."""
     if not pod_class.quota or not is_rejected_by_quota(refusal):
         return detail
     ledger, families = tables.ledger, tables.families

@@ -1,7 +1,8 @@
-"""How a class's table is brought up to date: the rows that have changed are judged anew, in vector calls.
+"""Incremental refresh of a class table.
 
-Framework rules come first; device families judge the rows that are left, and the rest is scored. What
-rules say that read other nodes may change anywhere, so it lies over the rest and is worked out anew.
+Changed rows go through the filter plugins, then the device families, then scoring. Results of
+cluster-scoped plugins can change on any row, so they are recomputed each time and layered over the
+rest.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -37,7 +38,7 @@ _PLAIN_SCORE: Final = np.finfo(np.float32).max
 
 
 class TableRefresher:
-    """Judges the rows of any class's table."""
+    """Evaluates the rows of class tables."""
 
     def __init__(self, grounds: PlacementContext) -> None:
         self._grounds = grounds
@@ -55,22 +56,22 @@ class TableRefresher:
             table.grow(len(ledger.born))
         ask, prepared = table.pod_class.framework, table.prepared
         if prepared is None:
-            is_anew, prepared = True, framework.prepare(ask, ledger)
+            is_stale, prepared = True, framework.prepare(ask, ledger)
         else:
             before, prepared = prepared, framework.prepare_again(prepared, ask, ledger)
-            is_anew = not before.lasts_by_row or before.elsewhere != prepared.elsewhere
+            is_stale = not before.lasts_by_row or before.elsewhere != prepared.elsewhere
         table.prepared = prepared
         table.uncover()
-        is_anew = is_anew or seen < ledger.changes.start
+        is_stale = is_stale or seen < ledger.changes.start
         is_whole = bool(table.pod_class.quota) and self.bind(table)
-        self._refresh_rows(table, -1 if is_anew else seen, whole=is_whole)
+        self._refresh_rows(table, -1 if is_stale else seen, whole=is_whole)
         if not table.is_scored:
             self._score_anew(table)
         if prepared.cluster_checks:
             self._cover(table, prepared)
 
     def bind(self, table: ClassTable) -> bool:
-        """Let the table follow what quotas leave to its pods, and return whether that has changed."""
+        """Apply the remaining quota to the table's requests; return whether they changed."""
         asks = self._grounds.asks_of(table.pod_class)
         if asks == table.asks and len(table.screens) == len(asks):
             return False
@@ -82,7 +83,7 @@ class TableRefresher:
         return None if family is None else family.screen(ask)
 
     def _score_anew(self, table: ClassTable) -> None:
-        """Score all rows that fit, since the policy has changed its mind."""
+        """Rescore all feasible rows after the policy's version changed."""
         assert table.policy is not None
         table.scored_by = table.policy.version
         rows = np.flatnonzero(table.code[: self._ledger.count] == FITS)
@@ -90,7 +91,7 @@ class TableRefresher:
             table.rank[rows] = self._scores(table, rows)
 
     def _refresh_rows(self, table: ClassTable, seen: int, *, whole: bool) -> None:
-        """Judge the rows anew that have changed, or the whole table."""
+        """Reevaluate the rows changed since log position `seen`, or all rows."""
         ledger, framework = self._ledger, self._grounds.framework_of(table.pod_class)
         if seen < 0:
             table.agreed[:] = False
@@ -111,24 +112,24 @@ class TableRefresher:
         self._evaluate(table, rows, evaluate=framework.evaluate_usage)
 
     def _evaluate_nodes(self, table: ClassTable, rows: Rows) -> None:
-        """Judge rows that are new; what their nodes' own records decide stands from then on."""
+        """Evaluate new rows, and mark the rejections that no placement can change."""
         framework = self._grounds.framework_of(table.pod_class)
         self._evaluate(table, rows, evaluate=framework.evaluate_node)
         table.settled[rows] = framework.is_settled(table.code.take(rows))
         table.has_settled = bool(table.settled[: self._ledger.count].any())
 
     def _cover(self, table: ClassTable, prepared: PreFilterState) -> None:
-        """Let rules over other nodes overrule what comes after them in official order."""
+        """Apply cluster-scoped plugins, overriding the results of later plugins."""
         code = table.code[: self._ledger.count]
         rows = np.flatnonzero((code == FITS) | (code > prepared.cluster_checks[0][0]))
         if not len(rows):
             return
         framework = self._grounds.framework_of(table.pod_class)
-        verdicts = framework.evaluate_cluster(prepared, self._ledger, rows)
+        results = framework.evaluate_cluster(prepared, self._ledger, rows)
         own = table.code[rows]
-        overruled = (verdicts.rule != PASSES) & ((own == FITS) | (own > verdicts.rule))
+        overruled = (results.rule != PASSES) & ((own == FITS) | (own > results.rule))
         if overruled.any():
-            table.cover(rows[overruled], mask_results(verdicts, overruled))
+            table.cover(rows[overruled], mask_results(results, overruled))
 
     def _evaluate(self, table: ClassTable, rows: Rows, *, evaluate: Evaluate) -> None:
         if not len(rows):
@@ -150,7 +151,7 @@ class TableRefresher:
             table.rank[left] = self._scores(table, left)
 
     def _fitting(self, table: ClassTable, index: int, ask: PodDeviceRequest, rows: Rows) -> Rows:
-        """Judge by the devices of one family, and return the rows that have enough of them."""
+        """Run one family's device checks and return the rows that pass."""
         if table.has_families:
             table.family[rows] = index
         columns = self._ledger.devices.get(ask.family)
@@ -168,11 +169,11 @@ class TableRefresher:
             rows, kinds = rows[is_registered], kinds[is_registered]
         if not len(rows):
             return rows
-        screen = table.screens[index]
-        if screen is None:
+        fast_filter = table.screens[index]
+        if fast_filter is None:
             fits = self._evaluate_fully(table, ask, rows)
         else:
-            fits = screen.fits(columns, rows, kinds=kinds)
+            fits = fast_filter.fits(columns, rows, kinds=kinds)
             table.forget_told(rows)
             if np.count_nonzero(fits) == len(rows):
                 return rows
@@ -181,12 +182,12 @@ class TableRefresher:
 
     def _evaluate_fully(self, table: ClassTable, ask: PodDeviceRequest, rows: Rows) -> Bool:
         columns = self._ledger.devices[ask.family]
-        verdicts = self._families[ask.family].evaluate(ask, columns, rows)
-        table.tell(rows, verdicts.codes)
-        refused = ~verdicts.fits
-        table.code[rows[refused & verdicts.is_exact]] = DEVICES
-        table.code[rows[refused & ~verdicts.is_exact]] = DEVICES_INEXACT
-        return verdicts.fits
+        results = self._families[ask.family].evaluate(ask, columns, rows)
+        table.tell(rows, results.codes)
+        rejected = ~results.fits
+        table.code[rows[rejected & results.is_exact]] = DEVICES
+        table.code[rows[rejected & ~results.is_exact]] = DEVICES_INEXACT
+        return results.fits
 
     def _scores(self, table: ClassTable, rows: Rows) -> Float32:
         if not table.pod_class.allows_plain_nodes:
@@ -198,7 +199,7 @@ class TableRefresher:
         return scores
 
     def _device_scores(self, table: ClassTable, rows: Rows) -> Float32:
-        """Return the scores of rows that fit: the policy's, or else the last family's."""
+        """Score feasible rows with the policy, or else with the last family."""
         ledger, asks = self._ledger, table.asks
         if table.policy is not None:
             return table.policy.scores(table.pod_class, ledger, rows)
@@ -211,7 +212,7 @@ class TableRefresher:
         return family.scores(asks[-1], columns, rows, loads=columns.load.take(rows))
 
     def _strict_scores(self, asks: Sequence[PodDeviceRequest], rows: Rows) -> Float32:
-        """Return what the last family says; each adds to the load what the ones before it have added."""
+        """Score as HAMi does: each family starts from the previous family's score."""
         scores = combined_loads(self._ledger.devices.values(), rows)
         for ask in asks:
             columns = self._ledger.devices[ask.family]
@@ -220,7 +221,7 @@ class TableRefresher:
         return scores
 
     def tell(self, table: ClassTable) -> None:
-        """Store the codes of all devices that have been judged and not told yet."""
+        """Compute the per-device codes that the fast filter skipped."""
         if not table.asks:
             return
         count = self._ledger.count
@@ -234,17 +235,20 @@ class TableRefresher:
 
     def _tell(self, table: ClassTable, ask: PodDeviceRequest, rows: Rows) -> None:
         columns = self._ledger.devices[ask.family]
-        verdicts = self._families[ask.family].evaluate(ask, columns, rows)
+        results = self._families[ask.family].evaluate(ask, columns, rows)
         is_short = table.code[rows] == DEVICES
-        assert (verdicts.fits != is_short).all(), "a screen says otherwise than the verdict"
-        table.tell(rows, verdicts.codes)
-        table.code[rows[is_short & ~verdicts.is_exact]] = DEVICES_INEXACT
+        assert (results.fits != is_short).all(), "a screen says otherwise than the verdict"
+        table.tell(rows, results.codes)
+        table.code[rows[is_short & ~results.is_exact]] = DEVICES_INEXACT
 
 
 def combined_loads(families: Iterable[DeviceColumns], rows: Rows) -> Float32:
-    """Return how loaded these rows are, all devices taken together; 0 where anything has none."""
+    """Return each row's load over all families, or 0 if any capacity is 0.
+
+    HAMi sums all devices of a node, whichever family the pod requests.
+    """
     used: Int64 = np.zeros((3, len(rows)), np.int64)
-    # Whole numbers, exact in double precision.
+    # Integers are exact in double precision.
     total = np.zeros((3, len(rows)))
     for columns in families:
         used += columns.used_sums.take(rows, axis=1)

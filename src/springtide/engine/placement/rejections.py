@@ -1,7 +1,6 @@
-"""Why rows of a class's table refuse, as refusals with their reasons.
+"""Converts the codes in a class table to rejections.
 
-What a table stores is turned into words here. Where a family's vector verdict is an upper bound, the exact
-placement is asked, and what it says is written back.
+Inexact vectorized results are resolved by exact placement and written back.
 """
 
 from itertools import pairwise
@@ -29,14 +28,14 @@ from springtide.model.rejection import Rejection
 
 
 class RejectionBuilder:
-    """Words what tables say that are up to date and have all codes of devices."""
+    """Builds rejections from tables that are current and have their device codes."""
 
     def __init__(self, grounds: PlacementContext, exact: ExactFit) -> None:
         self._grounds = grounds
         self._exact = exact
 
     def of(self, table: ClassTable, row: int) -> Rejection:
-        """Return why this row refuses; the row must refuse."""
+        """Return the rejection of an infeasible row."""
         code = int(table.code[row])
         assert code != FITS
         ask = table.asks[int(table.family[row])] if table.asks else None
@@ -55,7 +54,7 @@ class RejectionBuilder:
                 )
 
     def grouped(self, table: ClassTable, *, below: int) -> dict[Rejection, list[Rows]]:
-        """Return the distinct refusals of the rows below one, each with groups of its rows."""
+        """Return the distinct rejections of the first `below` rows, with their row groups."""
         found: dict[Rejection, list[Rows]] = {}
         for group in equal_rows(table, below):
             found.setdefault(self.of(table, int(group[0])), []).append(group)
@@ -72,26 +71,26 @@ class RejectionBuilder:
             width = columns.width
             family = self._grounds.families[ask.family]
             return family.refusal(ask, table.device_codes[row, :width])
-        answer = self._exact.on_row(ask, row)
-        assert isinstance(answer, Rejection), "a family's vector verdict refuses what it can place"
-        table.refuse(row, answer)
-        return answer
+        result = self._exact.on_row(ask, row)
+        assert isinstance(result, Rejection), "a family's vector verdict refuses what it can place"
+        table.refuse(row, result)
+        return result
 
 
 def _closed(columns: DeviceColumns, row: int) -> Rejection:
-    whys = columns.closed[row]
-    return Rejection(rule=columns.family, reasons=tuple(sorted(set(whys.values()))))
+    reasons = columns.closed[row]
+    return Rejection(rule=columns.family, reasons=tuple(sorted(set(reasons.values()))))
 
 
 def equal_rows(table: ClassTable, below: int) -> list[Rows]:
-    """Part the rows that refuse into those with the same stored verdict, by their first rows."""
-    word = table.code[:below].astype(np.uint16)
-    word += table.lasting(below).astype(np.uint16) << np.uint16(8)
+    """Group the rejected rows by stored result, ordered by first row."""
+    key = table.code[:below].astype(np.uint16)
+    key += table.lasting(below).astype(np.uint16) << np.uint16(8)
     found: list[Rows] = []
-    for rows in _partition(np.arange(below), word) if below else ():
+    for rows in _partition(np.arange(below), key) if below else ():
         code = int(table.code[rows[0]])
         if code in {EXACT, DEVICES_INEXACT, CLOSED}:
-            # Exact refusals and inexact ones differ from row to row.
+            # These rejections can differ from row to row.
             found.extend(rows[:, None])
         elif code >= UNREGISTERED:
             found += _partition_by_devices(table, rows)
@@ -111,7 +110,7 @@ def _partition_by_devices(table: ClassTable, rows: Rows) -> list[Rows]:
 
 
 def _partition(rows: Rows, values: npt.NDArray[np.generic]) -> list[Rows]:
-    """Part the rows by their values."""
+    """Group rows by value."""
     if (values == values[0]).all():
         return [rows]
     order = np.argsort(values, kind="stable")

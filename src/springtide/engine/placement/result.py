@@ -1,4 +1,4 @@
-"""Where one pod of a class goes, and what it holds there."""
+"""The result of placing one pod."""
 
 import msgspec
 
@@ -10,10 +10,7 @@ from springtide.model.resources import AmountList
 
 
 class Placement(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Where one pod of a class goes: the row, and what it and its claims get of devices.
-
-    `charges` is what it counts for against its namespace's quota, if there is one.
-    """
+    """A pod's row, device allocations and DRA claims, and any quota `charges`."""
 
     row: int
     allocations: tuple[Allocation, ...] = ()
@@ -23,7 +20,7 @@ class Placement(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def holding_of(uid: str, pod_class: PodClass, placement: Placement) -> Holding:
-    """Return what a pod of this class holds once it is placed."""
+    """Return the ledger holding for a placed pod."""
     return Holding(
         uid=uid,
         row=placement.row,

@@ -1,10 +1,10 @@
-"""Which pending pods fit the nodes that exist, devices included.
+"""Places pending pods on existing nodes, including their devices.
 
-As Cluster Autoscaler's filter of schedulable pods: by priority, highest first, in input order, the
-search going on behind the last match; a pod of a class that has failed is not tried again, since
-placements only take room away. Where they may also make room, because the pod's rules read other
-pods, only replicas of the one that failed are passed over. A pod that asks for devices goes where
-its family's node score is highest, which is where the live scheduler would put it.
+As in Cluster Autoscaler's filter-out-schedulable step, pods go by descending priority, then input
+order, and each search starts after the last match. A class that failed is not retried, because
+placements only consume capacity. With inter-pod constraints that no longer holds, so only replicas
+of the failed pod are skipped. Pods that request devices go to the highest-scoring node, as they
+would in the extender.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,7 +26,7 @@ _UNWATCHED: Final = NullProgress()
 
 
 class FillResult(msgspec.Struct, frozen=True):
-    """Pods placed, each with its node's name, and pods that fit nowhere; both by priority."""
+    """Placed pods with their node names, and unplaced pods; both in priority order."""
 
     placed: tuple[tuple[Pod, str], ...]
     left: tuple[Pod, ...]
@@ -42,7 +42,7 @@ def fill_nodes(
     progress: ProgressReporter = _UNWATCHED,
     among: Rows | None = None,
 ) -> FillResult:
-    """Place what fits on the rows from `first_row` on, hold it in the overlay, and say what did.
+    """Place pods on the rows from `first_row` on and record them in the overlay.
 
     `among` restricts the search to these rows.
     """
@@ -54,12 +54,12 @@ def fill_nodes(
     tables.ask_ahead(map(classifier.classify, ordered))
     for pod in ordered:
         pod_class = classifier.classify(pod)
-        likes = _failure_key(pod, pod_class)
-        # Until something is placed, the answer to equal pods is the same.
-        is_hopeless = likes in failed or failed_at.get(pod_class) == len(placed)
+        key = _failure_key(pod, pod_class)
+        # Equivalent pods get the same result until something is placed.
+        is_hopeless = key in failed or failed_at.get(pod_class) == len(placed)
         placement = None if is_hopeless else _best(pod_class, tables, last, first_row, among=among)
         if placement is None:
-            failed.add(likes)
+            failed.add(key)
             failed_at[pod_class] = len(placed)
             continue
         overlay.hold(holding_of(pod.uid, pod_class, placement))
@@ -71,7 +71,7 @@ def fill_nodes(
 
 
 def _failure_key(pod: Pod, pod_class: PodClass) -> tuple[PodClass, str]:
-    """Return what a pod has in common with those that fail if it does."""
+    """Return a key shared by the pods that fail if this one does."""
     if not pod_class.framework.reads_others:
         return pod_class, ""
     return pod_class, pod.uid if pod.owner is None else pod.owner.uid
@@ -83,7 +83,7 @@ def _best(
     rows = tables.candidates(pod_class)
     if among is not None:
         rows = np.intersect1d(rows, among, assume_unique=True)
-    # A cordoned node is passed over even for pods that tolerate it.
+    # Cordoned nodes are skipped even for pods that tolerate the taint.
     rows = rows[(rows >= first_row) & ~tables.ledger.unschedulable[rows]]
     return tables.first_fit(pod_class, _preferred(pod_class, tables, rows, last))
 

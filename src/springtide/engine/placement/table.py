@@ -1,10 +1,8 @@
-"""One class's table: what every row says to its pods, as arrays.
+"""The cached results of one pod class, as arrays indexed by row.
 
-A row's `code` is `FITS`, a framework rule's code or one of the codes below, and its `rank` is the
-score by which rows that fit are preferred, minus infinity for all others. Whether a row has enough
-devices is known at once; which device refuses and why is told where somebody asks (`told`).
-
-A refresh writes to a hundred rows far apart, so that every array it need not touch is time saved.
+`code` is `FITS`, a plugin code or one of the codes below. `rank` is the score of feasible rows and
+-inf elsewhere. Per-device codes are computed on demand. A refresh writes scattered rows, so it
+touches as few arrays as possible.
 """
 
 from typing import Final
@@ -23,7 +21,7 @@ from springtide.model.columns import Bool, Float32, Rows, grow_array
 from springtide.model.rejection import Rejection
 
 FITS: Final = 0
-# Framework rules count from 1; what comes after them starts here.
+# Plugin codes count up from 1; codes of later stages start here.
 INVALID_REQUEST: Final = 249
 UNREGISTERED: Final = 250
 CLOSED: Final = 251
@@ -38,16 +36,18 @@ _PER_ROW: Final = (
 
 
 class ClassTable:
-    """The verdicts of one class, by row.
+    """The results of one class, by row.
 
-    `detail` and `unresolvable` belong to a framework rule and mean nothing where none refuses,
-    `device_codes` to the family that refuses (`family`, by index of the ask), as far as they are
-    `told`. `exact` holds refusals that an exact placement or an extender gave; extenders have `agreed`
-    to a row's node. A `proved` row has placed a pod exactly, as it is now.
-    What a `settled` row says stands whatever is placed on it.
-    `covered` is what the rows said that rules over other nodes have overruled. `asks` are the class's,
-    bounded by what a quota leaves, and `screens` their own, None where a family has none. `scored_by` is
-    the version of the policy that scored, if there is one.
+    - `detail`, `unresolvable`: valid where a filter plugin rejects the row.
+    - `family`: index of the rejected device request.
+    - `device_codes`: per-device check codes, valid where `told`.
+    - `exact`: rejections from exact placement or an extender.
+    - `agreed`: rows accepted by the extenders.
+    - `proved`: rows confirmed by exact placement.
+    - `settled`: rejections that no placement can change.
+    - `covered`: results overridden by cluster-scoped plugins.
+    - `asks`, `screens`: the quota-constrained requests and their fast filters.
+    - `scored_by`: the policy version behind `rank`.
     """
 
     def __init__(
@@ -79,7 +79,7 @@ class ClassTable:
         self.covered: _SavedRows | None = None
 
     def grow(self, rows: int) -> None:
-        """Make room for this many rows."""
+        """Extend the arrays to this many rows."""
         for name in _PER_ROW:
             setattr(self, name, grow_array(getattr(self, name), rows))
         known = len(self.rank)
@@ -88,11 +88,11 @@ class ClassTable:
 
     @property
     def is_scored(self) -> bool:
-        """Return whether the policy, if there is one, still says what it said."""
+        """Return whether the scores match the policy's current version."""
         return self.policy is None or self.scored_by == self.policy.version
 
     def judge(self, rows: Rows, verdicts: FilterResults) -> Rows:
-        """Store what the framework says of these rows, and return those that pass."""
+        """Store filter results and return the rows that pass."""
         self.rank[rows] = _NOWHERE
         passes = verdicts.rule == PASSES
         if np.count_nonzero(passes) == len(rows):
@@ -105,24 +105,24 @@ class ClassTable:
         return left
 
     def lasting(self, below: int) -> Bool:
-        """Return which rows below one a framework rule refuses so that evicting pods cannot help."""
+        """Return which of the first `below` rows a plugin rejects as unresolvable."""
         code = self.code[:below]
         found: Bool = self.unresolvable[:below] & (code != FITS) & (code < INVALID_REQUEST)
         return found
 
     def refuse(self, row: int, refusal: Rejection) -> None:
-        """Write back what an exact placement or an extender said."""
+        """Store a rejection from exact placement or an extender."""
         self.code[row] = EXACT
         self.exact[row] = refusal
         self.rank[row] = _NOWHERE
 
     def prove(self, row: int) -> None:
-        """Note that a row takes a pod, by its exact placement."""
+        """Mark a row as confirmed by exact placement."""
         self.has_proved = True
         self.proved[row] = True
 
     def forget_exact(self, rows: Rows) -> None:
-        """Drop what was written back of these rows, which are judged anew."""
+        """Invalidate the exact results of these rows."""
         if self.has_proved:
             self.proved[rows] = False
         if self.exact:
@@ -134,7 +134,7 @@ class ClassTable:
         width, before = codes.shape[1], self.device_codes.shape[1]
         table = grow_array(self.device_codes, len(self.code))
         self.device_codes = grow_array(table, width, axis=1)
-        # What was told when nodes were narrower has no device there.
+        # Existing rows have no devices in the added columns.
         self.device_codes[:, before:] = ABSENT
         self.device_codes[rows, :width] = codes
         self.device_codes[rows, width:] = ABSENT
@@ -142,12 +142,12 @@ class ClassTable:
         self.has_told = True
 
     def forget_told(self, rows: Rows) -> None:
-        """Know that what devices said of these rows is out of date."""
+        """Invalidate the device codes of these rows."""
         if self.has_told:
             self.told[rows] = False
 
     def cover(self, rows: Rows, verdicts: FilterResults) -> None:
-        """Let these verdicts stand for the rows until they are uncovered."""
+        """Override the rows' results until `uncover` is called."""
         self.covered = _SavedRows(
             rows=rows,
             code=self.code[rows],
@@ -161,7 +161,7 @@ class ClassTable:
         self.rank[rows] = _NOWHERE
 
     def uncover(self) -> None:
-        """Let the rows say again what they say by themselves."""
+        """Restore the overridden results."""
         if self.covered is not None:
             rows = self.covered.rows
             self.code[rows] = self.covered.code
@@ -172,7 +172,7 @@ class ClassTable:
 
 
 class _SavedRows(msgspec.Struct, frozen=True, kw_only=True):
-    """What some rows of a table said by themselves."""
+    """The results that `cover` overrode."""
 
     rows: Rows
     code: npt.NDArray[np.uint8]

@@ -1,12 +1,10 @@
-"""Class tables: one verdict per class and node, refreshed only where nodes changed.
+"""Class tables: one cached result per pod class and node.
 
-A class's table holds per row the first rule that refuses, its details, and the node score. A look
-at it re-evaluates the rows logged in the ledger's change log since the last look (`refreshing`).
-Where a family's vector verdict is an upper bound, `place` decides and writes its refusal back.
-Scheduler extenders, if there are any to ask, are asked last, about rows that nobody else refuses.
+Reading a table reevaluates only the rows in the ledger's change log since the last read. Where a
+vectorized result is optimistic, `place` decides and writes its rejection back. Scheduler extenders
+run last, on rows that pass everything else.
 
-Tables are bounded, rebuilt at will and never a source of truth: without keeping any, every answer is
-the same.
+Tables are a bounded cache: dropping them never changes a result.
 """
 
 from collections import OrderedDict
@@ -36,12 +34,12 @@ from springtide.model.resource_claims import HeldClaim
 from springtide.model.resources import AmountList
 
 CELLS_MAX: Final = 8_000_000
-"""Rows of all tables together, each of some twenty bytes: tables seen longest ago go first."""
+"""Total rows of all tables, at about 20 bytes each. Eviction is least recently used."""
 TABLES_MIN: Final = 64
 
 
 class ClassTables:
-    """The verdicts of all classes over one ledger."""
+    """The tables of all pod classes over one ledger."""
 
     def __init__(
         self,
@@ -57,12 +55,11 @@ class ClassTables:
         cells_max: int = CELLS_MAX,
         answers_max: int = CACHED_FITS_MAX,
     ) -> None:
-        """Judge by the framework of the scheduler that a pod names, or else by the first one.
+        """Use `by_scheduler` for a pod's schedulerName, falling back to `framework`.
 
-        All tables together have `cells_max` rows at most, unless that is less than a few tables'. So many
-        answers of exact placements are kept.
-        Unless `is_kept`, nothing outlives a change of the ledger, and every look judges all rows.
-        Strictly, the devices of all families count for a node's score, as they do in HAMi.
+        `cells_max` bounds the total rows, but at least `TABLES_MIN` tables are kept. `answers_max`
+        bounds the cached exact placements. Without `is_kept`, every ledger change rebuilds the
+        tables. With `is_strict`, node scores count the devices of all families, as in HAMi.
         """
         self.ledger = ledger
         self.framework = framework
@@ -84,27 +81,27 @@ class ClassTables:
         self._refusals = RejectionBuilder(self._grounds, self._exact)
 
     def framework_of(self, pod_class: PodClass) -> Framework:
-        """Return the framework that judges pods of this class."""
+        """Return the framework for the class's scheduler."""
         return self._grounds.framework_of(pod_class)
 
     def asks_of(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
-        """Return the asks of the class, bounded by what the quota of its namespace leaves now."""
+        """Return the class's device requests, constrained by the remaining quota."""
         return self._grounds.asks_of(pod_class)
 
     def claims_devices(self, pod_class: PodClass) -> bool:
-        """Return whether devices have to be found for claims of the pods."""
+        """Return whether the class needs a DRA allocation."""
         return self.framework_of(pod_class).device_rule.is_asked(pod_class.framework)
 
     @property
     def has_shared_devices(self) -> bool:
-        """Return whether there are devices that several nodes reach."""
+        """Return whether any DRA device is accessible from several nodes."""
         return self.framework.device_rule.has_shared_devices
 
     def reads_elsewhere(self, pod_class: PodClass) -> bool:
-        """Return whether devices that one pod is given may decide about others on other nodes."""
+        """Return whether a DRA allocation can affect the class on other nodes."""
         return self.framework_of(pod_class).device_rule.reads_elsewhere(pod_class.framework)
 
-    # Looking
+    # Queries
 
     def table(self, pod_class: PodClass) -> ClassTable:
         """Return the class's table, up to date with the ledger."""
@@ -114,7 +111,7 @@ class ClassTables:
         return table
 
     def ask_ahead(self, classes: Iterable[PodClass]) -> None:
-        """Ask extenders about all of these classes at once, which takes less time than in turn."""
+        """Prefetch extender results for these classes in one batch."""
         if self._extenders is None:
             return
         tables = [self._judged(each) for each in dict.fromkeys(classes) if each.appearance]
@@ -123,7 +120,7 @@ class ClassTables:
         )
 
     def _judged(self, pod_class: PodClass) -> ClassTable:
-        """Return the class's table as far as extenders are not needed for it."""
+        """Return the refreshed table without calling extenders."""
         table = self._tables.get(pod_class)
         position = self.ledger.changes.position
         if table is not None and table.position == position and table.is_scored:
@@ -145,18 +142,18 @@ class ClassTables:
         return table
 
     def told(self, pod_class: PodClass) -> ClassTable:
-        """Return the class's table with the codes of all devices that have been judged."""
+        """Return the class's table with its per-device codes filled in."""
         table = self.table(pod_class)
         self._refresher.tell(table)
         return table
 
     def candidates(self, pod_class: PodClass) -> Rows:
-        """Return the rows that fit as far as vectors can tell, ascending."""
+        """Return the rows that pass the vectorized filters, in ascending order."""
         table = self.table(pod_class)
         return np.flatnonzero(table.code[: self.ledger.count] == FITS)
 
     def first_fit(self, pod_class: PodClass, rows: Iterable[int]) -> Placement | None:
-        """Return the placement on the first of these rows that takes the pod, or None."""
+        """Return the placement on the first feasible of these rows, or None."""
         for row in rows:
             placement = self.place(pod_class, int(row))
             if isinstance(placement, Placement):
@@ -164,24 +161,24 @@ class ClassTables:
         return None
 
     def place(self, pod_class: PodClass, row: int) -> Placement | Rejection:
-        """Return the exact placement of a pod of this class on a row, or why there is none."""
+        """Return the exact placement on a row, or the rejection."""
         table = self.table(pod_class)
         if table.code[row] != FITS:
             return self.refusal(pod_class, row)
-        answer = self.allocate(pod_class, row)
-        if isinstance(answer, Rejection):
-            table.refuse(row, answer)
-        return answer
+        result = self.allocate(pod_class, row)
+        if isinstance(result, Rejection):
+            table.refuse(row, result)
+        return result
 
     def prove(self, pod_class: PodClass, rows: Rows) -> None:
-        """Ask these rows exactly whether they take a pod of this class, and remember which do."""
+        """Confirm or reject these rows by exact placement, and cache the results."""
         table = self.table(pod_class)
         for row in rows.tolist():
             if isinstance(self.place(pod_class, row), Placement):
                 table.prove(row)
 
     def allocate(self, pod_class: PodClass, row: int) -> Placement | Rejection:
-        """Return what a row's devices give, or their refusal; no other rule is asked."""
+        """Allocate devices on a row without running the other filters."""
         claims = self._claimed(pod_class, row)
         if isinstance(claims, Rejection):
             return claims
@@ -190,13 +187,13 @@ class ClassTables:
         for ask in self.asks_of(pod_class):
             if pod_class.allows_plain_nodes and ask.family not in self.ledger.inventories_at(row):
                 continue
-            answer = self._exact.on_row(ask, row)
-            if isinstance(answer, Rejection):
-                return answer
+            result = self._exact.on_row(ask, row)
+            if isinstance(result, Rejection):
+                return result
             inventory = self.ledger.devices[ask.family].inventory_at(row)
             assert inventory is not None
-            allocations.append(answer)
-            shares.append((ask.family, self.families[ask.family].shares(answer, inventory)))
+            allocations.append(result)
+            shares.append((ask.family, self.families[ask.family].shares(result, inventory)))
         return Placement(
             row=row,
             allocations=tuple(allocations),
@@ -206,83 +203,83 @@ class ClassTables:
         )
 
     def quotas_bind(self, wanted: Iterable[tuple[PodClass, int]]) -> bool:
-        """Return whether so many pods of these classes may come upon the quotas of their namespaces."""
+        """Return whether these (class, pod count) pairs may exceed a namespace quota."""
         pods = [(each.quota, each.asks, count) for each, count in wanted if each.quota]
         return bool(pods) and may_exceed(pods, ledger=self.ledger, families=self.families)
 
     def charges(self, allocations: Iterable[Allocation]) -> AmountList:
-        """Return what these allocations count for against a quota."""
+        """Return the quota charges of these allocations."""
         return tuple(
             pair for each in allocations for pair in self.families[each.family].charges(each)
         )
 
     def _claimed(self, pod_class: PodClass, row: int) -> tuple[HeldClaim, ...] | Rejection:
-        rule = self.framework_of(pod_class).device_rule
-        if not rule.is_asked(pod_class.framework):
+        plugin = self.framework_of(pod_class).device_rule
+        if not plugin.is_asked(pod_class.framework):
             return ()
         table = self.table(pod_class)
         assert table.prepared is not None
         found = self.framework_of(pod_class).devices_on(table.prepared, self.ledger, row)
-        return rule.refusal if found is None else found
+        return plugin.refusal if found is None else found
 
     def claims_shortfall(self, pod_class: PodClass, row: int) -> str:
-        """Return which request for devices this row cannot meet, for people."""
+        """Describe the DRA request that a row cannot satisfy."""
         table = self.table(pod_class)
         assert table.prepared is not None
         _, check = self.framework_of(pod_class).claims_check(table.prepared)
         return "" if check is None else check.shortfall(self.ledger, row)
 
     def with_code(self, pod_class: PodClass, code: int, *, below: int) -> list[int]:
-        """Return the rows below one that the framework's rule of this code refuses."""
+        """Return which of the first `below` rows the plugin with this code rejects."""
         return np.flatnonzero(self.table(pod_class).code[:below] == code).tolist()
 
     def refusal(self, pod_class: PodClass, row: int) -> Rejection:
-        """Return why this row refuses the class; the row must refuse."""
+        """Return the rejection of an infeasible row."""
         return self._refusals.of(self.told(pod_class), row)
 
     def histogram(self, pod_class: PodClass, *, below: int) -> list[tuple[Rejection, int]]:
-        """Return the distinct refusals of the rows below one, with how many rows each has."""
+        """Count the first `below` rows by rejection, most frequent first."""
         found = self._refusals.grouped(self.told(pod_class), below=below).items()
-        counts = [(refusal, sum(map(len, groups))) for refusal, groups in found]
+        counts = [(rejection, sum(map(len, groups))) for rejection, groups in found]
         return sorted(counts, key=lambda item: (-item[1], item[0].text))
 
     def refusals(self, pod_class: PodClass, *, below: int) -> dict[Rejection, list[int]]:
-        """Return the distinct refusals of the rows below one, each with its rows, ascending."""
+        """Group the first `below` rows by rejection, each group in ascending order."""
         found = self._refusals.grouped(self.told(pod_class), below=below).items()
-        return {refusal: np.sort(np.concatenate(groups)).tolist() for refusal, groups in found}
+        return {rejection: np.sort(np.concatenate(groups)).tolist() for rejection, groups in found}
 
     def promising(self, pod_class: PodClass, *, below: int) -> Rows:
-        """Return the rows below one that refuse, but where evicting pods could help."""
+        """Return the rejected rows before `below` on which preemption might help."""
         table = self.table(pod_class)
-        worth = (table.code[:below] != FITS) & ~table.lasting(below)
-        for row, refusal in table.exact.items():
-            if refusal.is_unresolvable and row < below and table.code[row] == EXACT:
-                worth[row] = False
-        return np.flatnonzero(worth)
+        resolvable = (table.code[:below] != FITS) & ~table.lasting(below)
+        for row, rejection in table.exact.items():
+            if rejection.is_unresolvable and row < below and table.code[row] == EXACT:
+                resolvable[row] = False
+        return np.flatnonzero(resolvable)
 
     # Scheduler extenders
 
     def _ask(self, table: ClassTable, extenders: ExtenderChain) -> None:
-        """Let extenders judge the rows that are left; what they said of a node stands."""
+        """Run the extenders on feasible rows that they have not accepted yet."""
         if table.asked_at == table.position:
             return
         table.asked_at = table.position
         rows = self._unasked(table)
         if not len(rows):
             return
-        answers = extenders.answers(table.pod_class, self._nodes(rows))
-        for row, answer in zip(rows.tolist(), answers, strict=True):
-            if answer is None:
+        results = extenders.answers(table.pod_class, self._nodes(rows))
+        for row, result in zip(rows.tolist(), results, strict=True):
+            if result is None:
                 table.agreed[row] = True
             else:
-                table.refuse(row, answer)
+                table.refuse(row, result)
 
     def _unasked(self, table: ClassTable) -> Rows:
         count = self.ledger.count
         return np.flatnonzero((table.code[:count] == FITS) & ~table.agreed[:count])
 
     def _nodes(self, rows: Rows) -> list[str]:
-        """Return what extenders call the nodes of these rows: copies of a template are one node."""
+        """Return the node names sent to extenders; copies of a template share one."""
         return [self.ledger.nodes[row].name for row in rows.tolist()]
 
     # Devices

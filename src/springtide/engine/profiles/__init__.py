@@ -1,7 +1,6 @@
-"""Device profiles against the nodes that they describe (device-profile contract, sections 3 and 4).
+"""Verifies device profiles against the devices that nodes register.
 
-`comparing` holds what a node registers against what was promised, and `judging` says how one node stands.
-`roster` keeps all profiles and nodes, `matching` which belong together. `verification` is the machine: it says
-what the cluster is to be told, in `events`, with the words of `wording`; `statuses` works out what is said on
-a profile.
+`cache` holds nodes and profiles, and `matching` pairs them. `comparison` and `node_status` check
+one node, and `status` summarizes a profile. `verification` is the state machine, which emits
+`commands`.
 """

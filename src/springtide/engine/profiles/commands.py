@@ -1,7 +1,4 @@
-"""What a profile's controller wants done and told in the cluster, and by which words.
-
-Commands say what is to be so, not what is to change: performing one again does no harm.
-"""
+"""Commands and reasons of the profile controller. Commands are idempotent."""
 
 from enum import StrEnum
 from typing import Final
@@ -15,7 +12,7 @@ VALUE_CHARS_MAX: Final = 63
 
 
 class ProfileReason(StrEnum):
-    """Why a condition of a profile is what it is, and what is told of a node."""
+    """Reasons of profile conditions and node events."""
 
     ACCEPTED = "Accepted"
     INVALID = "Invalid"
@@ -35,7 +32,7 @@ class ProfileReason(StrEnum):
 
 
 class Quarantine(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Put the taint on a node of this uid, beside those that it has."""
+    """Add a taint to the node with this UID."""
 
     node: str
     uid: str
@@ -43,7 +40,7 @@ class Quarantine(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Release(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Take the taint, as it is here, off a node of this uid."""
+    """Remove exactly this taint from the node with this UID."""
 
     node: str
     uid: str
@@ -62,7 +59,7 @@ class TellNode(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class WriteStatus(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Write what has been found out about a profile, if it is still what it was at this version."""
+    """Write a profile's status, with a resourceVersion precondition."""
 
     profile: str
     uid: str
@@ -75,16 +72,16 @@ ProfileCommands = tuple[ProfileCommand, ...]
 
 
 def quarantine_taint(profile: str) -> Taint:
-    """Return the taint of a node that is not as this profile promised.
+    """Return the taint for a node that does not match this profile.
 
-    The value says which; and by having one, the taint is told from one that a person has put there.
+    The value names the profile, and distinguishes the taint from one added manually.
     """
     value = profile[:VALUE_CHARS_MAX].rstrip("-.")
     return Taint(key=MISMATCH_TAINT, value=value, effect=NO_SCHEDULE)
 
 
 def own_taint(taints: tuple[Taint, ...]) -> Taint | None:
-    """Return the taint among these that a profile's controller has put there."""
+    """Return the taint added by the controller, if any."""
     return next(
         (
             each
@@ -96,5 +93,5 @@ def own_taint(taints: tuple[Taint, ...]) -> Taint | None:
 
 
 def is_tainted(taints: tuple[Taint, ...]) -> bool:
-    """Return whether nothing can be added, because somebody has put the same taint there."""
+    """Return whether a mismatch taint is present, regardless of its origin."""
     return any(each.key == MISMATCH_TAINT and each.effect == NO_SCHEDULE for each in taints)

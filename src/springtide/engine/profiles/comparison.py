@@ -1,7 +1,7 @@
-"""What a node registers against what its profile promises, device by device.
+"""Compares a node's registered devices with its profile.
 
-Only stable fields count: ids, health and use do not. What a profile does not state is not compared:
-scores, networks, and NUMA nodes that are not known.
+IDs, health and usage are ignored, as are link scores, networks and NUMA nodes that the profile does
+not specify.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,15 +15,13 @@ from springtide.model.device_profile import FamilyDevices, has_known_numa
 from springtide.model.rejection import Rejection
 
 RegisteredDevices = Mapping[str, Inventory | Rejection]
-"""What a node registers, by family."""
+"""A node's inventories or parse errors, by family."""
 
 DEFAULT_MODE: Final = "hami-core"
-"""What a plugin that registers no mode does."""
+"""The mode assumed if a plugin registers none."""
 
 
 class ComparisonOutcome(StrEnum):
-    """How a registration compares."""
-
     VERIFIED = "Verified"
     EXCEEDS = "Exceeds"
     MISMATCH = "Mismatch"
@@ -32,7 +30,7 @@ class ComparisonOutcome(StrEnum):
 
 
 class DeviceDifference(msgspec.Struct, frozen=True, kw_only=True):
-    """One field that is not as promised; without a position it is about all devices of the family."""
+    """A field that differs from the profile; without a position, it is family-wide."""
 
     family: str
     field: str
@@ -42,7 +40,6 @@ class DeviceDifference(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        """Return it as a part of a sentence."""
         one = "devices" if self.position is None else f"device {self.position}"
         if not self.promised and not self.found:
             return f"{self.family} {one}: {self.field} differs"
@@ -50,7 +47,7 @@ class DeviceDifference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class InventoryComparison(msgspec.Struct, frozen=True, kw_only=True):
-    """What came of it: `differences` are the worst in each field's order, `fault` the parser's words."""
+    """The outcome, with the differences that caused it or the parse error (`fault`)."""
 
     outcome: ComparisonOutcome
     differences: tuple[DeviceDifference, ...] = ()
@@ -59,7 +56,7 @@ class InventoryComparison(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        """Return why it is not as promised, as a part of a sentence; empty if it is."""
+        """Summarize the differences, or return an empty string."""
         if self.fault:
             return self.fault
         if self.missing:
@@ -74,10 +71,10 @@ class InventoryComparison(msgspec.Struct, frozen=True, kw_only=True):
 def compare_inventory(
     promised: FamilyDevices, registered: RegisteredDevices
 ) -> InventoryComparison:
-    """Return how what a node registers compares with what was promised."""
-    fault = next((each.text for each in registered.values() if isinstance(each, Rejection)), "")
-    if fault:
-        return InventoryComparison(outcome=ComparisonOutcome.MALFORMED, fault=fault)
+    """Compare registered devices with the expected (`promised`) ones."""
+    error = next((each.text for each in registered.values() if isinstance(each, Rejection)), "")
+    if error:
+        return InventoryComparison(outcome=ComparisonOutcome.MALFORMED, fault=error)
     found = {name: each for name, each in registered.items() if isinstance(each, Inventory)}
     worse, better = _differences(promised, found)
     if worse:
@@ -90,7 +87,7 @@ def compare_inventory(
 
 
 def is_same(one: FamilyDevices, other: FamilyDevices) -> bool:
-    """Return whether two promises say the same."""
+    """Return whether two device lists are equivalent."""
     return dict(one).keys() == dict(other).keys() and all(
         compare_inventory(first, {name: Inventory(name, own) for name, own in second}).outcome
         is ComparisonOutcome.VERIFIED
@@ -104,16 +101,16 @@ Differences = list[DeviceDifference]
 def _differences(
     promised: FamilyDevices, found: Mapping[str, Inventory]
 ) -> tuple[Differences, Differences]:
-    """Return in what the registration is worse or other than promised, and in what better."""
+    """Return the mismatches, and the fields in which the node exceeds the profile."""
     worse: Differences = []
     better: Differences = []
     for family, devices in promised:
         if family in found:
             own = found[family].devices
             _count(family, len(devices), len(own), worse, better)
-            for position, (wanted, there) in enumerate(zip(devices, own, strict=False)):
-                _sizes(family, position, (wanted, there), worse, better)
-                worse += _others(family, position, (wanted, there), (devices, own))
+            for position, (expected, actual) in enumerate(zip(devices, own, strict=False)):
+                _sizes(family, position, (expected, actual), worse, better)
+                worse += _others(family, position, (expected, actual), (devices, own))
     described = {family for family, _ in promised}
     for family in sorted(found.keys() - described):
         _count(family, 0, len(found[family].devices), worse, better)
@@ -133,9 +130,9 @@ _SIZES: Final = (("memoryMiB", "memory_mib"), ("cores", "cores"), ("slots", "slo
 
 
 def _sizes(family: str, position: int, pair: Pair, worse: Differences, better: Differences) -> None:
-    wanted, there = pair
+    expected, actual = pair
     for field, name in _SIZES:
-        promised, found = getattr(wanted, name), getattr(there, name)
+        promised, found = getattr(expected, name), getattr(actual, name)
         if promised != found:
             (worse if found < promised else better).append(
                 DeviceDifference(
@@ -151,20 +148,20 @@ def _sizes(family: str, position: int, pair: Pair, worse: Differences, better: D
 def _others(
     family: str, position: int, pair: Pair, lists: tuple[Sequence[Device], Sequence[Device]]
 ) -> Iterator[DeviceDifference]:
-    """Yield the fields in which there is no better and worse."""
-    wanted, there = pair
+    """Yield the differences in fields that must match exactly."""
+    expected, actual = pair
     fields: list[tuple[str, str, str]] = []
-    if wanted.type != there.type:
-        fields.append(("type", wanted.type, there.type))
-    if not _is_mode(wanted.mode, there.mode):
-        fields.append(("mode", wanted.mode or "none", there.mode or "none"))
-    if has_known_numa(wanted) and wanted.numa != there.numa:
-        fields.append(("numa", str(wanted.numa), str(there.numa)))
-    if wanted.network not in (None, there.network):
-        fields.append(("network", str(wanted.network), str(there.network)))
-    if sorted(wanted.mig_profiles, key=_named) != sorted(there.mig_profiles, key=_named):
+    if expected.type != actual.type:
+        fields.append(("type", expected.type, actual.type))
+    if not _is_mode(expected.mode, actual.mode):
+        fields.append(("mode", expected.mode or "none", actual.mode or "none"))
+    if has_known_numa(expected) and expected.numa != actual.numa:
+        fields.append(("numa", str(expected.numa), str(actual.numa)))
+    if expected.network not in (None, actual.network):
+        fields.append(("network", str(expected.network), str(actual.network)))
+    if sorted(expected.mig_profiles, key=_named) != sorted(actual.mig_profiles, key=_named):
         fields.append(("migGeometries", "", ""))
-    if wanted.links and _scores(wanted, lists[0]) != _scores(there, lists[1], len(lists[0])):
+    if expected.links and _scores(expected, lists[0]) != _scores(actual, lists[1], len(lists[0])):
         fields.append(("links", "", ""))
     for field, promised, found in fields:
         yield DeviceDifference(
@@ -181,6 +178,6 @@ def _is_mode(promised: str, found: str) -> bool:
 
 
 def _scores(device: Device, devices: Sequence[Device], most: int | None = None) -> list[int]:
-    """Return the scores to the devices by position; one that is not stated is 0."""
+    """Return a device's link scores by peer position, defaulting to 0."""
     scores = dict(device.links)
     return [0 if other.id == device.id else scores.get(other.id, 0) for other in devices[:most]]

@@ -1,7 +1,6 @@
-"""Which profiles the nodes go by: the one that a node names, or the first that selects it.
+"""Matches nodes to profiles, by annotation or else by selector.
 
-Two profiles that select one node and promise different devices contradict each other; neither counts.
-Nodes are matched anew only where their labels or a profile have changed.
+Two profiles conflict if they select the same node with different devices; neither is used.
 """
 
 from collections.abc import Mapping
@@ -18,12 +17,12 @@ from springtide.model.node import Node
 
 
 def annotated_profile(node: Node) -> str:
-    """Return the profile that a node names, empty if it names none."""
+    """Return the profile named in the node's annotation, or an empty string."""
     return node.annotations.get(PROFILE_ANNOTATION, "")
 
 
 def matching_names(profiles: Mapping[str, DeviceProfile], node: Node) -> tuple[str, ...]:
-    """Return the names of the profiles that select a node, in order."""
+    """Return the sorted names of the profiles that select a node."""
     ordered = [profiles[name] for name in sorted(profiles)]
     return tuple(each.name for each in matching_profiles(ordered, node.labels))
 
@@ -31,7 +30,7 @@ def matching_names(profiles: Mapping[str, DeviceProfile], node: Node) -> tuple[s
 def find_conflicts(
     profiles: Mapping[str, DeviceProfile], selected: Mapping[str, tuple[str, ...]]
 ) -> dict[str, str]:
-    """Return why profiles are of no use beside each other; `selected` are profiles by node."""
+    """Return a message for each conflicting profile; `selected` has profiles by node."""
     found: dict[str, str] = {}
     for node in sorted(selected):
         for name, other in conflicting_profiles([profiles[each] for each in selected[node]]):
@@ -44,8 +43,8 @@ def find_conflicts(
 
 
 def profile_error(stored: StoredProfile, families: Mapping[str, object]) -> str:
-    """Return why a profile is of no use by itself, empty if it is."""
+    """Return a profile's validation error, or an empty string."""
     if stored.profile is None:
         return stored.fault
-    fault = unknown_vendor_error(stored.profile, families)
-    return f"spec.devices[].vendor: {fault}" if fault else ""
+    error = unknown_vendor_error(stored.profile, families)
+    return f"spec.devices[].vendor: {error}" if error else ""

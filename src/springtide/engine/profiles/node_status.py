@@ -1,4 +1,4 @@
-"""How one node stands to its profile at a moment."""
+"""The verification state of one node."""
 
 from datetime import datetime
 from enum import StrEnum
@@ -17,7 +17,7 @@ from springtide.model.device_profile import DeviceProfile, FamilyDevices, OnMism
 
 
 class VerificationState(StrEnum):
-    """What is known of a node; the first two are not outcomes yet."""
+    """A node's state. `JOINING` and `AWAITING` are transient."""
 
     JOINING = "Joining"
     AWAITING = "AwaitingRegistration"
@@ -52,7 +52,7 @@ REASONS: Final = {
 
 
 class NodeVerification(msgspec.Struct, frozen=True, kw_only=True):
-    """How a node stands, why in a part of a sentence, and until when nothing but news changes that."""
+    """A node's state (`standing`), its details, and when to check it again."""
 
     standing: VerificationState
     why: str = ""
@@ -61,7 +61,7 @@ class NodeVerification(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def expected_devices(profile: DeviceProfile) -> FamilyDevices:
-    """Return what nodes have to register: what was promised, or what was adopted since."""
+    """Return the adopted devices if there are any, otherwise those in the spec."""
     if profile.on_mismatch is OnMismatch.ADOPT and profile.last_verified:
         return profile.last_verified
     return profile.devices
@@ -74,31 +74,31 @@ def verify_node(
     ready_since_s: float | None,
     now_s: float,
 ) -> NodeVerification:
-    """Return how a node stands that has been ready since then; None says that it is not ready."""
+    """Verify a node. `ready_since_s` is None if it is not ready."""
     if ready_since_s is None:
         return NodeVerification(standing=VerificationState.JOINING)
     comparison = compare_inventory(expected_devices(profile), registered)
     if comparison.outcome is not ComparisonOutcome.UNREGISTERED:
-        standing = _STATES[comparison.outcome]
+        state = _STATES[comparison.outcome]
         return NodeVerification(
-            standing=standing, why=_truncate(comparison.text), comparison=comparison
+            standing=state, why=_truncate(comparison.text), comparison=comparison
         )
     due_s = ready_since_s + profile.registration_timeout_s
     if now_s < due_s:
         return NodeVerification(
             standing=VerificationState.AWAITING, why=comparison.text, due_s=due_s
         )
-    why = f"{comparison.text} {profile.registration_timeout_s:g} s after it was ready"
-    return NodeVerification(standing=VerificationState.TIMED_OUT, why=why)
+    detail = f"{comparison.text} {profile.registration_timeout_s:g} s after it was ready"
+    return NodeVerification(standing=VerificationState.TIMED_OUT, why=detail)
 
 
 def _truncate(text: str) -> str:
-    """Return a text that is told of many nodes at once; what a node registers may be of any length."""
+    """Truncate a message: registrations are unbounded, and a status lists many nodes."""
     return text if len(text) <= DETAIL_CHARS_MAX else f"{text[: DETAIL_CHARS_MAX - 1]}…"
 
 
 def unix_s(text: str) -> float | None:
-    """Return a time of the API as Unix seconds, None if it is none."""
+    """Parse an API timestamp to Unix seconds; None if it is empty or invalid."""
     try:
         return datetime.fromisoformat(text).timestamp() if text else None
     except ValueError:

@@ -1,4 +1,4 @@
-"""What is said on a profile: its conditions, counts, the nodes that differ, and what was verified last."""
+"""Builds a profile's status: conditions, counts, mismatches and last verified devices."""
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
@@ -39,7 +39,7 @@ _ALL_MATCH: Final = "Every node that has registered devices has what the profile
 
 
 class ProfileNode(msgspec.Struct, frozen=True, kw_only=True):
-    """One node that a profile describes, as it stands."""
+    """A node of a profile, with its verification result."""
 
     name: str
     registered: RegisteredDevices
@@ -47,30 +47,30 @@ class ProfileNode(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def devices_to_adopt(profile: DeviceProfile, members: Sequence[ProfileNode]) -> FamilyDevices | str:
-    """Return what the nodes agree on that they register, or why there is no such thing."""
-    there = [each for each in members if each.judgement.standing is not VerificationState.JOINING]
-    families = sorted({family for each in there for family in each.registered})
+    """Return the devices common to the nodes, or an error message."""
+    ready = [each for each in members if each.judgement.standing is not VerificationState.JOINING]
+    families = sorted({family for each in ready for family in each.registered})
     devices: FamilyDevices = ()
     for family in families:
         samples = [
             (each.name, own)
-            for each in there
+            for each in ready
             if isinstance(own := each.registered.get(family), Inventory)
         ]
         if not samples:
             continue
-        answer = common_inventory(profile.name, samples, profile.homogeneity)
-        if isinstance(answer, Rejection):
-            return answer.text
-        devices = (*devices, (family, answer.devices))
+        result = common_inventory(profile.name, samples, profile.homogeneity)
+        if isinstance(result, Rejection):
+            return result.text
+        devices = (*devices, (family, result.devices))
     return unrepresentable_reason(devices) or devices
 
 
 def unusable_status(
     stored: StoredProfile, reason: ProfileReason, why: str, *, now_s: float
 ) -> ProfileStatus:
-    """Return the status of a profile that cannot be used; what was known of it stays."""
-    said = (
+    """Return the status of an unusable profile, keeping its previous observations."""
+    values = (
         (ConditionType.VALID, FALSE, reason, why),
         (ConditionType.VERIFIED, UNKNOWN, ProfileReason.NOT_USED, "The profile is not used."),
         (ConditionType.DEGRADED, FALSE, ProfileReason.NOT_USED, "The profile is not used."),
@@ -78,24 +78,24 @@ def unusable_status(
     return replace(
         stored.status,
         observed_generation=stored.generation,
-        conditions=_conditions(stored, said, now_s=now_s),
+        conditions=_conditions(stored, values, now_s=now_s),
     )
 
 
 def build_status(
     stored: StoredProfile, profile: DeviceProfile, members: Sequence[ProfileNode], *, now_s: float
 ) -> ProfileStatus:
-    """Return the status of a profile that describes these nodes, which stand in order of their names."""
+    """Return a profile's status. `members` must be sorted by name."""
     bad = [each for each in members if each.judgement.standing in BAD]
     good = sum(each.judgement.standing in GOOD for each in members)
-    seen, why_not = _last_verified(stored, profile, members, bad)
-    said = (
+    seen, adoption_error = _last_verified(stored, profile, members, bad)
+    values = (
         (ConditionType.VALID, TRUE, ProfileReason.ACCEPTED, "The profile is valid."),
         (ConditionType.VERIFIED, *_verified(profile, members, bad)),
-        (ConditionType.DEGRADED, *_degraded(profile, bad, why_not)),
+        (ConditionType.DEGRADED, *_degraded(profile, bad, adoption_error)),
     )
     return ProfileStatus(
-        conditions=_conditions(stored, said, now_s=now_s),
+        conditions=_conditions(stored, values, now_s=now_s),
         observed_generation=stored.generation,
         observed_nodes=len(members),
         verified_nodes=good,
@@ -119,18 +119,18 @@ def _last_verified(
     members: Sequence[ProfileNode],
     bad: Sequence[ProfileNode],
 ) -> tuple[FamilyDevices, str]:
-    """Return what new nodes are expected to register, and why nothing was adopted if it was to be."""
+    """Return the devices expected of new nodes, and why adoption failed, if it did."""
     known = stored.status.last_verified if profile.last_verified else ()
-    standings = {each.judgement.standing for each in members}
-    why, wanted = "", _NOTHING
-    if profile.on_mismatch is OnMismatch.ADOPT and VerificationState.MISMATCH in standings:
-        answer = devices_to_adopt(profile, members)
-        why, wanted = (answer, ()) if isinstance(answer, str) else ("", answer)
-    elif standings & GOOD and not bad:
+    states = {each.judgement.standing for each in members}
+    error, wanted = "", _NOTHING
+    if profile.on_mismatch is OnMismatch.ADOPT and VerificationState.MISMATCH in states:
+        result = devices_to_adopt(profile, members)
+        error, wanted = (result, ()) if isinstance(result, str) else ("", result)
+    elif states & GOOD and not bad:
         wanted = expected_devices(profile)
     if not wanted or (known and is_same(known, wanted)):
-        return known, why
-    return wanted, why
+        return known, error
+    return wanted, error
 
 
 ConditionValues = tuple[str, ProfileReason, str]
@@ -141,10 +141,10 @@ def _verified(
 ) -> ConditionValues:
     if bad:
         return FALSE, REASONS[bad[0].judgement.standing], _mismatch_message(bad)
-    standings = {each.judgement.standing for each in members}
-    if not standings:
+    states = {each.judgement.standing for each in members}
+    if not states:
         return UNKNOWN, ProfileReason.NO_NODES, "No node is described by the profile."
-    if not standings & GOOD:
+    if not states & GOOD:
         return (
             UNKNOWN,
             ProfileReason.AWAITING_REGISTRATION,
@@ -156,17 +156,19 @@ def _verified(
             ProfileReason.ADOPTED,
             "Every node that has registered devices has what was adopted in status.lastVerified.",
         )
-    if VerificationState.EXCEEDS in standings:
+    if VerificationState.EXCEEDS in states:
         return TRUE, ProfileReason.EXCEEDED, "Every node has what is promised, and some have more."
     return TRUE, ProfileReason.VERIFIED, _ALL_MATCH
 
 
-def _degraded(profile: DeviceProfile, bad: Sequence[ProfileNode], why_not: str) -> ConditionValues:
-    if why_not:
-        return TRUE, ProfileReason.HETEROGENEOUS, f"Nothing is adopted: {why_not}."
-    counting = [each for each in bad if _degrades(profile, each)]
-    if counting:
-        return TRUE, REASONS[counting[0].judgement.standing], _mismatch_message(counting)
+def _degraded(
+    profile: DeviceProfile, bad: Sequence[ProfileNode], adoption_error: str
+) -> ConditionValues:
+    if adoption_error:
+        return TRUE, ProfileReason.HETEROGENEOUS, f"Nothing is adopted: {adoption_error}."
+    degrading = [each for each in bad if _degrades(profile, each)]
+    if degrading:
+        return TRUE, REASONS[degrading[0].judgement.standing], _mismatch_message(degrading)
     if bad:
         return FALSE, ProfileReason.MISMATCH, "Nodes that differ are reported only."
     return FALSE, ProfileReason.AS_PROMISED, "No node differs from the profile."
@@ -189,7 +191,7 @@ def _mismatch_message(bad: Sequence[ProfileNode]) -> str:
 
 def _conditions(
     stored: StoredProfile,
-    said: Sequence[tuple[ConditionType, str, ProfileReason, str]],
+    values: Sequence[tuple[ConditionType, str, ProfileReason, str]],
     *,
     now_s: float,
 ) -> tuple[ProfileCondition, ...]:
@@ -203,7 +205,7 @@ def _conditions(
             observed_generation=stored.generation,
             changed=_since(known.get(kind), state, now_s),
         )
-        for kind, state, reason, message in said
+        for kind, state, reason, message in values
     )
 
 

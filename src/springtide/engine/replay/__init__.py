@@ -1,8 +1,7 @@
-"""Replay: pods placed one after the other as they once came, and what comes of it.
+"""Replays pod arrivals to compare placement policies.
 
-`turns` says in which order pods come and go, `placing` places them in that order on the class tables,
-`fates` compares where they went under two policies, `usage` and `fragmentation` measure what the
-devices hold in the end and what of the rest is of no use.
+`timeline` orders arrivals and departures, `placement` places the pods, and `outcomes` compares two
+runs. `usage` and `fragmentation` measure the final state.
 """
 
 from springtide.engine.replay.fragmentation import (

@@ -1,12 +1,11 @@
-"""Fragmentation: how much of the free device memory the pods that come could not use.
+"""Fragmentation: the free device memory that typical pods cannot use.
 
-A *shape* is what pods ask, devices, resources and constraints; it counts as often as pods have it. For a
-shape, free memory is of no use on a node that does not take such a pod, whatever the reason, and on
-every device that refuses it on a node that does. The cluster's figure is the mean over the shapes,
-each family's over those that ask for its devices. This is the measure that Weng et al. (USENIX
-ATC 2023) define for thousandths of one kind of device, with memory for thousandths and all rules for
-the few of a trace; pods without devices, to which all device memory is of no use, are left out, since
-they would only add the same to every policy.
+A shape is a pod's requests and constraints. For one shape, free memory is unusable on infeasible
+nodes, and on the rejected devices of feasible ones. A family's result is the mean over the shapes
+that request it, weighted by pod count.
+
+This adapts the measure of Weng et al. (USENIX ATC 2023) to device memory and all filters. Pods
+without devices are excluded, because they add the same amount under every policy.
 """
 
 from collections import Counter
@@ -30,14 +29,14 @@ _Key = tuple[object, ...]
 
 
 class WeightedShape(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod that stands for all of its shape, and how many they are."""
+    """A representative pod and the number of pods with its shape."""
 
     pod: Pod
     count: int
 
 
 class FamilyFragmentation(msgspec.Struct, frozen=True, kw_only=True):
-    """The free memory of one family's devices that serve, and what of it is of no use, on average."""
+    """A family's free memory on usable devices, and the mean unusable part of it."""
 
     family: str
     free_mib: int
@@ -45,10 +44,7 @@ class FamilyFragmentation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def typical_shapes(pods: Iterable[Pod], classifier: PodClassifier) -> tuple[WeightedShape, ...]:
-    """Return the typical shapes among pods that ask for devices, the most frequent first.
-
-    They are as many as it takes to stand for 95 % of the pods, and at most `SHAPES_MAX`.
-    """
+    """Return the most frequent shapes, covering 95% of device pods, up to `SHAPES_MAX`."""
     counts: Counter[_Key] = Counter()
     first: dict[_Key, Pod] = {}
     for pod in pods:
@@ -69,16 +65,18 @@ def typical_shapes(pods: Iterable[Pod], classifier: PodClassifier) -> tuple[Weig
 def measure_fragmentation(
     typical: Sequence[WeightedShape], classifier: PodClassifier, tables: ClassTables
 ) -> tuple[FamilyFragmentation, ...]:
-    """Return the figure of every family that some shape asks for, in the order of their names."""
+    """Return the fragmentation of each requested family, sorted by name."""
     ledger = tables.ledger
     weighted = [(classifier.classify(shape.pod), shape.count) for shape in typical]
     found = []
     for family, columns in sorted(ledger.devices.items()):
-        asking = [(each, count) for each, count in weighted if _requests_family(each, family)]
+        requesting = [(each, count) for each, count in weighted if _requests_family(each, family)]
         free = _free(columns, ledger.count)
-        total = sum(count for _, count in asking)
+        total = sum(count for _, count in requesting)
         if total and free.size:
-            unusable = sum(count * _unusable(each, family, tables, free) for each, count in asking)
+            unusable = sum(
+                count * _unusable(each, family, tables, free) for each, count in requesting
+            )
             found.append(
                 FamilyFragmentation(
                     family=family, free_mib=int(free.sum()), unusable_mib=unusable / total
@@ -88,7 +86,7 @@ def measure_fragmentation(
 
 
 def _key(pod_class: PodClass) -> _Key:
-    # What is one pod's own, such as its claims and its place in an order, makes no shape.
+    # Per-pod details, such as claims and priority, are not part of a shape.
     spec = pod_class.framework.spec
     return (
         pod_class.asks,
@@ -104,11 +102,11 @@ def _requests_family(pod_class: PodClass, family: str) -> bool:
 
 
 def _free(columns: DeviceColumns, count: int) -> Int64:
-    """Return the free memory [rows, devices] of devices that serve, 0 of all others."""
+    """Return free memory [rows, devices], with 0 for unusable devices."""
     rows = slice(count)
     free = columns.memory_total[rows].astype(np.int64) - columns.memory_used[rows]
-    serves = columns.healthy[rows] & ~columns.cordoned[rows] & (columns.opaque[rows] == 0)
-    return np.where(serves, np.maximum(free, 0), 0)
+    is_usable = columns.healthy[rows] & ~columns.cordoned[rows] & (columns.opaque[rows] == 0)
+    return np.where(is_usable, np.maximum(free, 0), 0)
 
 
 def _unusable(pod_class: PodClass, family: str, tables: ClassTables, free: Int64) -> int:

@@ -1,4 +1,4 @@
-"""What became of a pod, and how that differs from what became of it under another policy."""
+"""Compares a pod's placement under two policies."""
 
 from collections.abc import Sequence
 from enum import StrEnum
@@ -15,7 +15,7 @@ Positions = tuple[tuple[str, tuple[int, ...]], ...]
 
 
 class OutcomeChange(StrEnum):
-    """How the second of two fates differs from the first; a name is public and stays."""
+    """How the second outcome differs from the first. The values are stable."""
 
     PLACED = "Placed"
     REFUSED = "Refused"
@@ -24,19 +24,18 @@ class OutcomeChange(StrEnum):
 
 
 class PodOutcome(msgspec.Struct, frozen=True, kw_only=True):
-    """Where a pod went: its row, `NOWHERE` if none took it, and its devices there."""
+    """A pod's row, or `NOWHERE`, and its devices."""
 
     row: int = NOWHERE
     devices: Positions = ()
 
     @property
     def is_placed(self) -> bool:
-        """Return whether a node took the pod."""
         return self.row != NOWHERE
 
 
 def pod_outcome(row: int, shares: Sequence[tuple[str, Sequence[DeviceShare]]]) -> PodOutcome:
-    """Return the fate of a pod that holds these shares of a row's devices."""
+    """Return the outcome of a pod that holds these shares."""
     devices = (
         (family, tuple(sorted({share.position for share in taken})))
         for family, taken in shares
@@ -46,9 +45,9 @@ def pod_outcome(row: int, shares: Sequence[tuple[str, Sequence[DeviceShare]]]) -
 
 
 def compare_outcomes(first: PodOutcome, second: PodOutcome) -> OutcomeChange | None:
-    """Return how the second differs, None if it does not.
+    """Return how the second outcome differs, or None.
 
-    A pod whose devices are not known under one of them is told apart by its node alone.
+    If either has no known devices, only the nodes are compared.
     """
     if first.is_placed != second.is_placed:
         return OutcomeChange.PLACED if second.is_placed else OutcomeChange.REFUSED

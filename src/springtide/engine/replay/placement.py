@@ -1,9 +1,4 @@
-"""Placing pods in turn on the nodes of a ledger: the live decision, taken once a pod.
-
-A pod that no node takes when it comes is refused for good; nobody is evicted for it, and it does not
-come again. Whoever asks for the answers gets each while the ledger is as it was decided on, or, for a
-pod that is placed, with the pod on it.
-"""
+"""Places pods in timeline order, with one attempt each and no preemption."""
 
 from collections.abc import Iterator, Sequence
 
@@ -18,7 +13,7 @@ from springtide.model.pod import Pod
 
 
 class ReplayedPod(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of one pod, by its place among all; no placement means that no node takes it."""
+    """A pod's index, class and placement, which is None if it fits no node."""
 
     pod: int
     pod_class: PodClass
@@ -31,11 +26,11 @@ def replay_pods(
     classifier: PodClassifier,
     tables: ClassTables,
 ) -> Iterator[ReplayedPod]:
-    """Yield the answer for each pod that comes; the ledger of the tables holds who stays."""
+    """Yield each arrival's result while the ledger reflects the state right after it."""
     ledger = tables.ledger
-    for turn in order:
-        pod = pods[turn.pod]
-        if turn.is_departure:
+    for event in order:
+        pod = pods[event.pod]
+        if event.is_departure:
             if pod.uid in ledger.holdings:
                 ledger.release(pod.uid)
             continue
@@ -43,4 +38,4 @@ def replay_pods(
         placement = best_fit(pod_class, tables)
         if placement is not None:
             ledger.hold(holding_of(pod.uid, pod_class, placement))
-        yield ReplayedPod(pod=turn.pod, pod_class=pod_class, placement=placement)
+        yield ReplayedPod(pod=event.pod, pod_class=pod_class, placement=placement)

@@ -1,8 +1,7 @@
-"""In which order pods come and go.
+"""The order of pod arrivals and departures.
 
-Pods come in the order in which they are given. Where it is known when they went, they go in time
-between those that came; what went at the very time at which another came made room for it. Nobody goes
-after the last one has come, so that what is measured then is a cluster at work and not an empty one.
+Pods arrive in input order. Departures are interleaved by time and precede simultaneous arrivals.
+Those after the last arrival are dropped, so that the final state is a busy cluster.
 """
 
 from collections.abc import Sequence
@@ -12,7 +11,7 @@ import msgspec
 
 
 class TimelineEvent(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One pod, by its place among all, comes or goes."""
+    """The arrival or departure of the pod with this index."""
 
     pod: int
     is_departure: bool = False
@@ -21,18 +20,18 @@ class TimelineEvent(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 def build_timeline(
     came_s: Sequence[float], went_s: Sequence[float | None]
 ) -> tuple[TimelineEvent, ...]:
-    """Return who comes and goes, in order; pods come in the order in which they are given."""
+    """Merge arrival and optional departure times into a timeline."""
     found: list[TimelineEvent] = []
-    there: list[tuple[float, int]] = []
-    for pod, (came, went) in enumerate(zip(came_s, went_s, strict=True)):
-        while there and there[0][0] <= came:
-            found.append(TimelineEvent(pod=heappop(there)[1], is_departure=True))
+    running: list[tuple[float, int]] = []
+    for pod, (arrival_s, departure_s) in enumerate(zip(came_s, went_s, strict=True)):
+        while running and running[0][0] <= arrival_s:
+            found.append(TimelineEvent(pod=heappop(running)[1], is_departure=True))
         found.append(TimelineEvent(pod=pod))
-        if went is not None:
-            heappush(there, (went, pod))
+        if departure_s is not None:
+            heappush(running, (departure_s, pod))
     return tuple(found)
 
 
 def arrivals_only(count: int) -> tuple[TimelineEvent, ...]:
-    """Return that so many pods come and none goes."""
+    """Return a timeline without departures."""
     return tuple(TimelineEvent(pod=pod) for pod in range(count))

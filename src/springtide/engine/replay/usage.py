@@ -1,4 +1,4 @@
-"""What the devices of a ledger hold, by family, and which nodes are in use."""
+"""Device and node utilization of a ledger."""
 
 from collections.abc import Iterable
 
@@ -8,7 +8,7 @@ from springtide.model.ledger import Ledger
 
 
 class FamilyUtilization(msgspec.Struct, frozen=True, kw_only=True):
-    """All devices of one family: how many, how many of them hold something, and how much."""
+    """Total and used devices, memory and cores of one family."""
 
     family: str
     devices: int
@@ -20,7 +20,7 @@ class FamilyUtilization(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def measure_usage(ledger: Ledger) -> tuple[FamilyUtilization, ...]:
-    """Return the use of every family that has devices, in the order of the families' names."""
+    """Return the utilization of each family that has devices, sorted by name."""
     found = []
     for family, columns in sorted(ledger.devices.items()):
         rows = slice(ledger.count)
@@ -45,6 +45,6 @@ def measure_usage(ledger: Ledger) -> tuple[FamilyUtilization, ...]:
 
 
 def rows_in_use(ledger: Ledger, uids: Iterable[str]) -> frozenset[int]:
-    """Return the rows on which any of these pods is."""
+    """Return the rows that hold any of these pods."""
     holdings = ledger.holdings
     return frozenset(holdings[uid].row for uid in uids if uid in holdings)

@@ -1,8 +1,8 @@
-"""Carrying a decision out in the picture: its new nodes join, and its pods are put on them.
+"""Applies a scale-up decision to the overlay: adds its nodes and places its pods.
 
-The pods of an estimate go where the estimate put them. A similar group's nodes may be a little
-smaller than those that were estimated, limits may have cut the decision, and a group may add more
-nodes than the pods need: what is not placed by then looks for room on all that was added.
+Pods first go where the estimate put them. A similar group's nodes may be slightly smaller, limits
+may have capped the decision, and a group may add more nodes than needed. Any remaining pods are
+therefore tried on all new nodes.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -22,7 +22,7 @@ from springtide.model.pod import Pod
 
 
 class ApplyContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What a decision is carried out in; `starts` has each group's start by the group's name."""
+    """The state that a decision is applied to. `starts` is keyed by group name."""
 
     tables: ClassTables
     overlay: Overlay
@@ -31,9 +31,10 @@ class ApplyContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AppliedScaleUp(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of a decision: the names of each growth's nodes, and which pods went where.
+    """The new node names of each scale-up, and the resulting placements.
 
-    `placed` has every new node, `moved` the pods that new nodes let go to nodes that were there.
+    `placed` has an entry for every new node. `moved` has the pods that fit existing nodes only
+    because of the new ones.
     """
 
     names: tuple[tuple[str, ...], ...]
@@ -42,7 +43,7 @@ class AppliedScaleUp(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def pods(self) -> set[str]:
-        """Return the uids of all pods that have a node now."""
+        """Return the UIDs of all placed pods."""
         new = (pod.uid for pods in self.placed.values() for pod in pods)
         return {*new, *(pod.uid for pod, _ in self.moved)}
 
@@ -55,10 +56,10 @@ def apply_decision(
     *,
     together: bool,
 ) -> AppliedScaleUp:
-    """Add the nodes of all growths, put the decision's pods on them, and say who went where.
+    """Add the nodes of all scale-ups and place the decision's pods.
 
-    The nodes of a step come up `together` where pods look at others: then a node of one group is
-    there when pods look for room on those of another one, unlike in the estimate.
+    With `together`, all nodes are added before any pod is placed, unlike in the estimate. This
+    matters for inter-pod constraints that span groups.
     """
     assert decision.choice is not None
     option = decision.choice.option
@@ -73,25 +74,25 @@ def apply_decision(
     else:
         placed = _place_as_estimated(growths, option, picture)
     moved = _place_on_existing(option.estimate.elsewhere, picture)
-    carried = AppliedScaleUp(names=names, placed=placed, moved=moved)
-    _fill_up(_without(decision.triggered, carried), first, placed, picture=picture)
+    applied = AppliedScaleUp(names=names, placed=placed, moved=moved)
+    _fill_up(_without(decision.triggered, applied), first, placed, picture=picture)
     if len(placed) > option.estimate.node_count:
-        _fill_up(_without(waiting, carried), first, placed, picture=picture)
-    return carried
+        _fill_up(_without(waiting, applied), first, placed, picture=picture)
+    return applied
 
 
 def apply_min_sizes(
     growths: Sequence[GroupScaleUp], waiting: Sequence[Pod], picture: ApplyContext
 ) -> AppliedScaleUp:
-    """Add the nodes of growths that no pod asked for; some pods may use them anyway."""
+    """Add the nodes required by minimum sizes, and place any pending pods that fit them."""
     first = picture.overlay.ledger.count
-    carried = AppliedScaleUp(names=tuple(map(_names, growths)), placed=_add_nodes(growths, picture))
-    _fill_up(waiting, first, carried.placed, picture=picture)
-    return carried
+    applied = AppliedScaleUp(names=tuple(map(_names, growths)), placed=_add_nodes(growths, picture))
+    _fill_up(waiting, first, applied.placed, picture=picture)
+    return applied
 
 
 def _add_nodes(growths: Sequence[GroupScaleUp], picture: ApplyContext) -> dict[str, list[Pod]]:
-    """Add the nodes of all growths, and return their names without pods."""
+    """Add the new nodes and return an empty pod list for each."""
     placed: dict[str, list[Pod]] = {}
     for growth in growths:
         for name in _names(growth):
@@ -103,7 +104,7 @@ def _add_nodes(growths: Sequence[GroupScaleUp], picture: ApplyContext) -> dict[s
 def _place_as_estimated(
     growths: Sequence[GroupScaleUp], option: ExpansionOption, picture: ApplyContext
 ) -> dict[str, list[Pod]]:
-    """Add one node after the other, each with the pods that the estimate put on one."""
+    """Add nodes one at a time, each with the pods that the estimate assigned to it."""
     planned = [list(node.pods) for node in option.estimate.nodes]
     placed: dict[str, list[Pod]] = {}
     for growth in growths:
@@ -115,13 +116,13 @@ def _place_as_estimated(
     return placed
 
 
-def _without(pods: Iterable[Pod], carried: AppliedScaleUp) -> list[Pod]:
-    done = carried.pods
+def _without(pods: Iterable[Pod], applied: AppliedScaleUp) -> list[Pod]:
+    done = applied.pods
     return [pod for pod in pods if pod.uid not in done]
 
 
 def _names(growth: GroupScaleUp) -> tuple[str, ...]:
-    """Return what the new nodes are called, counting on from those that the group has."""
+    """Return the new node names, numbered on from the group's current size."""
     numbers = range(growth.size_before + 1, growth.size_after + 1)
     return tuple(f"{growth.name}-new-{number}" for number in numbers)
 
@@ -129,7 +130,7 @@ def _names(growth: GroupScaleUp) -> tuple[str, ...]:
 def _place_on_existing(
     nodes: Sequence[NewNode], picture: ApplyContext
 ) -> tuple[tuple[Pod, str], ...]:
-    """Put pods on nodes that were there before, as far as these take them now."""
+    """Place the pods that the estimate assigned to existing nodes, if they still fit."""
     rows = picture.overlay.ledger.rows
     return tuple(
         (pod, node.name)
@@ -141,18 +142,18 @@ def _place_on_existing(
 def _place_on_row(
     pods: Iterable[Pod], row: int, picture: ApplyContext, *, is_own: bool
 ) -> list[Pod]:
-    """Put the pods on the row, as far as it takes them, and return those that it took.
+    """Place pods on a row and return those that fit.
 
-    A row of the group that was estimated takes them all.
+    `is_own` marks a row of the estimated group, on which all pods are expected to fit.
     """
     tables = picture.tables
     taken = []
     for pod in pods:
         pod_class = picture.classifier.classify(pod)
-        # The estimate has asked all rules of its group; which devices it was is needed again.
+        # The estimate already ran the filters for its own group; only allocate devices.
         placement = (tables.allocate if is_own else tables.place)(pod_class, row)
         if not isinstance(placement, Placement):
-            # A quota may let cards be picked that another order of the same pods would not.
+            # Under a quota, the order of the pods can change which cards they may use.
             is_certain = is_own and not pod_class.quota
             assert not is_certain, (pod.key, tables.ledger.names[row], placement)
             continue
@@ -164,7 +165,7 @@ def _place_on_row(
 def _fill_up(
     pods: Sequence[Pod], first_row: int, placed: dict[str, list[Pod]], *, picture: ApplyContext
 ) -> None:
-    """Place what fits on the rows that were added."""
+    """Place as many pods as fit on the new rows."""
     if not pods:
         return
     filled = fill_nodes(

@@ -1,7 +1,7 @@
-"""Who went where in an estimate: pods and new nodes by index, in order of placement.
+"""Pod-to-node assignments of one estimate, in placement order.
 
-Kept in runs, a slice of a batch with an array of node indices, so that ten thousand equal pods are
-a few slices until somebody asks for their names.
+They are stored as runs, each a slice of a batch with an array of node indices, so large batches
+stay cheap until individual pods are needed.
 """
 
 from collections import Counter
@@ -18,14 +18,14 @@ Indices = npt.NDArray[np.intp]
 
 
 class PodAssignments:
-    """The placements of one estimate. Of every batch, the first pods are placed first."""
+    """The placements of one estimate. The placed pods of a batch are always a prefix."""
 
     def __init__(self) -> None:
         self._runs: list[tuple[Sequence[Pod], Indices]] = []
         self._taken: Counter[int] = Counter()
 
     def add(self, batch: PodBatch, pods: Sequence[Pod], nodes: Indices) -> None:
-        """Record that these pods of the batch went to these nodes, one each."""
+        """Assign each pod to the node at the same position."""
         self._runs.append((pods, nodes))
         self._taken[id(batch)] += len(pods)
 
@@ -38,9 +38,9 @@ class PodAssignments:
         each: int,
         first: int,
     ) -> tuple[int, bool]:
-        """Record the pods on nodes that take so many each and are merely counted, from `first` on.
+        """Assign `each` pods per node to extrapolated nodes, numbered from `first`.
 
-        Return how many nodes that is, and whether all that are wanted were permitted.
+        Return the number of nodes, and whether the limiter granted all that were needed.
         """
         wanted = -(-len(pods) // each)
         granted = limiter.permit(wanted) if wanted else 0
@@ -60,8 +60,8 @@ class PodAssignments:
         """Return every node that got a pod, ascending, with its pods in order of placement."""
         found: dict[int, list[Pod]] = {}
         for pods, nodes in self._runs:
-            for node, mine in _split_by_node(pods, nodes):
-                found.setdefault(node, []).extend(mine)
+            for node, own in _split_by_node(pods, nodes):
+                found.setdefault(node, []).extend(own)
         return [(node, tuple(found[node])) for node in sorted(found)]
 
 

@@ -1,11 +1,9 @@
-"""Placing whole batches at once on equal new nodes.
+"""Vectorized bin packing of whole batches onto identical new nodes.
 
-New nodes of one template that hold the same are the same node, so their state is a few columns:
-free resources, used host ports, and a number for the state of the devices. How many equal pods one
-state still takes is a division for resources and a memoised walk for devices. The search order is
-reproduced in rounds: one pod for every node that still takes one, from the last match on. The
-outcome equals placing one pod at a time (`stepping`), for every rule that cannot tell the nodes
-apart.
+A node's state is its free resources, used host ports and a device state code. Remaining capacity is
+a division for resources and a cached state transition for devices. Pods are assigned round-robin
+from the last match, so the result equals that of `sequential_packer` whenever no filter
+distinguishes the nodes.
 """
 
 from collections.abc import Sequence
@@ -54,23 +52,23 @@ class BatchPacker:
         self._counted = 0
         self.placed = PodAssignments()
 
-    # What the estimate asks for
+    # Estimator interface
 
     def onto_added(self, batch: PodBatch) -> Sequence[Pod]:
         """Place pods on the nodes added so far and return those that did not fit."""
-        room = self._room(batch, np.arange(self.count), len(batch.pods))
+        capacity = self._room(batch, np.arange(self.count), len(batch.pods))
         total = self._existing + self.count
-        if self._start.template.node.is_unschedulable or not room.any():
+        if self._start.template.node.is_unschedulable or not capacity.any():
             return batch.pods
         position = self._existing + np.arange(self.count)
         order = np.argsort((position - self._last_match - 1) % total, kind="stable")
-        sequence = _round_robin(room, order, len(batch.pods))
+        sequence = _round_robin(capacity, order, len(batch.pods))
         self._last_match = self._existing + int(sequence[-1])
         self._put(batch, batch.pods[: len(sequence)], sequence)
         return batch.pods[len(sequence) :]
 
     def onto_new(self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter) -> bool:
-        """Place pods on the last node and on further new nodes; False once none is permitted."""
+        """Place pods on the last node, then on new ones; return False at the node limit."""
         if self.count:
             last = self.count - 1
             taken = int(self._room(batch, np.array([last]), len(pods))[0])
@@ -94,7 +92,7 @@ class BatchPacker:
     def onto_counted(
         self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
     ) -> bool:
-        """Fill one new node and count how many like it take the rest, without building them."""
+        """Fill one new node and extrapolate the node count for the remaining pods."""
         if not limiter.permit():
             return False
         each = self._room_when_fresh(batch, len(pods))
@@ -107,13 +105,13 @@ class BatchPacker:
         return is_open
 
     def name(self, index: int) -> str:
-        """Return the name of the new node with this index; counted ones were never built."""
+        """Return a new node's name; extrapolated nodes get a placeholder."""
         if index >= self.count:
             return f"{NOT_SIMULATED} {index - self.count}"
         return self._start.name(index)
 
     def device_totals(self) -> tuple[DeviceTotals, ...]:
-        """Return what the nodes that got a pod have and use of each device family."""
+        """Return device capacity and usage of the non-empty nodes, by family."""
         counts = np.bincount(self._state[: self.count][self._used[: self.count]])
         if self._counted and len(counts):
             counts[self._state[self.count - 1]] += self._counted
@@ -124,7 +122,7 @@ class BatchPacker:
             for view in self._devices.views(state)
         )
 
-    # Room
+    # Capacity
 
     def _fresh(self) -> tuple[Int64, frozenset[HostPort]]:
         names = self._names_of_resources = Interner[str]()
@@ -145,34 +143,36 @@ class BatchPacker:
     def _room_when_fresh(self, batch: PodBatch, limit: int) -> int:
         if self._start.verdicts[batch.pod_class] is not None:
             return 0
-        room = self._resource_room(batch, self._free_fresh[:, None])
-        room = np.minimum(room, self._port_room(batch, np.array([self._ports_fresh])))
-        bound = min(limit, int(room[0]))
+        capacity = self._resource_room(batch, self._free_fresh[:, None])
+        capacity = np.minimum(capacity, self._port_room(batch, np.array([self._ports_fresh])))
+        bound = min(limit, int(capacity[0]))
         return len(self._devices.walk(FREE, batch.pod_class, bound)) - 1
 
     def _room(self, batch: PodBatch, nodes: Indices, limit: int) -> Int64:
-        """Return how many further pods of the batch each node takes, at most `limit`."""
+        """Return how many more pods of the batch fit each node, up to `limit`."""
         if self._start.verdicts[batch.pod_class] is not None or not len(nodes):
             return np.zeros(len(nodes), np.int64)
-        room = self._resource_room(batch, self._free[:, nodes])
-        room = np.minimum(room, self._port_room(batch, self._ports[nodes]))
-        room = np.minimum(room, limit)
+        capacity = self._resource_room(batch, self._free[:, nodes])
+        capacity = np.minimum(capacity, self._port_room(batch, self._ports[nodes]))
+        capacity = np.minimum(capacity, limit)
         if batch.pod_class.asks:
-            room = np.minimum(room, self._device_room(batch.pod_class, self._state[nodes], room))
-        return room
+            capacity = np.minimum(
+                capacity, self._device_room(batch.pod_class, self._state[nodes], capacity)
+            )
+        return capacity
 
-    def _device_room(self, pod_class: PodClass, states: Indices, room: Int64) -> Int64:
-        """Return how many further pods the devices of each node take, at most its room."""
+    def _device_room(self, pod_class: PodClass, states: Indices, capacity: Int64) -> Int64:
+        """Return how many more pods fit each node's devices, up to about `capacity`."""
         found = np.zeros(len(states), np.int64)
-        asked = sorted_unique(states[room > 0])
-        for state in asked[self._devices.takers(asked, pod_class)].tolist():
-            mine = states == state
-            walk = self._devices.walk(state, pod_class, int(room[mine].max()))
-            found[mine] = len(walk) - 1
+        candidates = sorted_unique(states[capacity > 0])
+        for state in candidates[self._devices.takers(candidates, pod_class)].tolist():
+            own = states == state
+            path = self._devices.walk(state, pod_class, int(capacity[own].max()))
+            found[own] = len(path) - 1
         return found
 
     def _resource_room(self, batch: PodBatch, free: Int64) -> Int64:
-        room = np.full(free.shape[1], np.iinfo(np.int64).max)
+        capacity = np.full(free.shape[1], np.iinfo(np.int64).max)
         framework = self._start.tables.framework_of(batch.pod_class)
         for name, quantity in batch.pod_class.amounts:
             # The template passed the filter, so its devices provide what it does not list.
@@ -182,8 +182,8 @@ class BatchPacker:
                 and framework.counts(name, batch.pod_class.framework)
             ):
                 index = self._names_of_resources.code(name)
-                room = np.minimum(room, np.maximum(free[index], 0) // quantity)
-        return room
+                capacity = np.minimum(capacity, np.maximum(free[index], 0) // quantity)
+        return capacity
 
     def _port_room(self, batch: PodBatch, port_sets: Indices) -> Int64:
         wanted = batch.pod_class.ports
@@ -195,7 +195,7 @@ class BatchPacker:
         }
         return np.array([free[code] for code in port_sets.tolist()], np.int64)
 
-    # Changes
+    # Updates
 
     def _add(self, count: int) -> None:
         first, self.count = self.count, self.count + count
@@ -210,7 +210,7 @@ class BatchPacker:
         self._state[first : self.count] = 0
 
     def _put(self, batch: PodBatch, pods: Sequence[Pod], sequence: Indices) -> None:
-        """Place the pods on the nodes of the sequence, one each."""
+        """Place each pod on the node at the same position in `sequence`."""
         if not len(sequence):
             return
         taken = np.bincount(sequence, minlength=self.count)
@@ -230,14 +230,14 @@ class BatchPacker:
     def _advance(self, pod_class: PodClass, nodes: Indices, taken: Indices) -> None:
         before = self._state[nodes]
         for state in sorted_unique(before):
-            mine = before == state
-            walk = np.array(self._devices.walk(int(state), pod_class, int(taken[mine].max())))
-            self._state[nodes[mine]] = walk[taken[mine]]
+            own = before == state
+            path = np.array(self._devices.walk(int(state), pod_class, int(taken[own].max())))
+            self._state[nodes[own]] = path[taken[own]]
 
 
-def _round_robin(room: Int64, order: Indices, wanted: int) -> Indices:
-    """Return which node takes each pod: one for every node with room, round after round."""
-    left = room[order]
+def _round_robin(capacity: Int64, order: Indices, wanted: int) -> Indices:
+    """Return a node for each pod, cycling through the nodes with free capacity."""
+    left = capacity[order]
     rounds: list[Indices] = []
     while wanted > 0 and (open_nodes := order[left > len(rounds)]).size:
         rounds.append(open_nodes[:wanted])

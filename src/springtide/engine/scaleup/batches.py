@@ -1,7 +1,7 @@
-"""Batches: pending pods that are equal in everything a rule reads.
+"""Batches of equivalent pending pods.
 
-What Cluster Autoscaler calls pod equivalence groups, but by class instead of by controller, and
-including the annotations that device families read, so that one answer holds for the whole batch.
+These are Cluster Autoscaler's pod equivalence groups, but keyed by pod class instead of controller.
+The class includes device annotations, so one result holds for the whole batch.
 """
 
 from collections.abc import Iterable, Sequence
@@ -15,19 +15,19 @@ from springtide.model.resources import Amounts
 
 
 class PodBatch(msgspec.Struct, frozen=True):
-    """Equal pods, in input order."""
+    """Pods of one class, in input order."""
 
     pod_class: PodClass
     pods: tuple[Pod, ...]
 
     @property
     def first(self) -> Pod:
-        """Return the pod that stands for all."""
+        """Return the representative pod."""
         return self.pods[0]
 
 
 def batch_pods(pods: Iterable[Pod], classifier: PodClassifier) -> list[PodBatch]:
-    """Return the batches of these pods, ordered by their first pod."""
+    """Group pods by class, in order of first appearance."""
     found: dict[PodClass, list[Pod]] = {}
     for pod in pods:
         found.setdefault(classifier.classify(pod), []).append(pod)
@@ -35,7 +35,7 @@ def batch_pods(pods: Iterable[Pod], classifier: PodClassifier) -> list[PodBatch]
 
 
 def sort_by_size(items: Sequence[PodBatch], allocatable: Amounts) -> list[PodBatch]:
-    """Return the batches by how much of a node one pod takes, largest first, ties as given."""
+    """Sort batches by the fraction of a node that one pod requests, largest first."""
 
     def share(batch: PodBatch) -> float:
         wanted = dict(batch.pod_class.amounts)

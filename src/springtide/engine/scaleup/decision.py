@@ -1,8 +1,7 @@
-"""One step of growing: which group is grown, together with which similar ones, for which pods.
+"""One scale-up decision, as made by Cluster Autoscaler's orchestrator.
 
-Cluster Autoscaler's decision, from the groups that may grow at all, over the options that they are
-and the expanders that compare these, to the nodes that limits leave and that similar groups share.
-The decision changes nothing: the caller carries it out.
+Eligible groups become expansion options, and expanders choose one. Its node count is capped by
+limits and balanced over similar groups. Deciding changes no state; the caller applies the result.
 """
 
 from collections.abc import Sequence
@@ -25,15 +24,17 @@ from springtide.model.rejection import Rejection
 
 
 class GroupSize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One group: how many nodes it has and how many it may have."""
-
     name: str
     size: int
     max_size: int
 
 
 def balance(rooms: Sequence[GroupSize], count: int) -> list[tuple[str, int]]:
-    """Return which groups grow and by how many nodes, as far as there is room; smallest first."""
+    """Distribute new nodes over similar groups and return each group's increase.
+
+    As in Cluster Autoscaler, each node goes to the smallest group below its maximum size. Groups of
+    equal size take turns.
+    """
     order = sorted((room for room in rooms if room.size != room.max_size), key=lambda r: r.size)
     left = min(count, sum(max(0, room.max_size - room.size) for room in order))
     sizes = [room.size for room in order]
@@ -45,7 +46,7 @@ def balance(rooms: Sequence[GroupSize], count: int) -> list[tuple[str, int]]:
             sizes[group] += 1
             left -= 1
         else:
-            # The first of those that still grow takes the place of the full one.
+            # The first group that is still open replaces the full one.
             still_open[at] = still_open[0]
             del still_open[0]
             at -= 1
@@ -58,7 +59,7 @@ def balance(rooms: Sequence[GroupSize], count: int) -> list[tuple[str, int]]:
 
 
 def _next_group(at: int, sizes: Sequence[int]) -> int:
-    """Return whose turn it is: the next one if it is smaller by now, else the first."""
+    """Return the next group if it is now smaller, otherwise the first."""
     if at + 1 < len(sizes) and (at < 0 or sizes[at] > sizes[at + 1]):
         return at + 1
     return 0
@@ -76,7 +77,7 @@ FILTERED_OUT: Final = _limit("expansion options filtered out and no longer consi
 
 
 class GroupScaleUp(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One group's part of the decision."""
+    """The size change of one node group."""
 
     name: str
     size_before: int
@@ -84,12 +85,11 @@ class GroupScaleUp(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def count(self) -> int:
-        """Return how many nodes are added."""
         return self.size_after - self.size_before
 
 
 class UnhelpedBatch(msgspec.Struct, frozen=True, kw_only=True):
-    """Pods that no group helps: what groups refuse that were asked, and why others were not."""
+    """Pods that no group helps, with the reasons of rejecting and of skipped groups."""
 
     batch: PodBatch
     rejected: tuple[tuple[str, Rejection], ...]
@@ -97,11 +97,11 @@ class UnhelpedBatch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ScaleUpDecision(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer. Without growths nothing is done.
+    """The chosen scale-ups (`growths`), if any.
 
-    `triggered` are the pods that the growth is for, all those of the option even if it was cut;
-    `awaiting` could use another group and wait for a later step. `skipped` says of every group
-    that was not asked why.
+    `triggered` has all pods of the chosen option, even if limits capped it. `awaiting` pods fit
+    another group and wait for a later step. `skipped` has the reason for each group that was not
+    evaluated.
     """
 
     options: tuple[ExpansionOption, ...] = ()
@@ -114,12 +114,12 @@ class ScaleUpDecision(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def decide(scene: ScaleUpInput, chain: Sequence[Expander]) -> ScaleUpDecision:
-    """Return what to grow for the pods that wait."""
+    """Choose which groups to scale up for the pending pods."""
     return _Orchestrator(scene).run(chain)
 
 
 def skip_reason(scene: ScaleUpInput, candidate: CandidateGroup) -> Rejection | None:
-    """Return why the group is not asked, or None if it may grow."""
+    """Return why a group is not eligible for scale-up, or None."""
     group, size = candidate.group, candidate.size
     if candidate.closed is not None:
         return candidate.closed
@@ -137,7 +137,7 @@ def skip_reason(scene: ScaleUpInput, candidate: CandidateGroup) -> Rejection | N
 
 
 class _Orchestrator:
-    """One decision while it is made."""
+    """Working state of one decision."""
 
     def __init__(self, scene: ScaleUpInput) -> None:
         self.scene = scene
@@ -182,22 +182,22 @@ class _Orchestrator:
         if not helped or isinstance(candidate.template, Rejection):
             return None
         similar = self._similar(candidate, candidate.template)
-        answer = self.scene.estimator(candidate, helped, similar)
+        result = self.scene.estimator(candidate, helped, similar)
         pods = sum(len(batch.pods) for batch in self.scene.waiting)
-        if not answer.node_count or (self.all_or_nothing and len(answer.placed) < pods):
+        if not result.node_count or (self.all_or_nothing and len(result.placed) < pods):
             return None
-        if self.all_or_nothing and group.is_zero_or_max and answer.node_count > group.max_size:
+        if self.all_or_nothing and group.is_zero_or_max and result.node_count > group.max_size:
             return None
         return ExpansionOption(
             group=group,
             template=candidate.template,
-            estimate=answer,
+            estimate=result,
             size=candidate.size,
             similar=tuple(each.group.name for each in similar),
         )
 
     def _similar(self, candidate: CandidateGroup, template: NodeTemplate) -> list[CandidateGroup]:
-        """Return which groups would share new nodes: those that help the same pods, and more."""
+        """Return the similar groups that fit at least the same pods."""
         similarity = self.scene.manner.similarity
         if similarity is None or candidate.group.is_zero_or_max:
             return []
@@ -212,17 +212,17 @@ class _Orchestrator:
             and similarity.holds(template, other.template)
         ]
 
-    # What limits leave
+    # Limits
 
     def _growths(self, option: ExpansionOption) -> tuple[GroupScaleUp, ...] | None:
-        """Return how the option is carried out, or None if all or nothing were nothing."""
+        """Return the option's scale-ups, or None if limits defeat an all-or-nothing request."""
         wanted = option.node_count
         count = min(wanted, self._cluster_room(wanted))
         count = self.scene.tracker.allowed(option.template, count).count
         if self.all_or_nothing and count < wanted:
             return None
         growths = self._shared(option, count)
-        if self.all_or_nothing and sum(growth.count for growth in growths) < count:
+        if self.all_or_nothing and sum(scale_up.count for scale_up in growths) < count:
             return None
         return growths
 
@@ -231,7 +231,7 @@ class _Orchestrator:
         return max(0, total_max - self.scene.node_count) if total_max else wanted
 
     def _shared(self, option: ExpansionOption, count: int) -> tuple[GroupScaleUp, ...]:
-        rooms = [
+        sizes = [
             GroupSize(
                 name=name, size=self.asked[name].size, max_size=self.asked[name].group.max_size
             )
@@ -239,7 +239,7 @@ class _Orchestrator:
         ]
         tracker = self.scene.tracker.fork()
         growths = []
-        for name, delta in balance(rooms, count):
+        for name, delta in balance(sizes, count):
             candidate = self.asked[name]
             assert isinstance(candidate.template, NodeTemplate), name
             granted = tracker.allowed(candidate.template, delta).count
@@ -251,7 +251,7 @@ class _Orchestrator:
                 )
         return tuple(growths)
 
-    # Who waits
+    # Remaining pods
 
     def _nothing(
         self,
@@ -279,7 +279,7 @@ class _Orchestrator:
         return any(_rejection(candidate, batch) is None for candidate in self.asked.values())
 
     def _remaining(self, reason: Rejection | None) -> tuple[UnhelpedBatch, ...]:
-        """Return the pods that fit nowhere; with a reason, those too that would fit but for it."""
+        """Return the batches that fit no group or, given a reason, all batches."""
         return tuple(
             self._explained(batch, reason)
             for batch in self.scene.waiting
@@ -289,16 +289,16 @@ class _Orchestrator:
     def _explained(self, batch: PodBatch, reason: Rejection | None) -> UnhelpedBatch:
         rejected = {}
         for name, candidate in self.asked.items():
-            refusal = _rejection(candidate, batch) or reason
-            if refusal is not None:
-                rejected[name] = refusal
+            rejection = _rejection(candidate, batch) or reason
+            if rejection is not None:
+                rejected[name] = rejection
         skipped = dict(self.skipped)
         if self.scene.manner.asks_skipped:
             for candidate in self.scene.candidates:
                 name = candidate.group.name
-                refusal = _rejection(candidate, batch) if name in skipped else None
-                if refusal is not None:
-                    rejected[name] = refusal
+                rejection = _rejection(candidate, batch) if name in skipped else None
+                if rejection is not None:
+                    rejected[name] = rejection
                     del skipped[name]
         return UnhelpedBatch(
             batch=batch, rejected=tuple(rejected.items()), skipped=tuple(skipped.items())

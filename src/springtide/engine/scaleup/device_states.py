@@ -1,10 +1,8 @@
-"""The device states that new nodes pass through, and the ways between them.
+"""A cached state graph of the devices on new nodes.
 
-A new node's devices start free, and every pod placed takes them from one state to another. States
-are numbered from 0, the free one; a way, state and class of pod to state, is found by one exact
-placement and remembered. Beside its record every state is a row of device columns, so that one
-vector call says which of many states take a further pod at all. Templates with equal devices share
-their states.
+State 0 has all devices free. Each transition, from a state and a pod class to the next state, is
+computed once by exact placement. Each state is also a row of device columns, so one vectorized call
+filters many states. Templates with equal devices share a graph.
 """
 
 from collections.abc import Sequence
@@ -35,7 +33,7 @@ FamilyShares = list[tuple[str, tuple[DeviceShare, ...]]]
 
 
 class DeviceStateGraph:
-    """Every state that new nodes with these devices have been in so far."""
+    """The states reached so far by new nodes with one inventory."""
 
     def __init__(self, inventories: Sequence[tuple[str, Inventory]], tables: ClassTables) -> None:
         self._tables = tables
@@ -50,11 +48,11 @@ class DeviceStateGraph:
             columns.set_row(FREE, view.inventory)
 
     def views(self, state: int) -> tuple[DeviceView, ...]:
-        """Return the devices in this state, one view a family."""
+        """Return one device view per family."""
         return tuple(view for _, view in self._states.values[state])
 
     def takers(self, states: Rows, pod_class: PodClass) -> Bool:
-        """Return which of these states may take one more pod; False is final."""
+        """Return which states may fit one more pod. Only False is certain."""
         takes = np.ones(len(states), np.bool_)
         for ask in self._requests(pod_class):
             columns = self._columns.get(ask.family)
@@ -64,7 +62,7 @@ class DeviceStateGraph:
         return takes
 
     def walk(self, state: int, pod_class: PodClass, limit: int) -> list[int]:
-        """Return the states that placing up to `limit` pods passes through, from this one on."""
+        """Return `state` and its successors after placing up to `limit` pods."""
         states = [state]
         if not self._requests(pod_class):
             return states * (limit + 1)
@@ -93,10 +91,10 @@ class DeviceStateGraph:
         taken: FamilyShares = []
         for ask in self._requests(pod_class):
             view = views.get(ask.family)
-            answer = None if view is None else self._tables.place_on(ask, view)
-            if view is None or answer is None or isinstance(answer, Rejection):
+            result = None if view is None else self._tables.place_on(ask, view)
+            if view is None or result is None or isinstance(result, Rejection):
                 return _NO_TRANSITION
-            shares = self._tables.families[ask.family].shares(answer, view.inventory)
+            shares = self._tables.families[ask.family].shares(result, view.inventory)
             taken.append((ask.family, shares))
             views[ask.family] = view.plus(shares)
         return self._numbered(tuple(views.items()), state, taken)

@@ -1,4 +1,4 @@
-"""The start of an estimate: an empty copy of the template, and where the search begins."""
+"""Prepares an estimate by evaluating pod classes on an empty template node."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -25,7 +25,7 @@ from springtide.model.resource_claims import HeldClaim
 
 
 class DeviceTotals(msgspec.Struct, frozen=True, kw_only=True):
-    """What the new nodes have of one device family, and how much of it is in use."""
+    """Total and used device capacity of one family on the new nodes."""
 
     family: str
     memory_used_mib: int = 0
@@ -35,11 +35,11 @@ class DeviceTotals(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EstimationContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What an estimate starts from.
+    """The initial state of an estimate.
 
-    `verdicts` says for every class to be placed what an empty new node answers: a Refusal, or None
-    if it takes the pod; `devices` are the states that a new node's devices may come to, `standing` is
-    what the template's own pods hold. New nodes follow the rows of the ledger in the search order.
+    `verdicts` has each class's rejection on an empty new node, or None if it fits. `standing` has
+    the holdings of the template's own pods. New nodes are searched after the ledger's existing
+    rows.
     """
 
     template: NodeTemplate
@@ -66,13 +66,13 @@ class EstimationContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 DeviceStateCache = dict[tuple[tuple[str, Inventory], ...], DeviceStateGraph]
-"""Device states by the devices that they are states of, shared by several estimates."""
+"""Device state graphs by inventory, shared between estimates."""
 
 
 def prepare_estimate(
     template: NodeTemplate, tables: ClassTables, overlay: Overlay, classes: Iterable[PodClass]
 ) -> EstimationContext:
-    """Ask an empty copy of the template about every class, and return where to start from."""
+    """Evaluate every class on an empty copy of the template."""
     return prepare_estimates([template], tables, overlay, classes)[0]
 
 
@@ -82,9 +82,9 @@ def prepare_estimates(
     overlay: Overlay,
     classes: Iterable[PodClass],
 ) -> list[EstimationContext]:
-    """Ask an empty copy of every template about every class, and return where to start from.
+    """Evaluate every class on an empty copy of each template.
 
-    The copies stand side by side while they are asked, unless a pod's rules read other nodes.
+    All copies are added at once, unless inter-pod constraints would let them affect each other.
     """
     wanted = list(classes)
     own = [pod.spec for template in templates for pod in template.pods]
@@ -109,13 +109,13 @@ def prepare_estimates(
 def _evaluate_templates(
     starts: Sequence[EstimationContext], classes: Sequence[PodClass]
 ) -> list[EstimationContext]:
-    """Return the starts with the verdicts of their templates, which stand side by side."""
+    """Add one node per template and return the contexts with their filter results."""
     if not starts:
         return []
     with starts[0].overlay.trial():
         rows = [start.add(start.template.node.name) for start in starts]
         starts[0].tables.ask_ahead(classes)
-        asked = [
+        evaluated = [
             [
                 (pod_class, _rejection(start, pod_class, row))
                 for start, row in zip(starts, rows, strict=True)
@@ -123,13 +123,13 @@ def _evaluate_templates(
             for pod_class in classes
         ]
     return [
-        replace(start, verdicts=dict(each[index] for each in asked))
+        replace(start, verdicts=dict(each[index] for each in evaluated))
         for index, start in enumerate(starts)
     ]
 
 
 def _template_holdings(template: NodeTemplate, *, is_read: bool) -> tuple[Holding, ...]:
-    """Return what the pods of a new node hold; what they show to others only if somebody reads it."""
+    """Return the holdings of a template's pods, indexing their labels only if `is_read`."""
     return tuple(
         bound_holding(pod, 0, presence=to_indexed_pod(pod) if is_read else None)
         for pod in template.pods
@@ -148,32 +148,32 @@ def _states(
 
 
 def _rejection(start: EstimationContext, pod_class: PodClass, row: int) -> Rejection | None:
-    """Return why a new node's row refuses the class, or None if it takes the pod.
+    """Return why a new node rejects the class, with details, or None if it fits.
 
-    A shortage comes with its numbers. Where a family's devices are unknown, the template says why.
+    If a family's devices are unknown, the reason comes from the template.
     """
-    answer = start.tables.place(pod_class, row)
-    if not isinstance(answer, Rejection):
+    result = start.tables.place(pod_class, row)
+    if not isinstance(result, Rejection):
         return None
-    if answer.rule == NodeResourcesFit.name:
+    if result.rule == NodeResourcesFit.name:
         free = start.overlay.ledger.resources.free(row)
-        return replace(answer, detail=describe_shortage(answer, pod_class, free))
-    if answer.rule == DynamicResources.name:
-        return replace(answer, detail=start.tables.claims_shortfall(pod_class, row))
-    if cause := constraint_cause(pod_class.framework.spec, answer, start.overlay.ledger, [row]):
-        return replace(answer, detail=cause)
-    inventory = dict(start.template.inventories).get(answer.rule)
-    ask = next((ask for ask in pod_class.asks if ask.family == answer.rule), None)
+        return replace(result, detail=describe_shortage(result, pod_class, free))
+    if result.rule == DynamicResources.name:
+        return replace(result, detail=start.tables.claims_shortfall(pod_class, row))
+    if cause := constraint_cause(pod_class.framework.spec, result, start.overlay.ledger, [row]):
+        return replace(result, detail=cause)
+    inventory = dict(start.template.inventories).get(result.rule)
+    ask = next((ask for ask in pod_class.asks if ask.family == result.rule), None)
     if inventory is None or ask is None:
-        return dict(start.template.refusals).get(answer.rule, answer)
-    detail = start.tables.families[ask.family].detail(ask, inventory, answer)
+        return dict(start.template.refusals).get(result.rule, result)
+    detail = start.tables.families[ask.family].detail(ask, inventory, result)
     return replace(
-        answer, detail=with_quota_detail(detail, answer, pod_class=pod_class, tables=start.tables)
+        result, detail=with_quota_detail(detail, result, pod_class=pod_class, tables=start.tables)
     )
 
 
 def device_totals(views: Iterable[tuple[DeviceView, int]]) -> tuple[DeviceTotals, ...]:
-    """Return the sums over device views, each counted as often as given, by family."""
+    """Sum (view, node count) pairs by family."""
     sums: dict[str, DeviceTotals] = {}
     for view, count in views:
         family = view.inventory.family

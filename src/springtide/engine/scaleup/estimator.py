@@ -1,9 +1,11 @@
-"""How many new nodes of one template these pods need, and which pods go on each.
+"""Bin-packing estimate of how many new nodes of one template a set of pods needs.
 
-Cluster Autoscaler's binpacking estimator: batches by size, each first onto the nodes that this
-estimate has added already (searching on from the last match), then onto further new nodes, of which
-only the last is filled. A batch that does not fit an empty node ends with that node left empty;
-an empty node that did not help is not followed by another.
+As in Cluster Autoscaler, batches are placed largest first: on the nodes added so far, starting
+after the last match, then on further new nodes. If a batch does not fit an empty node, that node
+stays empty and no other is added for it.
+
+With the fast path, the most expensive batch is placed last, on a single node, and its node count is
+extrapolated.
 """
 
 from collections.abc import Sequence
@@ -27,17 +29,17 @@ from springtide.model.storage import READ_WRITE_ONCE_POD, StorageObjects
 
 
 class NewNode(msgspec.Struct, frozen=True):
-    """One node that the estimate adds, with the pods placed on it in order."""
+    """A node and its pods, in placement order."""
 
     name: str
     pods: tuple[Pod, ...]
 
 
 class NodeEstimate(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer: new nodes that got a pod, all pods placed in order, and those left over.
+    """The non-empty new nodes, the placed pods in order, and the pods left over.
 
-    `elsewhere` are nodes that were there before and took pods for which new ones made room by
-    spreading. `is_limited` says that pods were left over because no further node was permitted.
+    `elsewhere` has existing nodes that received pods because new nodes relaxed a topology spread
+    constraint. `is_limited` means that pods are left over because of the limiter.
     """
 
     nodes: tuple[NewNode, ...]
@@ -49,7 +51,6 @@ class NodeEstimate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def node_count(self) -> int:
-        """Return how many nodes are needed."""
         return len(self.nodes)
 
 
@@ -60,7 +61,7 @@ def estimate(
     *,
     fastpath: bool = False,
 ) -> NodeEstimate:
-    """Return how many copies of the start node the batches need."""
+    """Estimate how many copies of the template node the batches need."""
     limiter.reset()
     order = sort_by_size(items, amounts(start.template.node.allocatable))
     fast: PodBatch | None = None
@@ -70,34 +71,34 @@ def estimate(
         if fast is not None:
             order = [batch for batch in order if batch is not fast] + [fast]
     storage = start.tables.framework.storage
-    apart = is_bound or any(
+    is_sequential = is_bound or any(
         distinguishes_nodes(batch.pod_class)
         or has_exclusive_volumes(batch.pod_class, storage)
         or start.tables.claims_devices(batch.pod_class)
         for batch in items
     )
-    placer: BatchPacker | SequentialPacker = (
-        SequentialPacker(start) if apart else BatchPacker(start)
+    packer: BatchPacker | SequentialPacker = (
+        SequentialPacker(start) if is_sequential else BatchPacker(start)
     )
     is_open = True
     for batch in order:
-        rest = placer.onto_added(batch)
+        rest = packer.onto_added(batch)
         if not rest or not is_open:
             continue
         if batch is fast and not reads_node_names(batch.pod_class):
-            is_open = placer.onto_counted(batch, rest, limiter)
+            is_open = packer.onto_counted(batch, rest, limiter)
         else:
-            is_open = placer.onto_new(batch, rest, limiter)
-    return _build_estimate(items, placer, is_limited=not is_open)
+            is_open = packer.onto_new(batch, rest, limiter)
+    return _build_estimate(items, packer, is_limited=not is_open)
 
 
 def distinguishes_nodes(pod_class: PodClass) -> bool:
-    """Return whether the class can tell two copies of one template apart, by names or by pods."""
+    """Return whether node names or other pods make template copies differ for the class."""
     return reads_node_names(pod_class) or pod_class.framework.reads_others
 
 
 def reads_node_names(pod_class: PodClass) -> bool:
-    """Return whether the class reads the names of nodes: equal nodes cannot merely be counted."""
+    """Return whether the class depends on node names, which rules out extrapolation."""
     ask = pod_class.framework
     terms = ask.spec.required_node_terms or ()
     return (
@@ -109,7 +110,7 @@ def reads_node_names(pod_class: PodClass) -> bool:
 
 
 def has_exclusive_volumes(pod_class: PodClass, storage: StorageObjects | None) -> bool:
-    """Return whether pods of the class may shut each other out by a disk or claim that they share."""
+    """Return whether pods of the class can conflict over a shared disk or claim."""
     claims = storage.claims if storage is not None else {}
     return bool(restricted_disks(pod_class.disks)) or any(
         READ_WRITE_ONCE_POD in claims[key].access_modes for key in pod_class.claims if key in claims
@@ -117,22 +118,22 @@ def has_exclusive_volumes(pod_class: PodClass, storage: StorageObjects | None) -
 
 
 def _build_estimate(
-    items: Sequence[PodBatch], placer: BatchPacker | SequentialPacker, *, is_limited: bool
+    items: Sequence[PodBatch], packer: BatchPacker | SequentialPacker, *, is_limited: bool
 ) -> NodeEstimate:
-    left = placer.placed.left(items)
-    by_node = placer.placed.by_node()
+    left = packer.placed.left(items)
+    by_node = packer.placed.by_node()
     return NodeEstimate(
-        nodes=tuple(NewNode(placer.name(node), pods) for node, pods in by_node if node >= 0),
-        placed=placer.placed.pods(),
+        nodes=tuple(NewNode(packer.name(node), pods) for node, pods in by_node if node >= 0),
+        placed=packer.placed.pods(),
         left=left,
-        elsewhere=tuple(NewNode(placer.name(node), pods) for node, pods in by_node if node < 0),
-        devices=placer.device_totals(),
+        elsewhere=tuple(NewNode(packer.name(node), pods) for node, pods in by_node if node < 0),
+        devices=packer.device_totals(),
         is_limited=is_limited and bool(left),
     )
 
 
 def best_for_fastpath(items: Sequence[PodBatch], capacity: Amounts) -> PodBatch | None:
-    """Return the batch that saves most placements, the later of equals; None if none may."""
+    """Return the eligible batch that saves the most placements; the last one wins ties."""
     best: PodBatch | None = None
     most = -1
     for batch in items:
@@ -144,10 +145,10 @@ def best_for_fastpath(items: Sequence[PodBatch], capacity: Amounts) -> PodBatch 
 
 
 def _can_extrapolate(batch: PodBatch) -> bool:
-    """Return whether one new node shows how many of the pods go on each: no domain is shared."""
-    asked = batch.first.spec.neighbours
-    is_apart = all(term.topology_key == HOSTNAME_LABEL for term in asked.anti_affinity)
-    return not asked.spread and is_apart
+    """Return whether one node is representative, because no constraint spans nodes."""
+    constraints = batch.first.spec.neighbours
+    is_apart = all(term.topology_key == HOSTNAME_LABEL for term in constraints.anti_affinity)
+    return not constraints.spread and is_apart
 
 
 def _placements_saved(batch: PodBatch, capacity: Amounts) -> int:
@@ -164,7 +165,6 @@ def _placements_saved(batch: PodBatch, capacity: Amounts) -> int:
 
 
 def _has_self_anti_affinity(pod: Pod) -> bool:
-    """Return whether the pod keeps its like away from its node."""
     return any(
         term.topology_key == HOSTNAME_LABEL and _matches(term, pod)
         for term in pod.spec.neighbours.anti_affinity

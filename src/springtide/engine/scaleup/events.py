@@ -1,7 +1,6 @@
-"""Cluster Autoscaler's events about pods: what it writes on a pod that it does or does not help.
+"""Messages of Cluster Autoscaler's pod events.
 
-Texts only. Reasons are counted by groups, those of the most groups first and equal counts by text;
-the original gives them in an order of chance.
+Reasons are sorted by group count, descending, then by text. Upstream's order is random.
 """
 
 import re
@@ -19,22 +18,22 @@ _SHARE: Final = re.compile(r"\b[0-9]+/[0-9]+ ")
 
 
 def triggered_message(growths: Iterable[tuple[GroupScaleUp, int]]) -> str:
-    """Return the text for a pod that groups grow for, each growth with its group's maximum."""
-    grown = (
-        f"{{{growth.name} {growth.size_before}->{growth.size_after} (max: {most})}}"
-        for growth, most in growths
+    """Return the TriggeredScaleUp message; each scale-up comes with its maximum size."""
+    parts = (
+        f"{{{scale_up.name} {scale_up.size_before}->{scale_up.size_after} (max: {max_size})}}"
+        for scale_up, max_size in growths
     )
-    return f"pod triggered scale-up: [{' '.join(grown)}]"
+    return f"pod triggered scale-up: [{' '.join(parts)}]"
 
 
 def not_triggered_message(refusals: Iterable[Rejection]) -> str:
-    """Return the text for a pod that no group grows for, from what every group says."""
-    counts = Counter(reason for refusal in refusals for reason in _kinds(refusal))
+    """Return the NotTriggerScaleUp message, given one rejection per group."""
+    counts = Counter(reason for rejection in refusals for reason in _kinds(rejection))
     ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
-    told = ", ".join(f"{count} {reason}" for reason, count in ordered)
-    return f"pod didn't trigger scale-up: {told}"
+    summary = ", ".join(f"{count} {reason}" for reason, count in ordered)
+    return f"pod didn't trigger scale-up: {summary}"
 
 
-def _kinds(refusal: Rejection) -> set[str]:
-    """Return the reasons without how many devices of how many each concerns: groups are counted."""
-    return {_SHARE.sub("", reason) for reason in refusal.reasons}
+def _kinds(rejection: Rejection) -> set[str]:
+    """Strip the `k/N` device counts from the reasons, because the event counts groups."""
+    return {_SHARE.sub("", reason) for reason in rejection.reasons}

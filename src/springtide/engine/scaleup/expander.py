@@ -1,8 +1,7 @@
-"""Options: groups that would help, compared by expanders.
+"""Expansion options and the expander chain that chooses among them.
 
-An expander keeps some of the options and says of each, in a sentence part, what it looked at. A
-chain of expanders narrows the options until one is left; what is still equal then is decided by
-the fewest idle plain accelerators, then by the order of the groups in the input.
+Each expander keeps a subset of the options and gives a reason for each. Remaining ties go to the
+fewest idle plain accelerators, then to input order.
 """
 
 from collections.abc import Sequence
@@ -18,10 +17,7 @@ from springtide.model.node_group import NodeGroup
 
 
 class ExpansionOption(msgspec.Struct, frozen=True, kw_only=True):
-    """One group that would let pods run: with how many further nodes, and which pods.
-
-    `similar` names the groups that would share the new nodes.
-    """
+    """A possible scale-up of one group. `similar` groups would share the new nodes."""
 
     group: NodeGroup
     template: NodeTemplate
@@ -31,12 +27,12 @@ class ExpansionOption(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def node_count(self) -> int:
-        """Return how many nodes are paid for: a group of all or none counts as a whole."""
+        """Return the number of nodes to add, which is the maximum for a zero-or-max group."""
         return self.group.max_size if self.group.is_zero_or_max else self.estimate.node_count
 
 
 class OptionVerdict(msgspec.Struct, frozen=True):
-    """What an expander says of one option: kept or not, and why."""
+    """Whether an expander keeps an option, and why."""
 
     option: ExpansionOption
     is_kept: bool
@@ -44,22 +40,22 @@ class OptionVerdict(msgspec.Struct, frozen=True):
 
 
 class Expander(Protocol):
-    """One criterion by which options are compared."""
+    """A strategy for comparing expansion options."""
 
     @property
     def name(self) -> str:
-        """Return the name under which the criterion is chosen."""
+        """Return the name used in configuration."""
         ...
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option, in order; at least one is kept unless none can be."""
+        """Return one verdict per option, in order, keeping at least one if any is usable."""
         ...
 
 
 class ExpanderChoice(msgspec.Struct, frozen=True):
-    """The outcome of a chain: the option taken (None if none can be) and why each fared as it did.
+    """The chosen option, if any, and the reasons for all options.
 
-    `equal` are all options that are as good, the one taken first.
+    `equal` has the tied options, starting with the chosen one.
     """
 
     option: ExpansionOption | None
@@ -72,24 +68,24 @@ def choose_option(options: Sequence[ExpansionOption], chain: Sequence[Expander])
     """Narrow the options by each expander in turn and return the best with the reasons."""
     left = list(options)
     rejected: list[tuple[ExpansionOption, str]] = []
-    whys: dict[str, str] = {}
+    reasons: dict[str, str] = {}
     for expander in chain:
         if len(left) <= 1:
             break
-        judgements = expander.judge(left)
-        left = [judgement.option for judgement in judgements if judgement.is_kept]
-        for judgement in judgements:
-            if judgement.is_kept:
-                whys[judgement.option.group.name] = f"{expander.name}: {judgement.why}"
+        verdicts = expander.judge(left)
+        left = [verdict.option for verdict in verdicts if verdict.is_kept]
+        for verdict in verdicts:
+            if verdict.is_kept:
+                reasons[verdict.option.group.name] = f"{expander.name}: {verdict.why}"
             else:
-                rejected.append((judgement.option, f"{expander.name}: {judgement.why}"))
+                rejected.append((verdict.option, f"{expander.name}: {verdict.why}"))
     if not left:
         return ExpanderChoice(None, "", tuple(rejected))
     if len(left) > 1:
         left.sort(key=_idle_accelerators)
     best, *equal = left
     rejected += [(option, _tie_reason(option, best)) for option in equal]
-    why = whys.get(best.group.name, "the only group that helps")
+    why = reasons.get(best.group.name, "the only group that helps")
     return ExpanderChoice(best, why, tuple(rejected), tuple(left))
 
 

@@ -1,7 +1,7 @@
-"""What kube-scheduler says of pods that fit no node: the text of their FailedScheduling event.
+"""The FailedScheduling message for pods that fit no existing node.
 
-Class tables have judged the nodes already, devices included; what is added is whether evicting pods
-would help, in the scheduler's eyes, which know nothing of devices.
+Rejections come from the class tables and include devices. The preemption part ignores devices, as
+kube-scheduler does.
 """
 
 import msgspec
@@ -20,7 +20,7 @@ from springtide.model.rejection import Rejection
 
 
 class ExistingRows(msgspec.Struct, frozen=True, kw_only=True):
-    """The rows that are there: those of the overlay's ledger below one, with who could go."""
+    """The existing nodes, which are the rows before `below`, and their evictable pods."""
 
     overlay: Overlay
     below: int
@@ -30,42 +30,42 @@ class ExistingRows(msgspec.Struct, frozen=True, kw_only=True):
 def failed_scheduling_message(
     pod: Pod, pod_class: PodClass, *, tables: ClassTables, there: ExistingRows
 ) -> str:
-    """Return the text for a pod of a class that fits none of the rows.
+    """Return kube-scheduler's message for a pod that fits none of the rows.
 
-    If a rule cannot judge it, or an extender that must agree fails, that is all there is to say.
+    A plugin error or a failure of a required extender replaces the whole message.
     """
     if not there.below:
         return NO_NODES
-    # Pods that are nominated to a node are held there by the ledger.
+    # The ledger already counts nominated pods.
     framework = tables.framework_of(pod_class)
-    judge = FilterRunner(framework, pod_class.framework, overlay=there.overlay, promised={})
-    refusals = tables.histogram(pod_class, below=there.below)
-    failed = next((text for refusal, _ in refusals if (text := _failure(refusal))), "")
-    if judge.prepared.error or failed:
-        return truncate_event(judge.prepared.error or failed)
-    rejection = judge.prepared.rejection
+    runner = FilterRunner(framework, pod_class.framework, overlay=there.overlay, promised={})
+    rejections = tables.histogram(pod_class, below=there.below)
+    failed = next((text for refusal, _ in rejections if (text := _failure(refusal))), "")
+    if runner.prepared.error or failed:
+        return truncate_event(runner.prepared.error or failed)
+    rejection = runner.prepared.rejection
     after = run_post_filters(
         pod,
-        judge,
+        runner,
         promising=tables.promising(pod_class, below=there.below),
         evictable=there.evictable,
         below=there.below,
         on_claims=deallocation_message(
-            pod, judge, lambda code: tables.with_code(pod_class, code, below=there.below)
+            pod, runner, lambda code: tables.with_code(pod_class, code, below=there.below)
         ),
     )
     return truncate_event(
         fit_error(
             there.below,
-            refusals,
+            rejections,
             "" if rejection is None else rejection.text,
             postfilter_message=after.message,
         )
     )
 
 
-def _failure(refusal: Rejection) -> str:
-    """Return what ends the attempt if it is no mere refusal, empty otherwise."""
-    if refusal.is_fault:
-        return f'running "{refusal.rule}" filter plugin: {refusal.text}'
-    return refusal.text if refusal.rule == FAILURE else ""
+def _failure(rejection: Rejection) -> str:
+    """Return the error message if the rejection aborts the attempt, else an empty string."""
+    if rejection.is_fault:
+        return f'running "{rejection.rule}" filter plugin: {rejection.text}'
+    return rejection.text if rejection.rule == FAILURE else ""

@@ -1,6 +1,6 @@
-"""What groups answer while a plan is made: whether new nodes would take a pod, how many, and why they may not grow.
+"""Evaluates node groups during planning: feasibility, node counts and limits.
 
-Answers are kept as long as nothing that is placed can change them.
+Results are cached as long as no placement can change them.
 """
 
 from collections import Counter
@@ -36,11 +36,11 @@ from springtide.model.rejection import Rejection
 
 ROUNDS_MAX: Final = 1024
 UNLIMITED: Final = Rejection(rule=LIMIT, reasons=())
-"""What keeps a group from growing as long as nobody has asked."""
+"""Placeholder for a group whose limits have not been evaluated."""
 
 
 class GroupEvaluator:
-    """Asks the groups of a situation about pods, beside what a plan has placed so far."""
+    """Evaluates pods against node groups, on top of the placements planned so far."""
 
     def __init__(self, situation: PlanInput, overlay: Overlay, course: PlanState) -> None:
         self._situation = situation
@@ -51,15 +51,15 @@ class GroupEvaluator:
         self.starts: dict[str, EstimationContext] = {}
         self._estimates: dict[tuple[object, ...], NodeEstimate] = {}
         self.is_moving = _reads_others(situation) or self._share_devices()
-        """Whether what a round places may change what nodes answer to the pods that are left."""
+        """Whether one round's placements can change filter results for the remaining pods."""
         self._limited = Counter(
             each for each in map(situation.classifier.classify, situation.pending) if each.quota
         )
         self.is_counted = bool(self._limited)
-        """Whether what a round places may leave too little of a quota to the pods that are left."""
+        """Whether one round's placements can exhaust a quota that the remaining pods need."""
 
     def _share_devices(self) -> bool:
-        """Return whether devices that one pod is given may decide about others on other nodes."""
+        """Return whether a device allocation can affect pods on other nodes."""
         tables, classify = self._tables, self._situation.classifier.classify
         may_claim = (
             pod
@@ -69,7 +69,7 @@ class GroupEvaluator:
         return any(tables.reads_elsewhere(classify(pod)) for pod in may_claim)
 
     def ask(self, pods: Iterable[Pod]) -> None:
-        """Ask new nodes about the pods, as far as the answers are not known."""
+        """Evaluate the pods on each group's template node, unless the results are cached."""
         classes = dict.fromkeys(map(self._situation.classifier.classify, pods))
         if self.starts and not (self.is_moving or self.is_counted):
             known = next(iter(self.starts.values())).verdicts
@@ -83,7 +83,7 @@ class GroupEvaluator:
         ]
         starts = prepare_estimates(templates, self._tables, self._overlay, list(classes))
         if self.is_counted and not self.starts:
-            # Only now it is known how large the devices of new nodes are.
+            # The device sizes of new nodes are known only at this point.
             self.is_counted = self._tables.quotas_bind(self._limited.items())
         for start in starts:
             name = start.template.group.name
@@ -96,11 +96,10 @@ class GroupEvaluator:
         return self.starts[item.group.name].verdicts[pod_class]
 
     def forget(self) -> None:
-        """Keep no estimates: they are known by their first pods, which holds within one placing."""
+        """Clear cached estimates, whose keys are unique only within one placement pass."""
         self._estimates.clear()
 
     def scene(self, remaining: Sequence[PodBatch]) -> ScaleUpInput:
-        """Return what a decision goes by."""
         return ScaleUpInput(
             candidates=self._candidates(),
             waiting=remaining,
@@ -130,28 +129,28 @@ class GroupEvaluator:
         similar: Sequence[CandidateGroup],
     ) -> NodeEstimate:
         bounds = self._situation.bounds
-        # The same batches at the same sizes get the same answer, round after round.
+        # The same batches and group sizes give the same estimate in every round.
         key = (
             *((each.group.name, each.size) for each in (candidate, *similar)),
             *((batch.first.uid, len(batch.pods)) for batch in helped),
         )
         known = self._estimates.get(key)
-        is_lasting = not (bounds.nodes_total_max or self.is_moving or self.is_counted)
-        if known is not None and is_lasting:
+        is_cacheable = not (bounds.nodes_total_max or self.is_moving or self.is_counted)
+        if known is not None and is_cacheable:
             return known
         count = self._overlay.ledger.count
         bounded = build_limiter(
             candidate, similar, bounds=bounds, node_count=count, clock=self._situation.clock
         )
         with self._overlay.trial():
-            answer = estimate(helped, self.starts[candidate.group.name], bounded)
-        self._estimates[key] = answer
-        return answer
+            result = estimate(helped, self.starts[candidate.group.name], bounded)
+        self._estimates[key] = result
+        return result
 
     def answers(
         self, pod_class: PodClass, limits: Mapping[str, Rejection]
     ) -> list[GroupEvaluation]:
-        """Return what every group says to the class, and what keeps those that would do."""
+        """Return each group's filter result for the class, with its scale-up limit."""
         return [
             GroupEvaluation(
                 name=item.group.name,
@@ -163,15 +162,15 @@ class GroupEvaluator:
         ]
 
     def stuck(self, batch: PodBatch, limits: Mapping[str, Rejection]) -> UnschedulablePods:
-        """Return why pods have no place on any node, there or new."""
+        """Explain why a batch fits neither existing nor new nodes."""
         pod_class, evictable = batch.pod_class, self._situation.evictable
-        there = ExistingRows(overlay=self._overlay, below=self._existing, evictable=evictable)
+        existing = ExistingRows(overlay=self._overlay, below=self._existing, evictable=evictable)
         found = explain_unschedulable(
             batch,
             self.answers(pod_class, limits),
             self._tables.histogram(pod_class, below=self._existing),
             message=failed_scheduling_message(
-                batch.first, pod_class, tables=self._tables, there=there
+                batch.first, pod_class, tables=self._tables, there=existing
             ),
             shortages=self._shortages(pod_class),
         )
@@ -179,14 +178,14 @@ class GroupEvaluator:
 
     def _causes(self, pod_class: PodClass) -> Iterator[str]:
         ledger, residents = self._overlay.ledger, self._situation.evictable.residents
-        for refusal, rows in self._tables.refusals(pod_class, below=self._existing).items():
-            cause = constraint_cause(pod_class.framework.spec, refusal, ledger, rows)
-            if cause := cause or holder_cause(refusal, ledger, rows, residents):
+        for rejection, rows in self._tables.refusals(pod_class, below=self._existing).items():
+            cause = constraint_cause(pod_class.framework.spec, rejection, ledger, rows)
+            if cause := cause or holder_cause(rejection, ledger, rows, residents):
                 where = f"node {ledger.names[rows[0]]}" if len(rows) == 1 else f"{len(rows)} nodes"
                 yield f"On {where}: {cause}."
 
     def _shortages(self, pod_class: PodClass) -> tuple[QuotaShortage, ...]:
-        """Return what a quota lacks for pods that would fit a node that is there or may be added."""
+        """Return the quota shortages of pods that would otherwise fit an existing or new node."""
         if not pod_class.quota:
             return ()
         growing = [each for each in self._candidates() if each.size < each.group.max_size]
@@ -198,12 +197,12 @@ class GroupEvaluator:
             return quota_shortages(pod_class, self._tables)
 
     def limits(self, remaining: Sequence[PodBatch]) -> dict[str, Rejection]:
-        """Return what keeps each group from growing now."""
+        """Return why each group cannot scale up now."""
         scene = self.scene(remaining)
         return {each.group.name: self._limit(scene, each) for each in scene.candidates}
 
     def _limit(self, scene: ScaleUpInput, candidate: CandidateGroup) -> Rejection:
-        """Return what keeps the group from growing at the end."""
+        """Return why the group cannot scale up any further."""
         skipped = skip_reason(scene, candidate)
         if skipped is not None:
             return skipped
@@ -219,7 +218,7 @@ class GroupEvaluator:
 
 
 def _reads_others(situation: PlanInput) -> bool:
-    """Return whether a rule of any pod reads others that the plan may add, new nodes' own included."""
+    """Return whether any pending or template pod has inter-pod constraints."""
     templates = [
         item.template for item in situation.groups if isinstance(item.template, NodeTemplate)
     ]

@@ -1,4 +1,4 @@
-"""What one step of growing is decided on: groups, pods, limits, and how to decide."""
+"""Inputs of one scale-up decision."""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -22,7 +22,7 @@ from springtide.model.rejection import Rejection
 
 
 class ScaleUpLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """How far one plan may go; 0 does not bound. Defaults are Cluster Autoscaler's."""
+    """Limits of a plan; 0 means unlimited. The defaults are Cluster Autoscaler's."""
 
     nodes_per_step_max: int = 1000
     nodes_total_max: int = 0
@@ -31,11 +31,10 @@ class ScaleUpLimits(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ScaleUpOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """How to decide: spread over similar groups or not, take a part of the pods or not.
+    """Options for balancing similar groups and for all-or-nothing scale-ups.
 
-    `asks_skipped` asks groups that may not grow about pods that fit nowhere, so that the answer
-    names what is in the way after that. `raises_to_minimum` raises groups below their minimum size
-    that no pod needs.
+    `asks_skipped` also runs the filters on ineligible groups, to report the next obstacle.
+    `raises_to_minimum` enforces the minimum size of groups that no pod needs.
     """
 
     similarity: GroupSimilarity | None = None
@@ -45,9 +44,9 @@ class ScaleUpOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CandidateGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """One group: its nodes so far, what a new one would be, and what it says to every class.
+    """A node group with its size, its template and its filter result for each class.
 
-    `closed` is what keeps the group from growing whatever is asked, known to the caller.
+    `closed` is a reason, supplied by the caller, why the group cannot scale up at all.
     """
 
     group: NodeGroup
@@ -58,11 +57,11 @@ class CandidateGroup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Estimator = Callable[[CandidateGroup, Sequence[PodBatch], Sequence[CandidateGroup]], NodeEstimate]
-"""Says how many nodes of a group pods need, given the similar groups that would share them."""
+"""Estimates a group's node count, given the similar groups that would share the nodes."""
 
 
 class ScaleUpInput(msgspec.Struct, frozen=True, kw_only=True):
-    """What is decided on: the groups, the pods that wait, and how much there is already."""
+    """The groups, pending pods and current usage that one decision is based on."""
 
     candidates: Sequence[CandidateGroup]
     waiting: Sequence[PodBatch]
@@ -81,12 +80,12 @@ def build_limiter(
     node_count: int,
     clock: Clock,
 ) -> EstimationLimiter:
-    """Return the limiter of one estimate: the step, the groups' own sizes, the cluster."""
-    rooms = [(each.group.max_size, each.size) for each in (candidate, *similar)]
+    """Combine the per-step, group and cluster limits of one estimate."""
+    sizes = [(each.group.max_size, each.size) for each in (candidate, *similar)]
     return EstimationLimiter(
         (
             EstimationThreshold(bounds.nodes_per_step_max, bounds.step_duration_s_max),
-            group_threshold(rooms),
+            group_threshold(sizes),
             cluster_threshold(bounds.nodes_total_max, node_count),
         ),
         clock,

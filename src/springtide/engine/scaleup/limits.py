@@ -1,7 +1,7 @@
-"""How many nodes an estimate may add, and for how long it may search.
+"""Node and time limits of an estimate.
 
-Cluster Autoscaler's rule for both bounds: negative forbids, 0 does not bound, positive bounds; of
-two bounds the tighter one holds.
+As in Cluster Autoscaler, a negative limit forbids scale-up, 0 means unlimited, and the tighter of
+two limits applies.
 """
 
 from collections.abc import Iterable
@@ -12,20 +12,20 @@ from springtide.base.clock import Clock
 
 
 class EstimationThreshold(msgspec.Struct, frozen=True, gc=False):
-    """One source's bound on new nodes and on seconds of search."""
+    """A limit on new nodes and on search time."""
 
     nodes: int = 0
     duration_s: float = 0.0
 
 
 def group_threshold(room: Iterable[tuple[int, int]]) -> EstimationThreshold:
-    """Return the bound set by group sizes (maximum, current): nothing left forbids any node."""
+    """Return the limit implied by (maximum, current) group sizes."""
     left = sum(max(0, maximum - current) for maximum, current in room)
     return EstimationThreshold(nodes=left if left > 0 else -1)
 
 
 def cluster_threshold(total_max: int, count: int) -> EstimationThreshold:
-    """Return the bound set by the largest number of nodes the cluster may have (0: any)."""
+    """Return the limit implied by the maximum cluster size; 0 means unlimited."""
     if total_max == 0:
         return EstimationThreshold()
     left = total_max - count
@@ -54,7 +54,6 @@ class EstimationLimiter:
         self.reset()
 
     def reset(self) -> None:
-        """Start over: nothing granted, the time begins now."""
         self.granted = 0
         self._started_s = self._clock.monotonic_s()
 

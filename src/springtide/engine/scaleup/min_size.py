@@ -1,8 +1,7 @@
-"""Groups below their smallest size: by how many nodes limits let them be raised.
+"""Scales node groups up to their minimum size.
 
-A group that grows for pods grows to its minimum at least. With Cluster Autoscaler's enforcement of
-minimum sizes, groups that no pod needs are raised too. Either way nobody is raised beyond what the
-cluster may have; what keeps a group below its minimum is told.
+A group that scales up for pods always grows to at least its minimum. With minimum size enforcement,
+so does a group that no pod needs. Cluster limits apply in both cases.
 """
 
 from collections.abc import Sequence
@@ -20,7 +19,7 @@ CLUSTER_FULL = Rejection(rule=LIMIT, reasons=("max total nodes in cluster reache
 
 
 class MinSizeResult(msgspec.Struct, frozen=True):
-    """What is raised, and which groups stay below their minimum, each with what is in the way."""
+    """The scale-ups, and the groups that stay below their minimum with the reason."""
 
     growths: tuple[GroupScaleUp, ...] = ()
     short: tuple[tuple[str, Rejection], ...] = ()
@@ -29,50 +28,50 @@ class MinSizeResult(msgspec.Struct, frozen=True):
 def extend_to_min_size(
     growths: Sequence[GroupScaleUp], scene: ScaleUpInput
 ) -> tuple[GroupScaleUp, ...]:
-    """Return the growths, each up to the minimum of its group as far as limits allow."""
+    """Extend each scale-up to its group's minimum size, as far as limits allow."""
     known = {candidate.group.name: candidate for candidate in scene.candidates}
-    room = _NodeBudget(scene)
-    for growth in growths:
-        room.take(known[growth.name].template, growth.count)
-    grown = []
-    for growth in growths:
-        candidate = known[growth.name]
-        missing = max(0, candidate.group.min_size - growth.size_after)
-        granted, _ = room.granted(candidate.template, missing)
-        grown.append(replace(growth, size_after=growth.size_after + granted))
-    return tuple(grown)
+    budget = _NodeBudget(scene)
+    for scale_up in growths:
+        budget.take(known[scale_up.name].template, scale_up.count)
+    extended = []
+    for scale_up in growths:
+        candidate = known[scale_up.name]
+        missing = max(0, candidate.group.min_size - scale_up.size_after)
+        granted, _ = budget.granted(candidate.template, missing)
+        extended.append(replace(scale_up, size_after=scale_up.size_after + granted))
+    return tuple(extended)
 
 
 def enforce_min_sizes(scene: ScaleUpInput) -> MinSizeResult:
-    """Return how all groups below their minimum are raised, in their order."""
-    room = _NodeBudget(scene)
+    """Scale up all groups that are below their minimum size, in input order."""
+    budget = _NodeBudget(scene)
     growths: list[GroupScaleUp] = []
     short: list[tuple[str, Rejection]] = []
     for candidate in scene.candidates:
         group, size = candidate.group, candidate.size
         if size >= group.min_size:
             continue
-        reason = skip_reason(room.scene, candidate)
+        reason = skip_reason(budget.scene, candidate)
         if reason is None:
-            # One that has all of its nodes or none cannot stop on the way.
+            # A zero-or-max group has no intermediate size.
             target = group.max_size if group.is_zero_or_max else group.min_size
-            granted, reason = room.granted(candidate.template, target - size)
+            granted, reason = budget.granted(candidate.template, target - size)
             growths.append(
                 GroupScaleUp(name=group.name, size_before=size, size_after=size + granted)
             )
         if reason is not None:
             short.append((group.name, reason))
-    return MinSizeResult(tuple(growth for growth in growths if growth.count), tuple(short))
+    return MinSizeResult(tuple(scale_up for scale_up in growths if scale_up.count), tuple(short))
 
 
 class _NodeBudget:
-    """What limits leave while groups are raised one after the other."""
+    """Tracks cluster limits across consecutive scale-ups."""
 
     def __init__(self, scene: ScaleUpInput) -> None:
         self.scene = replace(scene, tracker=scene.tracker.fork())
 
     def take(self, template: NodeTemplate | Rejection, count: int) -> None:
-        """Count new nodes."""
+        """Charge new nodes to the limits."""
         assert isinstance(template, NodeTemplate)
         self.scene.tracker.consume(template, count)
         self.scene = replace(self.scene, node_count=self.scene.node_count + count)
@@ -80,7 +79,7 @@ class _NodeBudget:
     def granted(
         self, template: NodeTemplate | Rejection, wanted: int
     ) -> tuple[int, Rejection | None]:
-        """Count as many new nodes as limits allow; return their number, and what allows no more."""
+        """Charge as many nodes as allowed; return their count and any limit reached."""
         assert isinstance(template, NodeTemplate)
         total_max = self.scene.bounds.nodes_total_max
         space = max(0, total_max - self.scene.node_count) if total_max else wanted

@@ -1,6 +1,6 @@
-"""What a plan has come to so far, in levels that can be taken back together with the overlay.
+"""Mutable state of a plan, which forks and reverts together with the overlay.
 
-Lists only grow within a level, so that a level is remembered by their lengths.
+Lists are append-only within a fork, so a checkpoint stores only their lengths.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,7 +14,7 @@ from springtide.model.pod import Pod
 
 
 class _Checkpoint(msgspec.Struct, frozen=True, kw_only=True):
-    """How everything was when a level was opened."""
+    """The state at the time of a fork."""
 
     sizes: Mapping[str, int]
     tracker: CapacityTracker
@@ -26,9 +26,10 @@ class _Checkpoint(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlanState:
-    """The sizes of groups, the steps and their nodes, who went where, and what quotas leave.
+    """Group sizes, steps, placements and remaining quotas of the plan so far.
 
-    `rejected` says of groups why they were not chosen last; with `is_cut_off` the plan ended too soon.
+    `rejected` has the last reason why each group was not chosen. `is_cut_off` means that the plan
+    reached its step limit.
     """
 
     def __init__(
@@ -46,7 +47,6 @@ class PlanState:
         self._is_new: set[str] = set()
 
     def fork(self) -> None:
-        """Open a level that can be reverted or committed."""
         self._overlay.fork()
         self._levels.append(
             _Checkpoint(
@@ -61,7 +61,6 @@ class PlanState:
         )
 
     def revert(self) -> None:
-        """Undo everything since the last fork."""
         self._overlay.revert()
         level = self._levels.pop()
         self.sizes, self.tracker = dict(level.sizes), level.tracker
@@ -72,28 +71,26 @@ class PlanState:
         del self._nodes[level.nodes :]
 
     def commit(self) -> None:
-        """Keep everything since the last fork."""
         self._overlay.commit()
         self._levels.pop()
 
     def add_step(self, step: PlanStep, nodes: Sequence[str]) -> None:
-        """Record a growth with the names of its nodes."""
+        """Record a scale-up and the names of its nodes."""
         self.steps.append((step, tuple(nodes)))
         self.sizes[step.group.name] = step.size_after
         self._nodes.extend(nodes)
         self._is_new.update(nodes)
 
     def place(self, pods: Iterable[tuple[Pod, str]]) -> None:
-        """Record which pods went to which nodes."""
         self.placed.extend(pods)
 
     @property
     def fitting(self) -> tuple[tuple[Pod, str], ...]:
-        """Return the pods that went to nodes that were there, each with the node's name."""
+        """Return the pods placed on existing nodes, with their node names."""
         return tuple((pod, name) for pod, name in self.placed if name not in self._is_new)
 
     def served(self) -> dict[str, list[Pod]]:
-        """Return the pods of each new node that got any, in the order in which they came."""
+        """Return the pods of each non-empty new node, in placement order."""
         found: dict[str, list[Pod]] = {}
         for pod, name in self.placed:
             if name in self._is_new:

@@ -1,4 +1,4 @@
-"""What a plan is made from, and what it says: records of the question and of the answer."""
+"""Input and result types of the scale-up planner."""
 
 from collections.abc import Sequence
 
@@ -21,7 +21,7 @@ from springtide.model.rejection import Rejection
 
 
 class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """A group with the number of nodes it has, and its template or why there is none."""
+    """A group, its current size, and its template or the reason why it has none."""
 
     group: NodeGroup
     size: int
@@ -29,9 +29,9 @@ class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
-    """What a plan is made from. No pod is counted on to go; `evictable` is only talked about.
+    """The input of a plan. `pending` includes the pods of `gangs`.
 
-    Pods of `gangs` are among those that are pending.
+    The plan never relies on preemption; `evictable` is used only for messages.
     """
 
     tables: ClassTables
@@ -47,9 +47,9 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
-    """One growth: the group, its size before and after, who goes where, and why this group.
+    """One scale-up, with its placements and the reason for choosing the group.
 
-    One that `is_raise` only brings the group to its minimum size.
+    `is_raise` marks a step that only enforces the minimum size.
     """
 
     group: NodeGroup
@@ -62,12 +62,12 @@ class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GangResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What the plan does for a gang.
+    """The plan's result for one gang.
 
-    One that `is_met` runs with so many pods as `tally` says; otherwise none of its pods is planned for,
-    and that is how many would run beside everything else. Then `obstacle` says why the next pod that
-    it needs would not, None if it has too few pods; where only a limit keeps the closest group from
-    growing, `nodes_allowed` of `nodes_needed` new nodes of it are possible, else both are 0.
+    If `is_met`, `tally` counts the pods that will run. Otherwise no pod is placed, `tally` counts
+    those that would fit, and `obstacle` explains the next required pod (None if the gang has too
+    few pods). If only a limit blocks the closest group, `nodes_allowed` of `nodes_needed` new nodes
+    are possible; otherwise both are 0.
     """
 
     gang: Gang
@@ -79,9 +79,11 @@ class GangResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer. `objections` says of every group which pods it refuses, counted per reason.
+    """The result of planning.
 
-    `stuck` are pods that fit nowhere; those of gangs that are not met are only in `gangs`. `short` are groups that stay below their minimum size though they should not, with the reason.
+    `objections` counts each group's rejected pods by reason. `stuck` has the unschedulable pods,
+    except those of unmet gangs, which are in `gangs`. `short` has the groups that could not reach
+    their minimum size, with the reason.
     """
 
     fitting: tuple[tuple[Pod, str], ...]
@@ -94,5 +96,5 @@ class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def obstacles(self) -> tuple[UnschedulablePods, ...]:
-        """Return what is in the way: of pods that fit nowhere, then of gangs in their order."""
+        """Return the unschedulable pods, followed by the obstacles of unmet gangs."""
         return (*self.stuck, *(each.obstacle for each in self.gangs if each.obstacle is not None))

@@ -1,9 +1,7 @@
-"""The plan: which groups to grow, by how many nodes, so that pending pods can run.
+"""Plans which node groups to scale up, and by how many nodes, for the pending pods.
 
-First the pods that fit existing nodes are placed there. Then, round by round, every group that may
-grow is asked how many of the remaining pods its next nodes would take; expanders choose the best;
-its nodes and pods join the picture; what is left goes into the next round, until no group helps.
-The caller's ledger is as it was afterwards.
+Pods are first placed on existing nodes. Each round then estimates every eligible group, lets the
+expanders choose one, and applies that scale-up. Rounds continue until no group helps.
 """
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
@@ -54,14 +52,14 @@ SHUT_OUT: Final = "new nodes that come up together take none of the pods"
 
 
 def plan(situation: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
-    """Return the plan; nothing of it stays in the ledger."""
+    """Compute a scale-up plan, leaving the ledger unchanged."""
     planner = _Planner(situation, chain)
     with planner.overlay.trial():
         return planner.run()
 
 
 class _Planner:
-    """The state of one plan while its rounds run."""
+    """Working state of one plan."""
 
     def __init__(self, situation: PlanInput, chain: Sequence[Expander]) -> None:
         self.situation = situation
@@ -81,14 +79,16 @@ class _Planner:
         self.is_moving = self.asking.is_moving
 
     def run(self) -> ScaleUpPlan:
-        """Fill existing nodes, grow groups round by round, and explain the rest."""
-        settled = allocate_gangs(self.situation.pending, self.situation.gangs, self)
+        """Fill existing nodes, scale up in rounds, and explain the remaining pods."""
+        allocation = allocate_gangs(self.situation.pending, self.situation.gangs, self)
         if self.situation.manner.raises_to_minimum:
-            settled = self._raise(settled)
-        self.asking.ask((*settled.left, *(pod for gang in settled.unmet for pod in gang.pods)))
-        gangs = self._gangs(settled)
+            allocation = self._raise(allocation)
+        self.asking.ask(
+            (*allocation.left, *(pod for gang in allocation.unmet for pod in gang.pods))
+        )
+        gangs = self._gangs(allocation)
         self.progress.begin("Explaining what fits nowhere")
-        remaining = batch_pods(settled.left, self.situation.classifier)
+        remaining = batch_pods(allocation.left, self.situation.classifier)
         limits = self.asking.limits(remaining)
         served = self.course.served()
         return ScaleUpPlan(
@@ -104,7 +104,7 @@ class _Planner:
             gangs=gangs,
         )
 
-    # The ground that pods and gangs are placed on
+    # PlacementTarget interface
 
     def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
         """Return at most how many of the pods fit each set of rows."""
@@ -116,7 +116,7 @@ class _Planner:
         return list_domains(key, self.overlay.ledger, templates)
 
     def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
-        """Fill the nodes that are there by now, then grow groups round by round."""
+        """Fill the current nodes, then scale up in rounds; return the unplaced pods."""
         classifier = self.situation.classifier
         self.asking.forget()
         left = self._fill(pods, domain)
@@ -124,17 +124,17 @@ class _Planner:
             return left
         self.asking.ask(left)
         if self.objected is None:
-            asked = [
+            evaluated = [
                 (each, self.asking.answers(each.pod_class, {}))
                 for each in batch_pods(left, classifier)
             ]
-            self.objected = count_rejections(asked)
+            self.objected = count_rejections(evaluated)
         for round_number in range(ROUNDS_MAX):
             self.progress.begin(f"Planning: step {round_number + 1}")
             self.progress.placed(len(pods) - len(left), len(pods))
             if round_number and self.is_moving:
-                # What the last round placed may repel or attract what is left, or even out how
-                # pods are spread, so that there is room again.
+                # The last round may have satisfied the affinity or topology spread constraints of
+                # the remaining pods.
                 left = self._fill(left, domain)
             if round_number and (self.is_moving or self.asking.is_counted):
                 self.asking.ask(left)
@@ -146,32 +146,28 @@ class _Planner:
         return left
 
     def likeness(self, pod: Pod) -> PodClass:
-        """Return the pod's class."""
         return self.situation.classifier.classify(pod)
 
     def fork(self) -> None:
-        """Open a level that can be reverted or committed."""
         self.course.fork()
 
     def revert(self) -> None:
-        """Undo everything since the last fork."""
         self.course.revert()
 
     def commit(self) -> None:
-        """Keep everything since the last fork."""
         self.course.commit()
 
-    # Growing
+    # Scale-up
 
     def _grow(
         self, remaining: Sequence[PodBatch], domain: TopologyDomain | None
     ) -> set[str] | None:
-        """Grow what is best for the pods and return which of them it serves, or None."""
-        scene = self.asking.scene(remaining)
+        """Apply the best scale-up and return the UIDs it places, or None if none helps."""
+        inputs = self.asking.scene(remaining)
         if domain is not None:
-            inside = [each for each in scene.candidates if each.group.name in domain.groups]
-            scene = replace(scene, candidates=inside)
-        decision = decide(scene, self.chain)
+            inside = [each for each in inputs.candidates if each.group.name in domain.groups]
+            inputs = replace(inputs, candidates=inside)
+        decision = decide(inputs, self.chain)
         choice = decision.choice
         if choice is None or choice.option is None or not decision.growths:
             self.course.rejected = {
@@ -179,30 +175,30 @@ class _Planner:
             }
             return None
         best = choice.option.group.name
-        # What the estimate found goes onto nodes of its own group first.
+        # Fill the estimated group before similar ones.
         growths = sorted(
-            extend_to_min_size(decision.growths, scene), key=lambda growth: growth.name != best
+            extend_to_min_size(decision.growths, inputs), key=lambda scale_up: scale_up.name != best
         )
         waiting = [pod for batch in remaining for pod in batch.pods]
         together = self.is_moving and len(growths) > 1
         self.overlay.fork()
-        carried = apply_decision(growths, decision, waiting, self._picture(), together=together)
-        if not carried.pods:
+        applied = apply_decision(growths, decision, waiting, self._picture(), together=together)
+        if not applied.pods:
             self.overlay.revert()
             self.course.rejected = {option.group.name: SHUT_OUT for option in decision.options}
             return None
         self.overlay.commit()
         rejected = tuple((option.group.name, why) for option, why in choice.rejected)
         sharing = f"shares what {best} would get, being similar to it"
-        for growth, names in zip(growths, carried.names, strict=True):
-            if growth.name == best:
-                self._record(growth, names, why=choice.why, rejected=rejected)
+        for scale_up, names in zip(growths, applied.names, strict=True):
+            if scale_up.name == best:
+                self._record(scale_up, names, why=choice.why, rejected=rejected)
             else:
-                self._record(growth, names, why=sharing)
-        return self._note(carried)
+                self._record(scale_up, names, why=sharing)
+        return self._note(applied)
 
     def _fill(self, pods: Sequence[Pod], domain: TopologyDomain | None) -> tuple[Pod, ...]:
-        """Place pods wherever there is room by now, and return those without a node."""
+        """Place pods on the current nodes and return those that do not fit."""
         classifier, progress = self.situation.classifier, self.progress
         among = None if domain is None else domain.current_rows(self.overlay.ledger)
         filled = fill_nodes(
@@ -211,19 +207,19 @@ class _Planner:
         self.course.place(filled.placed)
         return filled.left
 
-    def _raise(self, settled: GangAllocation) -> GangAllocation:
-        """Raise groups to their minimum sizes and return what still gets no place."""
-        left = settled.left
+    def _raise(self, allocation: GangAllocation) -> GangAllocation:
+        """Enforce minimum sizes and retry the remaining pods and gangs."""
+        left = allocation.left
         found = enforce_min_sizes(self.asking.scene(batch_pods(left, self.situation.classifier)))
         self.short = found.short
-        carried = apply_min_sizes(found.growths, left, self._picture())
-        for growth, names in zip(found.growths, carried.names, strict=True):
-            group = self._item(growth.name).group
+        applied = apply_min_sizes(found.growths, left, self._picture())
+        for scale_up, names in zip(found.growths, applied.names, strict=True):
+            group = self._item(scale_up.name).group
             why = f"raised to its minimum size of {group.min_size}"
-            self._record(growth, names, why=why, is_raise=True)
-        done = self._note(carried)
-        settled = replace(settled, left=tuple(pod for pod in left if pod.uid not in done))
-        return retry_gangs(settled, self) if found.growths else settled
+            self._record(scale_up, names, why=why, is_raise=True)
+        done = self._note(applied)
+        allocation = replace(allocation, left=tuple(pod for pod in left if pod.uid not in done))
+        return retry_gangs(allocation, self) if found.growths else allocation
 
     def _picture(self) -> ApplyContext:
         return ApplyContext(
@@ -238,20 +234,20 @@ class _Planner:
 
     def _record(
         self,
-        growth: GroupScaleUp,
+        scale_up: GroupScaleUp,
         names: tuple[str, ...],
         *,
         why: str,
         rejected: tuple[tuple[str, str], ...] = (),
         is_raise: bool = False,
     ) -> None:
-        item = self._item(growth.name)
+        item = self._item(scale_up.name)
         assert isinstance(item.template, NodeTemplate)
-        self.course.tracker.consume(item.template, growth.count)
+        self.course.tracker.consume(item.template, scale_up.count)
         step = PlanStep(
             group=item.group,
-            size_before=growth.size_before,
-            size_after=growth.size_after,
+            size_before=scale_up.size_before,
+            size_after=scale_up.size_after,
             nodes=(),
             why=why,
             rejected=rejected,
@@ -259,45 +255,45 @@ class _Planner:
         )
         self.course.add_step(step, names)
 
-    def _note(self, carried: AppliedScaleUp) -> set[str]:
-        """Remember who went where, and return the pods that have a node now."""
-        self.course.place((pod, name) for name, pods in carried.placed.items() for pod in pods)
-        self.course.place(carried.moved)
-        return carried.pods
+    def _note(self, applied: AppliedScaleUp) -> set[str]:
+        """Record the placements and return the UIDs of the placed pods."""
+        self.course.place((pod, name) for name, pods in applied.placed.items() for pod in pods)
+        self.course.place(applied.moved)
+        return applied.pods
 
     # Gangs
 
-    def _gangs(self, settled: GangAllocation) -> tuple[GangResult, ...]:
-        """Return what becomes of every gang; those alike lack the same."""
-        unmet = {gang.identity for gang in settled.unmet}
-        left = {pod.uid for pod in settled.left}
+    def _gangs(self, allocation: GangAllocation) -> tuple[GangResult, ...]:
+        """Return each gang's result. Equivalent gangs share one explanation."""
+        unmet = {gang.identity for gang in allocation.unmet}
+        left = {pod.uid for pod in allocation.left}
         known: dict[Hashable, GangResult] = {}
-        answers = []
+        results = []
         for gang in self.situation.gangs:
             if gang.identity not in unmet:
-                answers.append(GangResult(gang=gang, tally=tally(gang, left), is_met=True))
+                results.append(GangResult(gang=gang, tally=tally(gang, left), is_met=True))
                 continue
-            alike = (gang.minimum, equivalence_key(gang, self))
-            if alike not in known:
-                known[alike] = explain_shortfall(
+            key = (gang.minimum, equivalence_key(gang, self))
+            if key not in known:
+                known[key] = explain_shortfall(
                     gang, self, partial(self._lack, gang, dict(self.course.sizes))
                 )
-            answers.append(replace(known[alike], gang=gang))
-        return tuple(answers)
+            results.append(replace(known[key], gang=gang))
+        return tuple(results)
 
-    def _lack(self, gang: Gang, sizes: Mapping[str, int], lack: GangShortfall) -> GangResult:
-        """Return why the gang falls short, while those of its pods that fit have their places."""
-        answer = GangResult(gang=gang, tally=lack.tally, is_met=False)
-        if not lack.left:
-            return answer
-        self.asking.ask(lack.left)
-        remaining = batch_pods(lack.left, self.situation.classifier)
+    def _lack(self, gang: Gang, sizes: Mapping[str, int], shortfall: GangShortfall) -> GangResult:
+        """Explain a gang's shortfall. Its pods that fit must still be placed."""
+        result = GangResult(gang=gang, tally=shortfall.tally, is_met=False)
+        if not shortfall.left:
+            return result
+        self.asking.ask(shortfall.left)
+        remaining = batch_pods(shortfall.left, self.situation.classifier)
         obstacle = self.asking.stuck(remaining[0], self.asking.limits(remaining))
-        answer = replace(answer, obstacle=obstacle)
-        name, refusal = obstacle.closest, dict(obstacle.on_groups).get(obstacle.closest)
-        if refusal is None or refusal.rule != LIMIT or name not in self.asking.starts:
-            return answer
-        missing = lack.left[: lack.tally.missing]
+        result = replace(result, obstacle=obstacle)
+        name, rejection = obstacle.closest, dict(obstacle.on_groups).get(obstacle.closest)
+        if rejection is None or rejection.rule != LIMIT or name not in self.asking.starts:
+            return result
+        missing = shortfall.left[: shortfall.tally.missing]
         with self.overlay.trial():
             more = estimate(
                 batch_pods(missing, self.situation.classifier),
@@ -306,13 +302,13 @@ class _Planner:
             )
         allowed = self.course.sizes[name] - sizes[name]
         needed = allowed + more.node_count if not more.left else 0
-        return replace(answer, nodes_needed=needed, nodes_allowed=allowed if needed else 0)
+        return replace(result, nodes_needed=needed, nodes_allowed=allowed if needed else 0)
 
 
 def _with_nodes(
     step: PlanStep, names: Iterable[str], served: Mapping[str, Sequence[Pod]]
 ) -> PlanStep:
-    """Return the step with those of its nodes that got pods, then or later."""
+    """Return the step with its nodes that received pods in any round."""
     return replace(
         step, nodes=tuple(NewNode(name, tuple(served[name])) for name in names if name in served)
     )

@@ -1,9 +1,9 @@
-"""Limits of the whole cluster, or of a part of it: cores, memory, nodes, devices, other resources.
+"""Cluster Autoscaler's resource quotas: limits on cores, memory, nodes and devices.
 
-Cluster Autoscaler's resource quotas. What counts is the capacity of nodes, cores rounded up to
-whole ones; virtual nodes do not count. Ours counts every node by itself, where the original takes
-all nodes of a group for equal to the first it saw, and counts HAMi and plain devices, by family and by
-type, where the original looks at a label and at one extended resource.
+Quotas count node capacity, with cores rounded up, and ignore virtual nodes. There are two
+differences from upstream. Each node is counted individually instead of assuming that a group is
+uniform. Devices, both HAMi and plain, are counted by family and type instead of by one label and
+extended resource.
 """
 
 from collections import Counter
@@ -30,14 +30,14 @@ NODES: Final = "nodes"
 _VIRTUAL: Final = ("type", "virtual-kubelet")
 
 ResourceCounts = Mapping[str, int]
-"""Resource, device family or device type to how much of it: whole cores, bytes, nodes, devices."""
+"""Amounts by resource, device family or device type, in whole units."""
 
 
 class CapacityQuota(msgspec.Struct, frozen=True, kw_only=True):
-    """The most there may be of some resources, on all nodes or on those that are selected.
+    """Limits on the total capacity of all nodes, or of the selected ones.
 
-    Limits are given for `cpu` in cores, `memory` in bytes, `nodes`, families and types of devices in
-    devices, and other resources of nodes in whole units.
+    `cpu` is in cores, `memory` in bytes, device families and types in devices, and `nodes` and
+    other resources in whole units.
     """
 
     name: str = "cluster-wide"
@@ -45,12 +45,11 @@ class CapacityQuota(msgspec.Struct, frozen=True, kw_only=True):
     selector: Selector | None = None
 
     def covers(self, node: Node) -> bool:
-        """Return whether the node counts."""
         return self.selector is None or self.selector.matches(node.labels)
 
 
 class QuotaExcess(msgspec.Struct, frozen=True, kw_only=True):
-    """One resource of which a quota leaves too little: how much is left, and what a node has."""
+    """A resource that would exceed its quota. `each` is the amount per new node."""
 
     resource: str
     limit: int
@@ -59,7 +58,6 @@ class QuotaExcess(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        """Return the numbers in words."""
         left, limit, each = (
             format_count(self.resource, count) for count in (self.left, self.limit, self.each)
         )
@@ -67,14 +65,14 @@ class QuotaExcess(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuotaAllowance(msgspec.Struct, frozen=True, kw_only=True):
-    """How many of the nodes wanted may be added; `exceeded` names quotas with what is short."""
+    """How many of the requested nodes may be added, and which quotas prevent more."""
 
     count: int
     exceeded: tuple[tuple[str, tuple[QuotaExcess, ...]], ...] = ()
 
     @property
     def refusal(self) -> Rejection:
-        """Return what the quotas that are exceeded say."""
+        """Return the exceeded quotas as a rejection."""
         found = [excess for _, short in self.exceeded for excess in short]
         is_one = len(found) == 1
         return Rejection(
@@ -90,26 +88,26 @@ class QuotaAllowance(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CapacityTracker:
-    """What is left of every quota while nodes are added."""
+    """Tracks the remainder of each quota as nodes are added."""
 
     def __init__(self, quotas: Sequence[CapacityQuota]) -> None:
         self._quotas = tuple(quotas)
         self._left = tuple(dict(quota.limits) for quota in quotas)
 
     def count(self, node: Node, inventories: Iterable[tuple[str, Inventory]] = ()) -> None:
-        """Count one node that exists."""
+        """Charge an existing node."""
         if self._quotas:
             self._take(node, node_counts(node, inventories), 1)
 
     def allowed(self, template: NodeTemplate, wanted: int) -> QuotaAllowance:
-        """Return how many of so many new nodes the quotas allow."""
+        """Return how many of the `wanted` nodes the quotas allow."""
         each = node_counts(template.node, template.inventories) if self._quotas else {}
         count, exceeded = wanted, []
         for quota, left in zip(self._quotas, self._left, strict=True):
             if not quota.covers(template.node):
                 continue
             short = tuple(
-                # More may be there than is allowed: then nothing is left, not less.
+                # The cluster may already exceed the quota.
                 QuotaExcess(resource=name, limit=limit, left=max(0, left[name]), each=each[name])
                 for name, limit in sorted(quota.limits)
                 if each.get(name, 0) * wanted > max(0, left[name])
@@ -120,16 +118,16 @@ class CapacityTracker:
         return QuotaAllowance(count=count, exceeded=tuple(exceeded))
 
     def consume(self, template: NodeTemplate, count: int) -> None:
-        """Count so many new nodes."""
+        """Charge `count` new nodes."""
         if self._quotas:
             self._take(template.node, node_counts(template.node, template.inventories), count)
 
     def fork(self) -> Self:
-        """Return a tracker of its own that stands where this one does."""
+        """Return an independent copy."""
         return copy(self)
 
     def _take(self, node: Node, each: ResourceCounts, count: int) -> None:
-        # What is left is replaced, never changed: forks share it until then.
+        # Copy on write, because forks share this tuple.
         self._left = tuple(
             {name: value - each.get(name, 0) * count for name, value in left.items()}
             if quota.covers(node)
@@ -153,7 +151,7 @@ def shared_quotas(groups: Iterable[NodeGroup]) -> list[CapacityQuota]:
 
 
 def build_tracker(ledger: Ledger, quotas: Sequence[CapacityQuota]) -> CapacityTracker:
-    """Return what the nodes of a ledger leave of the quotas."""
+    """Return a tracker with all nodes of the ledger charged."""
     tracker = CapacityTracker(quotas)
     if quotas:
         for row, node in enumerate(ledger.nodes):
@@ -170,7 +168,7 @@ def node_inventories(ledger: Ledger, row: int) -> Iterator[tuple[str, Inventory]
 
 
 def node_counts(node: Node, inventories: Iterable[tuple[str, Inventory]] = ()) -> ResourceCounts:
-    """Return what one node counts for; a resource of which it has none is left out."""
+    """Return a node's non-zero quota charges."""
     key, value = _VIRTUAL
     if node.labels.get(key) == value:
         return {}
@@ -189,7 +187,7 @@ def node_counts(node: Node, inventories: Iterable[tuple[str, Inventory]] = ()) -
 
 
 def format_count(name: str, count: int) -> str:
-    """Return how much of a resource that is, as people write it."""
+    """Format an amount, using binary suffixes for memory."""
     if name != MEMORY:
         return str(count)
     return Quantity(nano=count * NANO, format=QuantityFormat.BINARY_SI).canonical()

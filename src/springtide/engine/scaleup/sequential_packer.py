@@ -1,9 +1,7 @@
-"""Placing one pod at a time on new nodes that a rule can tell apart.
+"""Bin packing of one pod at a time, with each new node as an overlay row.
 
-The plain form of the estimator: every new node is a row of an overlay, every placement a holding.
-It is what `packing` must equal, and what serves pods whose rules read a node's name or other nodes, or
-whose namespaces may come to the end of a quota.
-New nodes are counted from 0; the nodes that were there before have negative numbers.
+This is the reference for `batch_packer`. It is used for pods that depend on node names, other nodes
+or a namespace quota. New nodes are indexed from 0; existing nodes have negative indices.
 """
 
 from collections.abc import Sequence
@@ -47,7 +45,7 @@ class SequentialPacker:
         return ()
 
     def onto_new(self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter) -> bool:
-        """Place pods on the last node and on further new nodes; False once none is permitted."""
+        """Place pods on the last node, then on new ones; return False at the node limit."""
         for pod in pods:
             if self._rows and self._place_on_last(pod, batch):
                 continue
@@ -63,7 +61,7 @@ class SequentialPacker:
     def onto_counted(
         self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
     ) -> bool:
-        """Fill one new node and count how many like it take the rest, without building them."""
+        """Fill one new node and extrapolate the node count for the remaining pods."""
         if not limiter.permit():
             return False
         self._add()
@@ -77,7 +75,7 @@ class SequentialPacker:
         return is_open
 
     def name(self, index: int) -> str:
-        """Return the name of the node with this number; counted ones were never built."""
+        """Return a node's name; extrapolated nodes get a placeholder."""
         if index < 0:
             return self._start.overlay.ledger.names[self._existing + index]
         if index >= len(self._rows):
@@ -85,7 +83,7 @@ class SequentialPacker:
         return self._start.name(index)
 
     def device_totals(self) -> tuple[DeviceTotals, ...]:
-        """Return what the nodes that got a pod have and use of each device family."""
+        """Return device capacity and usage of the non-empty nodes, by family."""
         ledger = self._start.overlay.ledger
         views = (
             ledger.view(row, family)
@@ -101,24 +99,24 @@ class SequentialPacker:
         return bool(self._rows) and self._place_on_one_of(np.array(self._rows), pod, batch)
 
     def _place_on_last(self, pod: Pod, batch: PodBatch) -> bool:
-        """Place the pod on the last node or, where that would be uneven, on any other one."""
+        """Place the pod on the last node or, if hostname spread forbids that, on any other."""
         last = self._rows[-1]
-        answer = self._place_on(pod, batch, last)
-        if not isinstance(answer, Rejection):
+        result = self._place_on(pod, batch, last)
+        if not isinstance(result, Rejection):
             return True
         if not _spreads_over_hostnames(pod) or not any(
-            SPREAD_MISMATCH in text for text in answer.reasons
+            SPREAD_MISMATCH in text for text in result.reasons
         ):
             return False
         others = np.delete(np.arange(self._start.overlay.ledger.count), last)
         return self._place_on_one_of(others, pod, batch)
 
     def _place_on_one_of(self, rows: Rows, pod: Pod, batch: PodBatch) -> bool:
-        """Place the pod on the first row behind the last match that takes it."""
+        """Place the pod on the first feasible row after the last match."""
         ledger = self._start.overlay.ledger
         fitting = np.zeros(ledger.count, np.bool_)
         fitting[rows] = self._start.tables.table(batch.pod_class).code[rows] == FITS
-        # A cordoned node is passed over even for pods that tolerate it.
+        # Cordoned nodes are skipped even for pods that tolerate the taint.
         open_rows = np.flatnonzero(fitting & ~ledger.unschedulable[: ledger.count])
         order = np.argsort((open_rows - self._last_match - 1) % ledger.count, kind="stable")
         for row in open_rows[order].tolist():

@@ -1,4 +1,4 @@
-"""The numbers behind a shortage of plain resources: what was asked, and what a new node has free."""
+"""Formats resource shortages on a new node."""
 
 from collections.abc import Mapping
 
@@ -12,17 +12,17 @@ _BYTES = ("memory", "ephemeral-storage", "hugepages-")
 
 
 def describe_shortage(refusal: Rejection, pod_class: PodClass, free: Mapping[str, int]) -> str:
-    """Return what was asked and what is free of every resource that the refusal calls short."""
-    asked = dict(pod_class.amounts)
+    """Return the requested and free amounts of each insufficient resource."""
+    requested = dict(pod_class.amounts)
     short = [reason.removeprefix(_SHORT) for reason in refusal.reasons if reason.startswith(_SHORT)]
     return ", ".join(
-        f"{format_amount(name, asked.get(name, 0))} {name} asked, {format_amount(name, free.get(name, 0))} free"
+        f"{format_amount(name, requested.get(name, 0))} {name} asked, {format_amount(name, free.get(name, 0))} free"
         for name in short
     )
 
 
 def format_amount(name: str, amount: int) -> str:
-    """Return an amount in scheduler units as people write the quantity."""
+    """Format an amount in scheduler units as a Kubernetes quantity."""
     nano = amount * 10**6 if name == CPU else amount * 10**9
     form = QuantityFormat.BINARY_SI if is_bytes(name) else QuantityFormat.DECIMAL_SI
     return Quantity(nano=nano, format=form).canonical()

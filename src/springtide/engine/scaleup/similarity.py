@@ -1,9 +1,8 @@
-"""Which groups are similar: so nearly equal that new nodes may be spread over all of them.
+"""Decides whether node groups are similar enough to balance new nodes between them.
 
-Cluster Autoscaler's comparison of two templates: equal capacity but for a little memory, nearly
-equal allocatable and free resources, equal labels except those in which the groups of one pool
-differ by nature, such as the zone. Ours adds the devices: groups with as many cards of another
-size or model are not similar. The ids of devices, their health and their order do not count.
+As in Cluster Autoscaler, templates need equal capacity (with a tolerance for memory), nearly equal
+allocatable and free resources, and equal labels except for zone and the like. In addition, their
+devices must match, ignoring IDs, health and order.
 """
 
 from collections import Counter
@@ -37,7 +36,7 @@ _ALWAYS_COUNTED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE, PODS)
 
 
 class GroupSimilarity(msgspec.Struct, frozen=True, kw_only=True):
-    """How much two groups may differ: shares of the larger amount, and further labels."""
+    """Tolerances, as fractions of the larger amount, and additional labels to ignore."""
 
     memory_difference_max: float = 0.015
     allocatable_difference_max: float = 0.05
@@ -45,7 +44,7 @@ class GroupSimilarity(msgspec.Struct, frozen=True, kw_only=True):
     ignored_labels: frozenset[str] = frozenset()
 
     def holds(self, one: NodeTemplate, other: NodeTemplate) -> bool:
-        """Return whether new nodes may be spread over the groups of both templates."""
+        """Return whether two templates are similar."""
         return (
             self._labels(one) == self._labels(other)
             and self._has_equal_capacity(one, other)
@@ -63,20 +62,20 @@ class GroupSimilarity(msgspec.Struct, frozen=True, kw_only=True):
         return {key: value for key, value in template.node.labels.items() if key not in ignored}
 
     def _has_equal_capacity(self, one: NodeTemplate, other: NodeTemplate) -> bool:
-        mine, others = dict(one.node.capacity), dict(other.node.capacity)
-        if mine.keys() != others.keys():
+        own, others = dict(one.node.capacity), dict(other.node.capacity)
+        if own.keys() != others.keys():
             return False
         return all(
             _is_near(quantity.nano, others[name].nano, self.memory_difference_max)
             if name == MEMORY
             else quantity.nano == others[name].nano
-            for name, quantity in mine.items()
+            for name, quantity in own.items()
         )
 
 
-def _are_near(mine: Amounts, others: Amounts, difference_max: float) -> bool:
-    return mine.keys() == others.keys() and all(
-        _is_near(value, others[name], difference_max) for name, value in mine.items()
+def _are_near(own: Amounts, others: Amounts, difference_max: float) -> bool:
+    return own.keys() == others.keys() and all(
+        _is_near(value, others[name], difference_max) for name, value in own.items()
     )
 
 
@@ -86,12 +85,12 @@ def _is_near(one: int, other: int, difference_max: float) -> bool:
 
 
 def _free(template: NodeTemplate) -> Mapping[str, int]:
-    """Return what the pods of a new node leave free, of everything that they ask for."""
+    """Return allocatable minus the requests of the template's pods."""
     have = amounts(template.node.allocatable)
     taken = dict.fromkeys(_ALWAYS_COUNTED, 0)
     for pod in template.pods:
         for name, quantity in bound_amounts(pod):
-            # A pod's own place is not among the requests that are compared.
+            # The pod count is not compared as a request.
             if name != PODS:
                 taken[name] = taken.get(name, 0) + quantity
     return {name: have.get(name, 0) - quantity for name, quantity in taken.items()}

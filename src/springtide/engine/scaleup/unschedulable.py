@@ -1,9 +1,12 @@
-"""Why a plan does not help: what every group says to pods that are left over, and which is closest.
+"""Explains the pods that a plan cannot place, and finds the closest node group.
 
-A group is the closer to taking a pod the fewer things would have to change: first groups that would
-do but may not grow, then those whose devices fall short or to which only a scheduler extender
-objects, then those whose cpu or memory does or where other pods are in the way, then those of which
-nothing is known, and last those that the pod itself keeps away from.
+Groups rank by how little would have to change:
+
+- the pod fits, but a limit prevents the scale-up
+- devices are insufficient, or only a scheduler extender rejects the node
+- CPU or memory is insufficient, or other pods conflict
+- the template or its devices are unknown
+- the pod's own constraints exclude the group
 """
 
 from collections.abc import Sequence
@@ -20,11 +23,11 @@ from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 LIMIT: Final = "limit"
-"""The rule of a refusal that only keeps a group from growing."""
+"""The `rule` of a rejection caused by a scale-up limit."""
 
 
 class GroupEvaluation(msgspec.Struct, frozen=True, kw_only=True):
-    """What one group says to a class: why a new node refuses it, or None if only `limit` does."""
+    """One group's result for a class. If `refusal` is None, only `limit` blocks it."""
 
     name: str
     template: NodeTemplate | Rejection
@@ -33,12 +36,12 @@ class GroupEvaluation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UnschedulablePods(msgspec.Struct, frozen=True, kw_only=True):
-    """Pods of one class that the plan does not help.
+    """Pods of one class that the plan cannot place.
 
-    `on_nodes` counts the refusals of existing nodes and `message` is what kube-scheduler says about
-    these nodes, `on_groups` has each group's refusal, and `closest` names the group that comes
-    nearest to taking them. `shortages` is what their namespace's quota lacks where nothing else is in the way.
-    `causes` names the taints, selectors and device holders on existing nodes.
+    `on_nodes` counts the rejections on existing nodes, and `message` is kube-scheduler's event for
+    them. `on_groups` has each group's rejection, and `closest` names the group that is nearest to
+    fitting. `shortages` is set if the namespace quota is the only obstacle. `causes` names the
+    taints, selectors and device holders on existing nodes.
     """
 
     pods: tuple[Pod, ...]
@@ -62,14 +65,13 @@ def explain_unschedulable(
     message: str,
     shortages: tuple[QuotaShortage, ...] = (),
 ) -> UnschedulablePods:
-    """Return why these pods are left over."""
-    nearest = min(answers, key=lambda answer: _distance(answer, batch.pod_class), default=None)
+    nearest = min(answers, key=lambda result: _distance(result, batch.pod_class), default=None)
     return UnschedulablePods(
         pods=batch.pods,
         pod_class=batch.pod_class,
         on_nodes=tuple(on_nodes),
         message=message,
-        on_groups=tuple((answer.name, answer.refusal or answer.limit) for answer in answers),
+        on_groups=tuple((result.name, result.refusal or result.limit) for result in answers),
         closest="" if nearest is None else nearest.name,
         shortages=shortages,
     )
@@ -78,37 +80,37 @@ def explain_unschedulable(
 def count_rejections(
     asked: Sequence[tuple[PodBatch, Sequence[GroupEvaluation]]],
 ) -> GroupRejections:
-    """Return for every group which refusals it has, with the number of pods that each concerns."""
+    """Return each group's rejections with the number of pods affected."""
     counts: dict[str, dict[Rejection, int]] = {}
-    for batch, answers in asked:
-        for answer in answers:
-            mine = counts.setdefault(answer.name, {})
-            if answer.refusal is not None:
-                mine[answer.refusal] = mine.get(answer.refusal, 0) + len(batch.pods)
+    for batch, results in asked:
+        for result in results:
+            own = counts.setdefault(result.name, {})
+            if result.refusal is not None:
+                own[result.refusal] = own.get(result.refusal, 0) + len(batch.pods)
     return tuple(
-        (name, tuple(sorted(mine.items(), key=lambda entry: -entry[1])))
-        for name, mine in counts.items()
+        (name, tuple(sorted(own.items(), key=lambda entry: -entry[1])))
+        for name, own in counts.items()
     )
 
 
-def _distance(answer: GroupEvaluation, pod_class: PodClass) -> tuple[int, int]:
-    """Return how far the group is from taking the class; the group with the larger cards is nearer."""
+def _distance(result: GroupEvaluation, pod_class: PodClass) -> tuple[int, int]:
+    """Return a sort key for how close a group is to fitting; larger devices break ties."""
     families = {ask.family for ask in pod_class.asks}
-    largest = _largest_device(answer.template, families)
-    return _rank(answer, families, has_devices=largest > 0), -largest
+    largest = _largest_device(result.template, families)
+    return _rank(result, families, has_devices=largest > 0), -largest
 
 
-def _rank(answer: GroupEvaluation, families: set[str], *, has_devices: bool) -> int:
-    if answer.refusal is None:
+def _rank(result: GroupEvaluation, families: set[str], *, has_devices: bool) -> int:
+    if result.refusal is None:
         return 0
-    rule = answer.refusal.rule
+    rule = result.refusal.rule
     if rule in families:
         return 1 if has_devices else 3
     if rule in {extenders.RULE, extenders.FAILURE}:
         return 1
     if rule in {"profile", "template"}:
         return 3
-    is_changeable = rule == "NodeResourcesFit" or not answer.refusal.is_unresolvable
+    is_changeable = rule == "NodeResourcesFit" or not result.refusal.is_unresolvable
     return 2 if is_changeable else 4
 
 

@@ -1,9 +1,8 @@
-"""A scheduler set up from its configuration: what each profile asks, and in which order.
+"""Builds scheduler profiles from a validated KubeSchedulerConfiguration.
 
-kube-scheduler refuses a configuration here that it decoded and found valid: a plugin that does not
-exist or is in the wrong place, an extender that cannot be reached safely. `set_up` does the same,
-in its words and order. Nothing is opened: files that an extender needs are on the scheduler's
-machine, and the caller says which of them are missing there.
+kube-scheduler can still fail at this stage, for example on an unknown plugin or invalid extender
+TLS settings. The same errors are raised here, in the same order. No files are opened: they are on
+the scheduler's host, so the caller lists the missing ones.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -45,11 +44,11 @@ HONOR: Final = "Honor"
 PEM: Final = b"-----BEGIN"
 
 PluginValidators = Mapping[str, Callable[[Any], str | None]]
-"""By plugin, what keeps it from being made with its arguments."""
+"""By plugin name, a function that returns the constructor error for its arguments."""
 
 
 class SchedulerSetupError(Exception):
-    """The scheduler does not start; `text` is what it says, `path` leads to the part concerned."""
+    """The scheduler would not start. Has kube-scheduler's message and the field path."""
 
     def __init__(self, text: str, path: tuple[str | int, ...]) -> None:
         super().__init__(text)
@@ -58,7 +57,7 @@ class SchedulerSetupError(Exception):
 
 
 class EffectiveProfile(msgspec.Struct, frozen=True, kw_only=True):
-    """One profile, ready for use; `replaced` are resources that extenders' took the place of."""
+    """A resolved profile. `replaced` lists ignoredResources that extenders overrode."""
 
     name: str
     plugins: EffectivePlugins
@@ -68,7 +67,7 @@ class EffectiveProfile(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ConfiguredScheduler(msgspec.Struct, frozen=True, kw_only=True):
-    """A scheduler that starts: its profiles in order, and its extenders as they are called."""
+    """A scheduler's profiles, and its extenders in call order."""
 
     profiles: tuple[EffectiveProfile, ...]
     extenders: tuple[Extender, ...]
@@ -80,12 +79,12 @@ def build_scheduler(
     *,
     missing_files: Iterable[str] = (),
 ) -> ConfiguredScheduler:
-    """Return the scheduler of a valid configuration, or raise CannotSetUp."""
+    """Build the scheduler for a valid configuration, or raise `SchedulerSetupError`."""
     missing = frozenset(missing_files)
     for index, extender in enumerate(configuration.extenders):
-        fault = _tls_error(extender.tls_config or ExtenderTLSConfig(), missing)
-        if fault:
-            raise SchedulerSetupError(f"couldn't build extenders: {fault}", ("extenders", index))
+        error = _tls_error(extender.tls_config or ExtenderTLSConfig(), missing)
+        if error:
+            raise SchedulerSetupError(f"couldn't build extenders: {error}", ("extenders", index))
     ignored = configuration.ignored_by_scheduler
     profiles = [
         _with_ignored_resources(profile, index, ignored) if ignored else profile
@@ -101,8 +100,8 @@ def build_scheduler(
 
 
 def _tls_error(tls: ExtenderTLSConfig, missing: frozenset[str]) -> str:
-    has_authority = bool(tls.ca_data or tls.ca_file)
-    if tls.insecure and has_authority:
+    has_ca = bool(tls.ca_data or tls.ca_file)
+    if tls.insecure and has_ca:
         return "specifying a root certificates file with the insecure flag is not allowed"
     has_pair = bool((tls.cert_data or tls.cert_file) and (tls.key_data or tls.key_file))
     gone = next((file for file in _files(tls, has_pair=has_pair) if file in missing), None)
@@ -118,7 +117,7 @@ def _tls_error(tls: ExtenderTLSConfig, missing: frozenset[str]) -> str:
 
 
 def _files(tls: ExtenderTLSConfig, *, has_pair: bool) -> tuple[str, ...]:
-    """Return the files that are opened, in order; data stands for the file beside it."""
+    """Return the files that would be opened, in order. Inline data overrides a file."""
     found = [] if tls.ca_data else [tls.ca_file]
     if has_pair:
         found += [] if tls.cert_data else [tls.cert_file]
@@ -129,7 +128,7 @@ def _files(tls: ExtenderTLSConfig, *, has_pair: bool) -> tuple[str, ...]:
 def _with_ignored_resources(
     profile: SchedulerProfile, index: int, ignored: tuple[str, ...]
 ) -> SchedulerProfile:
-    """Return the profile with what extenders manage in place of what it ignored itself."""
+    """Replace the profile's ignoredResources with those managed by extenders."""
     args = profile.arguments(FIT)
     if not isinstance(args, NodeResourcesFitArgs):
         text = "couldn't build extenders: can't find NodeResourcesFitArgs in plugin config"
@@ -150,9 +149,9 @@ def _profile(
     try:
         _construct(profile, names_of(plugins), construction_faults)
         effective = effective_plugins(plugins, name)
-    except PluginConfigError as fault:
-        text = f"initializing profiles: creating profile for scheduler name {name}: {fault.text}"
-        raise SchedulerSetupError(text, ("profiles", index, *fault.path)) from fault
+    except PluginConfigError as error:
+        text = f"initializing profiles: creating profile for scheduler name {name}: {error.text}"
+        raise SchedulerSetupError(text, ("profiles", index, *error.path)) from error
     return EffectiveProfile(
         name=name,
         plugins=effective,
@@ -165,10 +164,10 @@ def _profile(
 def _construct(
     profile: SchedulerProfile, needed: frozenset[str], construction_faults: PluginValidators
 ) -> None:
-    for name, fault_of in construction_faults.items():
-        fault = fault_of(profile.arguments(name)) if name in needed else None
-        if fault is not None:
-            raise PluginConfigError(f'initializing plugin "{name}": {fault}', "pluginConfig")
+    for name, validate in construction_faults.items():
+        error = validate(profile.arguments(name)) if name in needed else None
+        if error is not None:
+            raise PluginConfigError(f'initializing plugin "{name}": {error}', "pluginConfig")
 
 
 def _framework(profile: SchedulerProfile, effective: EffectivePlugins) -> FrameworkConfig:
@@ -198,7 +197,7 @@ def _preemption(profile: SchedulerProfile) -> DefaultPreemptionArgs:
 
 
 def _default_spread(profile: SchedulerProfile) -> tuple[SpreadConstraint, ...]:
-    """Return what the profile spreads pods by that state no constraint; built-in ones only prefer."""
+    """Return the configured default constraints. The system defaults only affect scores."""
     args = profile.arguments(TOPOLOGY_SPREAD)
     if not isinstance(args, PodTopologySpreadArgs):
         return ()

@@ -1,4 +1,4 @@
-"""How much one process simulates at most. Every bound is on what callers can make it hold or do at once."""
+"""Limits on the memory and work that simulation clients can cause."""
 
 import msgspec
 
@@ -6,11 +6,11 @@ MINUTE_S = 60.0
 
 
 class SimulationBounds(msgspec.Struct, frozen=True, kw_only=True):
-    """Nodes of one call without state; sessions, what each may hold, and for how long it is kept.
+    """Limits on stateless requests, sessions and estimates.
 
-    A session remembers the answers to `operations_max` changes, of `answers_bytes_max` together, and a
-    level that is open may take `changes_max` changes; of so many changed rows as `log_max` it is remembered
-    which they are, and verdicts older than that are worked out anew. An estimate weighs every pod with every template.
+    A session caches up to `operations_max` responses, `answers_bytes_max` in total. Its open forks
+    hold up to `changes_max` changes. Results older than `log_max` row changes are recomputed.
+    `estimate_weighed_max` limits pods times templates.
     """
 
     nodes_max: int = 20_000

@@ -1,8 +1,7 @@
-"""What was worked out from equal content before: bounded, and never a source of truth.
+"""A bounded two-generation cache.
 
-A memo is asked by the whole content that decides about its values, so that an answer found in it is the
-answer that would be worked out anew. What has not been asked for lately is forgotten: values of the last
-generation are kept, and those of the one before that are met again.
+Keys must contain everything that determines a value, so that a hit equals recomputation. A hit
+promotes an entry to the young generation. When that is full, the old generation is dropped.
 """
 
 from collections.abc import Hashable
@@ -13,7 +12,7 @@ ValueT = TypeVar("ValueT")
 
 
 class GenerationalCache(Generic[KeyT, ValueT]):
-    """Values by the content that they were made from, of at most so much weight together."""
+    """A cache whose entries weigh at most `weight_max` in total."""
 
     __slots__ = ("_generation_max", "_old", "_weight", "_young", "misses")
 
@@ -25,22 +24,21 @@ class GenerationalCache(Generic[KeyT, ValueT]):
         self._old: dict[KeyT, tuple[ValueT, int]] = {}
 
     def __len__(self) -> int:
-        """Return how many values are remembered."""
         return len(self._young.keys() | self._old.keys())
 
     def get(self, key: KeyT) -> ValueT | None:
-        """Return what was made from this content, None if it is not known."""
-        known = self._young.get(key)
-        if known is not None:
-            return known[0]
-        known = self._old.get(key)
-        if known is None:
+        """Return the cached value, or None."""
+        entry = self._young.get(key)
+        if entry is not None:
+            return entry[0]
+        entry = self._old.get(key)
+        if entry is None:
             self.misses += 1
             return None
-        return self.put(key, known[0], weight=known[1])
+        return self.put(key, entry[0], weight=entry[1])
 
     def put(self, key: KeyT, made: ValueT, *, weight: int) -> ValueT:
-        """Remember a value of this weight, and let a generation go where there is no room."""
+        """Store and return a value, rotating the generations if needed."""
         if self._weight + weight > self._generation_max:
             self._old, self._young, self._weight = self._young, {}, 0
         if weight <= self._generation_max:

@@ -1,32 +1,22 @@
-"""Faults of simulation calls, sorted by what the caller can do about them. Nothing was changed.
-
-SimulationFault
-├── NoSuchSession       open a session from the snapshot
-├── SessionEnded        the same: its lease has run out, or it was closed
-├── RevisionMoved       look at the state again, then decide again
-├── OperationReused     give the other call an id of its own
-├── Contradiction       the call says what cannot be: correct it
-├── TooLarge            more than one call or one session may hold: send less
-└── TooMany             as many sessions as there may be: end one, or wait
-"""
+"""Errors of simulation requests. A failed request changes no state."""
 
 from springtide.base.errors import SpringtideError
 
 
 class SimulationStateError(SpringtideError):
-    """A call about a simulation cannot be answered."""
+    """Base class of simulation errors."""
 
 
 class UnknownSessionError(SimulationStateError):
-    """The client has opened no such session, or longer ago than is remembered."""
+    """The session is unknown to this client, or ended long ago. Open a new one."""
 
 
 class SessionEndedError(SimulationStateError):
-    """There was such a session, but it is gone."""
+    """The session expired or was closed. Open a new one."""
 
 
 class RevisionMismatchError(SimulationStateError):
-    """The session is at another revision than the call is for."""
+    """The revision precondition failed. Read the state again before retrying."""
 
     def __init__(self, *, wanted: int, revision: int) -> None:
         super().__init__(
@@ -37,7 +27,7 @@ class RevisionMismatchError(SimulationStateError):
 
 
 class OperationReusedError(SimulationStateError):
-    """The id of an operation was used for another call before."""
+    """An operation ID was reused for a different request."""
 
     def __init__(self, operation: str) -> None:
         super().__init__(
@@ -46,12 +36,12 @@ class OperationReusedError(SimulationStateError):
 
 
 class InvalidOperationError(SimulationStateError):
-    """The call names what is not there, or adds what is there already."""
+    """The request refers to a missing object or adds a duplicate."""
 
 
 class SimulationTooLargeError(SimulationStateError):
-    """A bound of one call or one session is reached."""
+    """A per-request or per-session limit was exceeded."""
 
 
 class SessionCapacityError(SimulationStateError):
-    """There are as many sessions as there may be."""
+    """The session capacity is exhausted. Close a session or retry later."""

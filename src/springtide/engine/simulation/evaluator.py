@@ -1,6 +1,6 @@
-"""What devices say to a pod, exactly: the fit functions of the live scheduler on devices given as records.
+"""Exact device evaluation with the extender's fit functions.
 
-One answer serves every way of simulating, so that a call without state, a session and the live path agree.
+Stateless requests and sessions both use it, so they agree with each other and with the extender.
 """
 
 from collections.abc import Callable, Mapping
@@ -25,16 +25,16 @@ from springtide.model.rejection import Rejection
 
 UNRESOLVABLE_CACHE_ENTRIES: Final = 65_536
 DEVICES_ONLY: Final = FrameworkConfig(filters=(), pre_filters=frozenset())
-"""No rule of kube-scheduler: who simulates has asked them before."""
+"""No filter plugins; simulation clients have already run them."""
 
 DevicesOf = Callable[[str], DeviceView | Rejection]
-"""What a node has of a family, and what is in use of it; or why it takes no pod of the family."""
+"""Returns a node's devices and usage for a family, or why they are unavailable."""
 
 Shares = tuple[tuple[str, tuple[DeviceShare, ...]], ...]
 
 
 class DeviceFit(msgspec.Struct, frozen=True, kw_only=True):
-    """What a pod gets of a node's devices, and what it is charged for there."""
+    """A pod's allocations on a node, and the resulting ledger shares."""
 
     allocations: tuple[Allocation, ...] = ()
     shares: Shares = ()
@@ -44,28 +44,27 @@ EMPTY_FIT: Final = DeviceFit()
 
 
 class DeviceOnlyPolicies(PolicyTable):
-    """Policies for devices alone: nobody here chooses among nodes."""
+    """Device policies only, because simulation does not choose among nodes."""
 
     def for_nodes(self, pod_class: PodClass) -> PlacementPolicy | None:
-        """Return nothing."""
         del pod_class
         return None
 
 
 class DeviceEvaluator:
-    """Answers for any pod on any devices; equal questions are answered once."""
+    """Evaluates pods on device views, with a cache."""
 
     def __init__(self, families: Mapping[str, DeviceFamily], policies: PolicyTable) -> None:
         self.families = families
         self.policies = policies
         self.unregistered = {name: unregistered(name) for name in families}
         ledger = Ledger()
-        rules = Framework(DEVICES_ONLY)
+        framework = Framework(DEVICES_ONLY)
         self._classes = DeviceClassifier(families, ledger)
         self.exact = ExactFit(
             PlacementContext(
                 ledger=ledger,
-                framework=rules,
+                framework=framework,
                 families=families,
                 by_scheduler={},
                 policies=policies,
@@ -76,41 +75,45 @@ class DeviceEvaluator:
         )
 
     def class_of(self, pod: Pod) -> PodClass:
-        """Return the class of the pods that ask the same of devices."""
+        """Return the pod's class, based on device requests only."""
         return self._classes.of(pod)
 
     def answer(self, pod_class: PodClass, devices_of: DevicesOf) -> DeviceFit | Rejection:
-        """Return what a pod of this class gets, or why the devices refuse it.
+        """Allocate devices for a pod of this class, or return the rejection.
 
-        A refusal is unresolvable where the node would refuse the pod if nobody were on it.
+        The rejection is unresolvable if the pod would not fit the empty node either.
         """
         if pod_class.refusal is not None:
             return replace(pod_class.refusal, is_unresolvable=True)
-        given: list[Allocation] = []
+        allocations: list[Allocation] = []
         shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
         for ask in pod_class.asks:
             view = devices_of(ask.family)
             if isinstance(view, Rejection):
                 return view
-            answer = self.exact.on(ask, view)
-            if isinstance(answer, Rejection):
+            result = self.exact.on(ask, view)
+            if isinstance(result, Rejection):
                 devices = view.inventory if ask.reads_ids else view.but_for_ids
-                return replace(answer, is_unresolvable=self.is_hopeless(ask, devices))
-            given.append(answer)
-            shares.append((ask.family, self.families[ask.family].shares(answer, view.inventory)))
-        return DeviceFit(allocations=tuple(given), shares=tuple(shares)) if given else EMPTY_FIT
+                return replace(result, is_unresolvable=self.is_hopeless(ask, devices))
+            allocations.append(result)
+            shares.append((ask.family, self.families[ask.family].shares(result, view.inventory)))
+        return (
+            DeviceFit(allocations=tuple(allocations), shares=tuple(shares))
+            if allocations
+            else EMPTY_FIT
+        )
 
     def is_hopeless(self, ask: PodDeviceRequest, inventory: Inventory) -> bool:
-        """Return whether these devices refuse the ask even if nobody uses them."""
-        known = self._hopeless.get((ask, inventory))
-        if known is None:
-            answer = self.exact.on(ask, empty_view(inventory))
-            hopeless = isinstance(answer, Rejection)
-            known = self._hopeless.put((ask, inventory), hopeless, weight=1)
-        return known
+        """Return whether the request fails even on idle devices."""
+        cached = self._hopeless.get((ask, inventory))
+        if cached is None:
+            result = self.exact.on(ask, empty_view(inventory))
+            hopeless = isinstance(result, Rejection)
+            cached = self._hopeless.put((ask, inventory), hopeless, weight=1)
+        return cached
 
     def annotations(self, fit: DeviceFit) -> dict[str, str]:
-        """Return the annotations that the live scheduler would write of what a pod gets."""
+        """Return the annotations that the extender would write for this allocation."""
         return {
             name: text
             for each in fit.allocations
@@ -118,5 +121,5 @@ class DeviceEvaluator:
         }
 
     def written(self) -> frozenset[str]:
-        """Return the annotations by which pods tell what they hold."""
+        """Return the annotation keys that record allocations."""
         return frozenset().union(*(each.written_annotations() for each in self.families.values()))

@@ -1,9 +1,8 @@
-"""Where the devices of a node that was sent come from (simulation contract §3), one family at a time.
+"""Resolves the devices of a node in a simulation request.
 
-A registration on the node; else the device profile that the node names, or the only one that selects
-it; else nothing is known, and the reason says so. A registration is taken as that of a node that has just
-come up: what a copied node has of its own (device ids, health, cordons) is reset, unless it is to be
-kept. Nodes that differ in nothing else have the identical devices.
+A registration on the node takes precedence over a device profile. Without either, the family is
+unregistered. By default, device IDs, health and cordons are reset as for a new node, so otherwise
+equal nodes share one inventory object.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -27,18 +26,18 @@ from springtide.model.node import Node
 from springtide.model.rejection import Rejection
 
 ANY_NODE: Final = "\ue000"
-"""Stands in ids for the name of the node, so that the devices of equal nodes are the same."""
+"""Placeholder for the node name in device IDs, so that equal nodes share devices."""
 KINDS_MAX: Final = 4_096
-"""Kinds of devices that are told apart by more than ids, health and cordons."""
+"""Maximum number of cached inventories, ignoring IDs, health and cordons."""
 
 FamilyInventories = tuple[tuple[str, Inventory | Rejection], ...]
-"""What is known of each family: its devices, or why they are not known."""
+"""Each family's inventory, or why it is unknown."""
 
 DeviceAnnotations = tuple[tuple[str, str], ...]
-"""The annotations of a node that say which devices it has."""
+"""The node annotations that determine its devices."""
 
 RegistrationSplitter = Callable[[str], tuple[tuple[str, ...], tuple[str, ...]]]
-"""Parts a registration into the ids of its devices and all the rest, for those that differ in ids only."""
+"""Splits a registration into its text without device IDs, and those IDs."""
 
 _STABLE: Final = attrgetter(
     "index", "slots", "memory_mib", "cores", "type", "numa", "mode", "mig_profiles", "network"
@@ -46,16 +45,16 @@ _STABLE: Final = attrgetter(
 
 
 class ResolvedInventory(msgspec.Struct, frozen=True, cache_hash=True):
-    """The devices of one node; `ids` are those that it registers, with what they are called here."""
+    """A node's inventories. `ids` maps registered device IDs to template IDs."""
 
     found: FamilyInventories
     ids: tuple[tuple[str, str], ...] = ()
 
 
 class _InventoryKind(msgspec.Struct, frozen=True):
-    """The devices of nodes whose registrations differ in ids only: without ids, and what they are called.
+    """The shared inventory and template IDs of registrations that differ only in IDs.
 
-    Where ids do not tell how registrations differ, there is no `supply`.
+    `supply` is None if such registrations cannot share a result.
     """
 
     supply: ResolvedInventory | None = None
@@ -63,11 +62,11 @@ class _InventoryKind(msgspec.Struct, frozen=True):
 
 
 class InventoryResolver:
-    """Finds the devices of nodes.
+    """Resolves and caches node inventories.
 
-    Nodes whose labels do not match `node_selector` are not looked after by the live scheduler, so they
-    register nothing here either. With `keeps_dynamic` a registration is trusted as it stands. `part`
-    spares reading registrations that differ from one that was read in their ids only.
+    Nodes outside `node_selector` have no devices, as in the extender. `keeps_dynamic` keeps IDs,
+    health and cordons. `part` avoids parsing registrations that differ from a cached one only in
+    IDs.
     """
 
     def __init__(
@@ -106,24 +105,24 @@ class InventoryResolver:
 
     @property
     def annotations(self) -> frozenset[str]:
-        """Return the annotations of nodes that say what devices they have."""
+        """Return the node annotation keys that affect the result."""
         return self._annotations
 
     @property
     def reads_labels(self) -> bool:
-        """Return whether any label of a node says what devices it has."""
+        """Return whether any node label affects the result."""
         return bool(self._labels)
 
     def labels(self, node: Node) -> tuple[str | None, ...]:
-        """Return those labels of a node that say what devices it has."""
+        """Return the values of the node labels that affect the result."""
         return tuple([node.labels.get(key) for key in self._labels])
 
     def supply(
         self, node: Node, texts: DeviceAnnotations, *, with_ids: bool = True
     ) -> ResolvedInventory:
-        """Return the devices of a node, whose annotations about them are `texts`.
+        """Return a node's devices; `texts` has its device annotations.
 
-        Nobody needs the ids unless somebody stands on the node.
+        The ID mapping is needed only for nodes with pods.
         """
         if self._part is None or len(texts) != 1:
             return self._read(node)
@@ -139,19 +138,19 @@ class InventoryResolver:
         return ResolvedInventory(kind.supply.found, tuple(zip(ids, kind.own_ids, strict=True)))
 
     def _kind(self, node: Node, key: object, ids: tuple[str, ...]) -> _InventoryKind:
-        known = self._alike.get(key)
-        if known is None:
+        cached = self._alike.get(key)
+        if cached is None:
             read = self._read(node)
-            # The text may name ids elsewhere, too: such registrations are read every time.
-            is_told = tuple([registered for registered, _ in read.ids]) == ids
+            # If IDs also occur elsewhere in the text, the registration is parsed every time.
+            ids_match = tuple([registered for registered, _ in read.ids]) == ids
             own_ids = tuple([own for _, own in read.ids])
-            known = (
+            cached = (
                 _InventoryKind(ResolvedInventory(read.found), own_ids)
-                if is_told
+                if ids_match
                 else _InventoryKind()
             )
-            self._alike.put(key, known, weight=1)
-        return known
+            self._alike.put(key, cached, weight=1)
+        return cached
 
     def _read(self, node: Node) -> ResolvedInventory:
         found: list[tuple[str, Inventory | Rejection]] = []
@@ -159,41 +158,43 @@ class InventoryResolver:
         is_selected = all(node.labels.get(key) == value for key, value in self._selector.items())
         for name, family in self._families.items():
             registered = family.inventory(node) if is_selected else None
-            answer = registered
+            result = registered
             if isinstance(registered, Inventory):
-                answer = self._own(registered)
-                ids += _renamings(registered, answer)
+                result = self._own(registered)
+                ids += _renamings(registered, result)
             elif registered is None and is_selected:
-                answer = self._promised(name, node)
-            found.append((name, answer or self._unregistered[name]))
+                result = self._promised(name, node)
+            found.append((name, result or self._unregistered[name]))
         return ResolvedInventory(tuple(found), tuple(ids))
 
     def _promised(self, family: str, node: Node) -> Inventory | Rejection | None:
-        answer = profile_inventory(family, profile_of(node, self._profiles))
-        return self._as_new(answer) if isinstance(answer, Inventory) else answer
+        result = profile_inventory(family, profile_of(node, self._profiles))
+        return self._as_new(result) if isinstance(result, Inventory) else result
 
     def _own(self, registered: Inventory) -> Inventory:
         return registered if self._keeps_dynamic else self._as_new(registered)
 
     def _as_new(self, inventory: Inventory) -> Inventory:
         key = inventory.family, *_stable(inventory)
-        known = self._kinds.get(key)
-        if known is None:
-            made = Inventory(inventory.family, reset_devices(ANY_NODE, inventory))
-            known = self._kinds.put(key, made, weight=1)
-        return known
+        cached = self._kinds.get(key)
+        if cached is None:
+            created = Inventory(inventory.family, reset_devices(ANY_NODE, inventory))
+            cached = self._kinds.put(key, created, weight=1)
+        return cached
 
 
 def _stable(inventory: Inventory) -> tuple[object, ...]:
-    """Return what parts devices, once their ids, health and cordons are reset."""
+    """Return a key for an inventory that ignores IDs, health and cordons."""
     devices = inventory.devices
     stable = tuple(map(_STABLE, devices))
-    places = {device.id: position for position, device in enumerate(devices)}
-    if len(places) == len(devices) and not any(device.links for device in devices):
+    positions = {device.id: position for position, device in enumerate(devices)}
+    if len(positions) == len(devices) and not any(device.links for device in devices):
         return (stable,)
-    repeats = tuple(places[device.id] for device in devices)
+    repeats = tuple(positions[device.id] for device in devices)
     links = tuple(
-        tuple(sorted((places[other], score) for other, score in device.links if other in places))
+        tuple(
+            sorted((positions[other], score) for other, score in device.links if other in positions)
+        )
         for device in devices
     )
     return stable, repeats, links

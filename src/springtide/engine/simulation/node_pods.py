@@ -1,8 +1,7 @@
-"""The pods that stand on a node, really or hypothetically, put on its empty devices one by one.
+"""Applies the pods listed on a node to its empty devices, in order.
 
-A pod that tells what it holds, in the annotations that the scheduler writes, holds that; one that does not
-gets what the live scheduler would give it now. Where that cannot be said, the node takes no further pod of
-the family: an unknown share must not look free.
+A pod with allocation annotations holds those devices; any other is placed as the extender would
+place it. If that fails, the family is blocked on the node, so that unknown usage never looks free.
 """
 
 import re
@@ -27,20 +26,20 @@ from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 _TEMPLATE_ID: Final = re.compile(r"template-.*-(?P<index>[0-9]+)")
-"""Ids that a simulation gave to devices, of this node or of another copy of its template."""
+"""Device IDs generated for this node or another copy of its template."""
 
 Devices = dict[str, DeviceView | Rejection]
 
 
 class ResidentPod(msgspec.Struct, frozen=True):
-    """What one pod holds."""
+    """A pod and its allocations."""
 
     pod: Pod
     fit: DeviceFit
 
 
 class BlockedFamily(msgspec.Struct, frozen=True, kw_only=True):
-    """Why a node takes no further pods of a family: what this pod holds is not known."""
+    """A family that is blocked because this pod's usage is unknown."""
 
     family: str
     uid: str
@@ -48,7 +47,7 @@ class BlockedFamily(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodePods(msgspec.Struct, frozen=True, kw_only=True):
-    """What is on a node, in order."""
+    """A node's pods in order, and its blocked (`shut`) families."""
 
     held: tuple[ResidentPod, ...] = ()
     shut: tuple[BlockedFamily, ...] = ()
@@ -60,25 +59,25 @@ NO_PODS: Final = NodePods()
 def place_node_pods(
     pods: Sequence[Pod], supply: ResolvedInventory, judge: DeviceEvaluator
 ) -> NodePods:
-    """Put pods on the empty node, one after the other."""
+    """Place pods on an empty node, in order."""
     devices: Devices = dict(empty_devices(supply))
     held: list[ResidentPod] = []
-    shut: list[BlockedFamily] = []
+    blocked: list[BlockedFamily] = []
     for pod in pods:
-        answer = _pod_fit(pod, supply, devices, judge)
-        if isinstance(answer, Rejection):
-            shut.append(BlockedFamily(family=answer.rule, uid=pod.uid, why=answer.text))
+        result = _pod_fit(pod, supply, devices, judge)
+        if isinstance(result, Rejection):
+            blocked.append(BlockedFamily(family=result.rule, uid=pod.uid, why=result.text))
             continue
-        held.append(ResidentPod(pod, answer))
-        for family, shares in answer.shares:
+        held.append(ResidentPod(pod, result))
+        for family, shares in result.shares:
             view = devices[family]
             assert isinstance(view, DeviceView)
             devices[family] = view.plus(shares)
-    return NodePods(held=tuple(held), shut=tuple(shut))
+    return NodePods(held=tuple(held), shut=tuple(blocked))
 
 
 def empty_devices(supply: ResolvedInventory) -> tuple[tuple[str, DeviceView | Rejection], ...]:
-    """Return the devices of a node on which nobody stands."""
+    """Return a node's devices without usage."""
     return tuple(
         (family, empty_view(each) if isinstance(each, Inventory) else each)
         for family, each in supply.found
@@ -88,7 +87,7 @@ def empty_devices(supply: ResolvedInventory) -> tuple[tuple[str, DeviceView | Re
 def used_devices(
     supply: ResolvedInventory, standing: NodePods
 ) -> tuple[tuple[str, DeviceView | Rejection], ...]:
-    """Return the devices of a node with what is in use of them."""
+    """Return a node's devices with the usage of its pods."""
     devices: Devices = dict(empty_devices(supply))
     for each in standing.held:
         for family, shares in each.fit.shares:
@@ -97,44 +96,44 @@ def used_devices(
             devices[family] = view.plus(shares)
     for family in {each.family for each in standing.shut}:
         if not isinstance(devices[family], Rejection):
-            whys = tuple(sorted({each.why for each in standing.shut if each.family == family}))
-            devices[family] = Rejection(rule=family, reasons=whys)
+            reasons = tuple(sorted({each.why for each in standing.shut if each.family == family}))
+            devices[family] = Rejection(rule=family, reasons=reasons)
     return tuple(devices.items())
 
 
 def _pod_fit(
     pod: Pod, supply: ResolvedInventory, devices: Devices, judge: DeviceEvaluator
 ) -> DeviceFit | Rejection:
-    """Return what a pod holds, as it says or else as it would be placed."""
-    given: list[Allocation] = []
+    """Decode a pod's allocation or, if it has none, compute one."""
+    allocations: list[Allocation] = []
     shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
-    is_said = False
+    is_annotated = False
     for name, family in judge.families.items():
-        said = family.decode(pod)
-        is_said |= said is not None
+        decoded = family.decode(pod)
+        is_annotated |= decoded is not None
         view = devices[name]
-        if said is None or isinstance(view, Rejection):
+        if decoded is None or isinstance(view, Rejection):
             continue
-        if isinstance(said, Rejection):
-            return replace(said, rule=name)
-        own = _translate_ids(said, view.inventory, dict(supply.ids))
-        given.append(own)
+        if isinstance(decoded, Rejection):
+            return replace(decoded, rule=name)
+        own = _translate_ids(decoded, view.inventory, dict(supply.ids))
+        allocations.append(own)
         shares.append((name, family.shares(own, view.inventory)))
-    if is_said:
-        return DeviceFit(allocations=tuple(given), shares=tuple(shares))
+    if is_annotated:
+        return DeviceFit(allocations=tuple(allocations), shares=tuple(shares))
     return _place(pod, devices, judge)
 
 
 def _place(pod: Pod, devices: Devices, judge: DeviceEvaluator) -> DeviceFit | Rejection:
     pod_class = judge.class_of(pod)
-    answer = judge.answer(pod_class, devices.__getitem__)
-    if not isinstance(answer, Rejection):
-        return answer
-    return impossible_allocation(answer.rule, pod, answer.text)
+    result = judge.answer(pod_class, devices.__getitem__)
+    if not isinstance(result, Rejection):
+        return result
+    return impossible_allocation(result.rule, pod, result.text)
 
 
-def _translate_ids(said: Allocation, inventory: Inventory, ids: dict[str, str]) -> Allocation:
-    """Return an allocation in the ids by which the devices are known here."""
+def _translate_ids(decoded: Allocation, inventory: Inventory, ids: dict[str, str]) -> Allocation:
+    """Translate an allocation to this inventory's device IDs."""
     own_ids = {device.id for device in inventory.devices}
 
     def known_as(device_id: str) -> str:
@@ -148,7 +147,7 @@ def _translate_ids(said: Allocation, inventory: Inventory, ids: dict[str, str]) 
         return replace(grant, device_id=known_as(grant.device_id))
 
     return replace(
-        said,
-        containers=tuple(tuple(map(own, grants)) for grants in said.containers),
-        unclaimed=tuple((known_as(device_id), place) for device_id, place in said.unclaimed),
+        decoded,
+        containers=tuple(tuple(map(own, grants)) for grants in decoded.containers),
+        unclaimed=tuple((known_as(device_id), place) for device_id, place in decoded.unclaimed),
     )

@@ -1,4 +1,4 @@
-"""Which pod is where in a session, with levels that can be taken back in as many steps as there were changes."""
+"""The pod placements of a session, with an undo log for nested forks."""
 
 from collections.abc import Iterator, Mapping
 from itertools import count
@@ -7,7 +7,7 @@ import msgspec
 
 
 class SessionPod(msgspec.Struct, frozen=True, kw_only=True):
-    """One pod on its node, with the annotations that it would have got; `order` is that of placing."""
+    """A placed pod with its allocation annotations; `order` is its sequence number."""
 
     uid: str
     namespace: str
@@ -18,7 +18,7 @@ class SessionPod(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SessionPods:
-    """Pods by uid. While a level is open, `changes` counts what may have to be taken back."""
+    """Placed pods by UID."""
 
     def __init__(self) -> None:
         self._placed: dict[str, SessionPod] = {}
@@ -27,7 +27,6 @@ class SessionPods:
         self._order = count()
 
     def __len__(self) -> int:
-        """Return how many pods are placed."""
         return len(self._placed)
 
     def __iter__(self) -> Iterator[SessionPod]:
@@ -36,46 +35,44 @@ class SessionPods:
 
     @property
     def levels(self) -> int:
-        """Return how many levels are open."""
+        """Return the number of open forks."""
         return len(self._marks)
 
     @property
     def changes(self) -> int:
-        """Return how many changes the open levels have."""
+        """Return the number of changes in open forks."""
         return len(self._undo)
 
     def next_order(self) -> int:
-        """Return the place of the next pod in the order of placing."""
+        """Return the next sequence number."""
         return next(self._order)
 
     def get(self, uid: str) -> SessionPod | None:
-        """Return where a pod is, None if it is not placed."""
         return self._placed.get(uid)
 
     def add(self, placed: SessionPod) -> None:
-        """Place a pod; a level must be open."""
+        """Add a pod. Requires an open fork."""
         assert placed.uid not in self._placed, placed.uid
         self._placed[placed.uid] = placed
         self._undo.append((placed.uid, None))
 
     def take(self, uid: str) -> SessionPod:
-        """Take a pod away; a level must be open."""
+        """Remove and return a pod. Requires an open fork."""
         placed = self._placed.pop(uid)
         self._undo.append((uid, placed))
         return placed
 
     def fork(self) -> None:
-        """Open a level."""
         self._marks.append(len(self._undo))
 
     def commit(self) -> None:
-        """Keep the changes of the last level; they belong to the level below, if any."""
+        """Merge the innermost fork into its parent."""
         self._marks.pop()
         if not self._marks:
             self._undo.clear()
 
     def revert(self) -> None:
-        """Undo the changes of the last level."""
+        """Undo the innermost fork."""
         mark = self._marks.pop()
         while len(self._undo) > mark:
             uid, before = self._undo.pop()

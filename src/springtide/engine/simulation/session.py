@@ -1,8 +1,7 @@
-"""One what-if: nodes that do not exist yet and the pods put on them, with levels that can be taken back.
+"""A simulation session: hypothetical nodes and pods, with nested forks.
 
-It answers as a call without state would that carries the same pods on the same nodes. Its state is a ledger
-under an overlay, and what is placed where; verdicts are kept per class of pods and refreshed where nodes
-have changed. A step that raises has changed nothing.
+Results equal those of a stateless request with the same nodes and pods. They are cached per pod
+class and refreshed for changed nodes. An operation that raises changes nothing.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -32,7 +31,7 @@ from springtide.model.rejection import Rejection
 
 
 class RejectedNodeSet(msgspec.Struct, frozen=True, kw_only=True):
-    """Nodes that refuse for one reason; evicting pods cannot help the unresolvable."""
+    """Nodes rejected for the same reason."""
 
     reason: str
     is_unresolvable: bool
@@ -40,15 +39,13 @@ class RejectedNodeSet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SessionEvaluation(msgspec.Struct, frozen=True, kw_only=True):
-    """What nodes say to a pod: each of those asked is in it once."""
+    """The feasible and the rejected nodes; each evaluated node appears once."""
 
     fitting: tuple[str, ...]
     refused: tuple[RejectedNodeSet, ...]
 
 
 class SessionState:
-    """The state of one what-if."""
-
     def __init__(self, sight: NodeInspector, bounds: SimulationBounds) -> None:
         self._sight = sight
         self._judge = judge = sight.judge
@@ -58,7 +55,7 @@ class SessionState:
         self._verdicts = SessionTables(self._ledger, judge)
         self._placements = SessionPods()
 
-    # What there is
+    # State
 
     @property
     def levels(self) -> int:
@@ -67,12 +64,10 @@ class SessionState:
 
     @property
     def node_count(self) -> int:
-        """Return how many nodes there are."""
         return len(self._ledger.rows)
 
     @property
     def pod_count(self) -> int:
-        """Return how many pods are placed."""
         return len(self._placements)
 
     def content(self) -> dict[str, list[SessionPod]]:
@@ -83,14 +78,14 @@ class SessionState:
         return found
 
     def uses(self) -> dict[str, list[tuple[str, DeviceView | Rejection]]]:
-        """Return the devices of all nodes with what is in use of them, for comparisons."""
+        """Return the devices and usage of all nodes."""
         return {
             name: [(family, self._verdicts.devices(row, family)) for family in self._judge.families]
             for name, row in self._ledger.rows.items()
         }
 
     def check(self) -> None:
-        """Assert that what is placed and what is held are the same."""
+        """Assert that the placements and the ledger are consistent."""
         self._ledger.check()
         where = {each.uid: each.node for each in self._placements}
         held = self._ledger.holdings.items()
@@ -99,7 +94,7 @@ class SessionState:
     # Nodes
 
     def add(self, nodes: Sequence[Node]) -> None:
-        """Add nodes with the pods that stand on them."""
+        """Add nodes together with the pods listed on them."""
         wanted = self.node_count + len(nodes)
         if wanted > self._bounds.session_nodes_max:
             raise SimulationTooLargeError(
@@ -112,35 +107,37 @@ class SessionState:
                 self._add(node, vacant)
 
     def _add(self, node: Node, vacant: list[int]) -> None:
-        ledger, seen = self._ledger, self._sight.seen(node)
+        ledger, inspected = self._ledger, self._sight.seen(node)
         if node.name in ledger.rows:
             raise InvalidOperationError(
                 f"the session has a node {node.name} already; names of nodes must be unique"
             )
         bare = Node(name=node.name)
         inventories = {
-            family: each for family, each in seen.supply.found if isinstance(each, Inventory)
+            family: each for family, each in inspected.supply.found if isinstance(each, Inventory)
         }
         if vacant:
             row = vacant.pop()
             self._overlay.renew_node(row, bare, inventories)
         else:
             row = self._overlay.add_node(bare, inventories)
-        self._close(row, seen, inventories)
-        for held in seen.standing.held:
+        self._close(row, inspected, inventories)
+        for held in inspected.standing.held:
             self._hold(held.pod, row, held.fit)
 
-    def _close(self, row: int, seen: InspectedNode, inventories: Mapping[str, Inventory]) -> None:
-        """Let nobody onto devices that are not known, or of which somebody holds nobody knows what."""
-        for family, each in seen.supply.found:
+    def _close(
+        self, row: int, inspected: InspectedNode, inventories: Mapping[str, Inventory]
+    ) -> None:
+        """Block the families whose inventory or usage on the node is unknown."""
+        for family, each in inspected.supply.found:
             if isinstance(each, Rejection) and not _is_unregistered(each):
                 self._ledger.close(row, family, BLOCKED_BY_NODE, each.text)
-        for shut in seen.standing.shut:
-            if shut.family in inventories:
-                self._ledger.close(row, shut.family, shut.uid or shut.why, shut.why)
+        for blocked in inspected.standing.shut:
+            if blocked.family in inventories:
+                self._ledger.close(row, blocked.family, blocked.uid or blocked.why, blocked.why)
 
     def remove_nodes(self, names: Sequence[str]) -> tuple[SessionPod, ...]:
-        """Take nodes away, and return the pods that went with them."""
+        """Remove nodes and return the pods that were on them."""
         with self._step():
             rows = [self._row(name) for name in names]
             if len(set(rows)) < len(rows):
@@ -155,14 +152,14 @@ class SessionState:
     # Pods
 
     def evaluate(self, pod: Pod, names: Sequence[str] | None = None) -> SessionEvaluation:
-        """Return which nodes take a pod and why the others do not; of all nodes unless some are named."""
+        """Evaluate a pod on the named nodes, or on all nodes."""
         pod_class = self._judge.class_of(pod)
         rows = self._asked(names)
         if not pod_class.asks and pod_class.refusal is None:
             return SessionEvaluation(fitting=self._named(rows), refused=())
         fits = self._verdicts.fitting(pod_class, rows)
-        refusing = rows[~fits]
-        groups = self._verdicts.refusing(pod_class, refusing) if len(refusing) else ()
+        rejected_rows = rows[~fits]
+        groups = self._verdicts.refusing(pod_class, rejected_rows) if len(rejected_rows) else ()
         return SessionEvaluation(
             fitting=self._named(rows[fits]),
             refused=tuple(self._refused(each) for each in groups),
@@ -177,39 +174,38 @@ class SessionState:
 
     def annotations(self, pod: Pod, name: str) -> dict[str, str]:
         """Return the annotations that a pod would get on a node; it must fit there."""
-        answer = self._verdicts.answer(self._judge.class_of(pod), self._row(name))
-        assert isinstance(answer, DeviceFit), answer
-        return with_node_name(self._judge.annotations(answer), name)
+        result = self._verdicts.answer(self._judge.class_of(pod), self._row(name))
+        assert isinstance(result, DeviceFit), result
+        return with_node_name(self._judge.annotations(result), name)
 
     def place(self, pod: Pod, name: str) -> SessionPod | Rejection:
-        """Place a pod on a node, or return why it does not fit there; `together` with others or alone."""
+        """Place a pod on a node, or return the rejection."""
         row = self._row(name)
-        there = self._placements.get(pod.uid)
-        if there is not None:
+        existing = self._placements.get(pod.uid)
+        if existing is not None:
             raise InvalidOperationError(
-                f"pod {pod.key} with uid {pod.uid} is on node {there.node} already; remove it first"
+                f"pod {pod.key} with uid {pod.uid} is on node {existing.node} already; remove it first"
             )
         if self.pod_count >= self._bounds.session_pods_max:
             raise SimulationTooLargeError(
                 f"the session has {self.pod_count} pods, and these are the most; remove some"
             )
-        answer = self._verdicts.answer(self._judge.class_of(pod), row)
-        if isinstance(answer, Rejection):
-            return answer
+        result = self._verdicts.answer(self._judge.class_of(pod), row)
+        if isinstance(result, Rejection):
+            return result
         with self._step():
-            return self._hold(pod, row, answer)
+            return self._hold(pod, row, result)
 
     def remove(self, uid: str) -> SessionPod:
-        """Take a pod away that was placed."""
+        """Remove a placed pod."""
         if self._placements.get(uid) is None:
             raise InvalidOperationError(f"no pod with uid {uid} is placed in the session")
         with self._step():
             return self._release(uid)
 
-    # Levels
+    # Forks
 
     def fork(self) -> None:
-        """Open a level that can be reverted or committed."""
         if self.levels >= self._bounds.levels_max:
             raise SimulationTooLargeError(
                 f"{self.levels} forks are open, and these are the most; commit or revert one"
@@ -222,18 +218,18 @@ class SessionState:
         self._back()
 
     def commit(self) -> None:
-        """Keep everything since the last fork; it belongs to the fork below from now on, if any."""
+        """Merge the innermost fork into its parent."""
         self._must_be_forked()
         self._keep()
 
     @contextmanager
     def together(self) -> Iterator[None]:
-        """Let several steps be one: if one of them raises, none has happened."""
+        """Run several operations atomically, rolling all back on an exception."""
         with self._step():
             yield
 
     def take_back(self) -> None:
-        """Undo the steps of the one that is under way."""
+        """Roll back the operations of the current `together` block so far."""
         self._back()
         self._open()
 
@@ -323,6 +319,6 @@ class SessionState:
         return tuple([names[row] for row in rows.tolist()])
 
 
-def _is_unregistered(refusal: Rejection) -> bool:
-    """Return whether a node merely has nothing of a family."""
-    return refusal.reasons == (NODE_UNREGISTERED,)
+def _is_unregistered(rejection: Rejection) -> bool:
+    """Return whether the node simply has no devices of the family."""
+    return rejection.reasons == (NODE_UNREGISTERED,)

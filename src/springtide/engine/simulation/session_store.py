@@ -1,7 +1,7 @@
-"""All sessions of a process: whose they are, how long they last, and how many there may be.
+"""The sessions of a process: ownership, leases, limits and idempotent operations.
 
-A session belongs to the client that opened it; to others it is not there. Using it renews its lease, and
-one whose lease has run out is gone. Time is told by the caller.
+A session is visible only to the client that opened it. Using it renews its lease, and it is deleted
+when the lease expires. The caller supplies the time.
 """
 
 from collections import OrderedDict
@@ -22,14 +22,17 @@ from springtide.engine.simulation.stateless import NodeInspector
 
 
 class _StoredResponse(msgspec.Struct, frozen=True):
-    """What a call was, and what it was answered."""
+    """A request digest and its response."""
 
     digest: bytes
     answer: bytes
 
 
 class IdempotencyCache:
-    """The answers to the changes of one session, by the ids of their operations."""
+    """A session's responses by operation ID, so that a retried request applies once.
+
+    The cache is bounded and evicts the oldest response first.
+    """
 
     def __init__(self, bounds: SimulationBounds) -> None:
         self._bounds = bounds
@@ -37,11 +40,10 @@ class IdempotencyCache:
         self._bytes = 0
 
     def __len__(self) -> int:
-        """Return how many answers are remembered."""
         return len(self._done)
 
     def answer(self, operation: str, digest: bytes) -> bytes | None:
-        """Return what this very call was answered, None if it is new."""
+        """Return the stored response, or None; raise if the ID belongs to another request."""
         done = self._done.get(operation)
         if done is None:
             return None
@@ -50,7 +52,6 @@ class IdempotencyCache:
         return done.answer
 
     def remember(self, operation: str, digest: bytes, answer: bytes) -> None:
-        """Remember the answer to a call."""
         self._done[operation] = _StoredResponse(digest, answer)
         self._bytes += len(answer)
         while (
@@ -62,7 +63,7 @@ class IdempotencyCache:
 
 
 class SessionOperation(msgspec.Struct, frozen=True, kw_only=True):
-    """Which change a call is, and the revision that it is for, if it says one."""
+    """An operation ID, the request digest and an optional revision precondition."""
 
     operation: str
     digest: bytes
@@ -70,7 +71,7 @@ class SessionOperation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SessionCounters(msgspec.Struct, kw_only=True):
-    """What became of sessions so far."""
+    """Cumulative session counts."""
 
     opened: int = 0
     expired: int = 0
@@ -79,7 +80,7 @@ class SessionCounters(msgspec.Struct, kw_only=True):
 
 
 class SessionLease:
-    """One session that a client holds, and its revision, which names a state of it."""
+    """A client's session, with its expiry time and revision."""
 
     def __init__(
         self,
@@ -99,24 +100,23 @@ class SessionLease:
         self._operations = IdempotencyCache(bounds)
 
     def renew(self, now_s: float) -> None:
-        """Let the lease begin anew."""
         self.ends_s = now_s + self.lease_s
 
     def change(self, change: SessionOperation, make: Callable[[int], bytes]) -> bytes:
-        """Make a change, unless it was made before, and return its answer.
+        """Apply an operation once and return its response.
 
-        `make` is told the revision that there will be; if it raises, nothing has happened.
+        `make` receives the new revision, and must change nothing if it raises.
         """
-        known = self._operations.answer(change.operation, change.digest)
-        if known is not None:
-            return known
+        cached = self._operations.answer(change.operation, change.digest)
+        if cached is not None:
+            return cached
         if change.if_revision not in {None, self.revision}:
             assert change.if_revision is not None
             raise RevisionMismatchError(wanted=change.if_revision, revision=self.revision)
-        answer = make(self.revision + 1)
+        response = make(self.revision + 1)
         self.revision += 1
-        self._operations.remember(change.operation, change.digest, answer)
-        return answer
+        self._operations.remember(change.operation, change.digest, response)
+        return response
 
 
 class SessionStore:
@@ -130,11 +130,10 @@ class SessionStore:
         self.counts = SessionCounters()
 
     def __len__(self) -> int:
-        """Return how many sessions there are, those included whose lease has run out unnoticed."""
+        """Count the sessions, including expired ones that are not removed yet."""
         return len(self._leases)
 
     def __iter__(self) -> Iterator[SessionLease]:
-        """Iterate over the sessions."""
         return iter(tuple(self._leases.values()))
 
     def open(
@@ -148,35 +147,35 @@ class SessionStore:
         lease_s: float,
         now_s: float,
     ) -> bytes:
-        """Open a session under a name that nobody else can guess, and return the answer.
+        """Open a session and return the response. `name` must be unguessable.
 
-        `sight` looks at its nodes; `make` puts into the session what it begins with. The same call again gets the first answer, as long
-        as the session lasts.
+        `make` adds the initial content. A retry gets the first response for as long as the session
+        exists.
         """
         self.expire(now_s)
         key = client, change.operation
         if key in self._openings:
             first, operations = self._openings[key]
-            known = operations.answer(change.operation, change.digest)
-            assert known is not None
+            cached = operations.answer(change.operation, change.digest)
+            assert cached is not None
             self._leases[client, first].renew(now_s)
-            return known
+            return cached
         self._must_have_place(client)
         session = SessionState(sight, self._bounds)
         lease = SessionLease(
             session, client=client, name=name, lease_s=lease_s, bounds=self._bounds
         )
         lease.renew(now_s)
-        answer = make(lease)
+        response = make(lease)
         self._leases[client, name] = lease
         operations = IdempotencyCache(self._bounds)
-        operations.remember(change.operation, change.digest, answer)
+        operations.remember(change.operation, change.digest, response)
         self._openings[key] = name, operations
         self.counts.opened += 1
-        return answer
+        return response
 
     def find(self, client: str, name: str, *, now_s: float, renews: bool = True) -> SessionLease:
-        """Return a session of a client, in use from now on unless it is only looked at."""
+        """Return a client's session, renewing its lease if `renews` is set."""
         self.expire(now_s)
         lease = self._leases.get((client, name))
         if lease is None:
@@ -191,25 +190,24 @@ class SessionStore:
         return lease
 
     def close(self, client: str, name: str, *, now_s: float) -> None:
-        """End a session."""
         self.find(client, name, now_s=now_s)
         self._end((client, name))
         self.counts.closed += 1
 
     def expire(self, now_s: float) -> None:
-        """End the sessions whose lease has run out."""
+        """Remove the sessions whose lease has expired."""
         for key in [key for key, lease in self._leases.items() if lease.ends_s <= now_s]:
             self._end(key)
             self.counts.expired += 1
 
     def must_have_room(self, nodes: int) -> None:
-        """Refuse so many nodes more, where all sessions together would have too many."""
-        there = sum(lease.session.node_count for lease in self._leases.values())
-        most = self._bounds.sessions_nodes_max
-        if there + nodes > most:
+        """Raise if adding this many nodes would exceed the limit across all sessions."""
+        total = sum(lease.session.node_count for lease in self._leases.values())
+        limit = self._bounds.sessions_nodes_max
+        if total + nodes > limit:
             self.counts.refused += 1
             raise SessionCapacityError(
-                f"all sessions together have {there} nodes, and {most} are the most; try again once "
+                f"all sessions together have {total} nodes, and {limit} are the most; try again once "
                 "others have ended"
             )
 

@@ -1,7 +1,7 @@
-"""What the nodes of a session say to pods: kept per class of pods, refreshed where nodes have changed.
+"""The class tables of a session.
 
-The same answers as those of the judge, for all rows at once: a vector verdict that is but an upper bound is
-confirmed by an exact placement, once as long as the node stays as it is.
+They give the results of `DeviceEvaluator` for all rows at once. An inexact vectorized result is
+confirmed by exact placement, once per node change.
 """
 
 from typing import Final
@@ -22,13 +22,13 @@ from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
 
 CELLS_MAX: Final = 2_000_000
-"""Rows of all tables of one session together."""
+"""Total rows of all tables of one session."""
 BLOCKED_BY_NODE: Final = ""
-"""Stands for a pod where the node itself closes its devices: its registration is of no use."""
+"""Used instead of a pod UID when the node's own registration blocks a family."""
 
 
 class RejectedRowSet(msgspec.Struct, frozen=True, kw_only=True):
-    """Rows that refuse for one reason; evicting pods cannot help the unresolvable."""
+    """Rows rejected for the same reason."""
 
     reason: str
     is_unresolvable: bool
@@ -36,7 +36,7 @@ class RejectedRowSet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SessionTables:
-    """The verdicts of all classes over the ledger of one session."""
+    """Cached results of all pod classes on one session's ledger."""
 
     def __init__(self, ledger: Ledger, judge: DeviceEvaluator) -> None:
         self._ledger = ledger
@@ -51,11 +51,11 @@ class SessionTables:
         self._confirmed: WeakKeyDictionary[ClassTable, int] = WeakKeyDictionary()
 
     def answer(self, pod_class: PodClass, row: int) -> DeviceFit | Rejection:
-        """Return what a pod of this class gets on a row, or why it does not fit there."""
+        """Allocate devices on a row, or return the rejection."""
         return self._judge.answer(pod_class, lambda family: self.devices(row, family))
 
     def devices(self, row: int, family: str) -> DeviceView | Rejection:
-        """Return what a row has of a family, or why it takes no pod of the family."""
+        """Return a row's devices of a family, or why they are unavailable."""
         columns = self._ledger.devices.get(family)
         closed = None if columns is None else columns.closed.get(row)
         if closed:
@@ -68,12 +68,12 @@ class SessionTables:
         return self._judge.unregistered[family] if view is None else view
 
     def fitting(self, pod_class: PodClass, rows: Rows) -> Bool:
-        """Return which of these rows take such a pod."""
+        """Return which of these rows are feasible."""
         fits: Bool = self._confirm(pod_class).code.take(rows) == FITS
         return fits
 
     def _confirm(self, pod_class: PodClass) -> ClassTable:
-        """Return the table of a class with no row that says it fits and does not after all."""
+        """Return the class's table with every feasible row confirmed."""
         table = self._tables.table(pod_class)
         changes = self._ledger.changes
         seen = self._confirmed.get(table, -1)
@@ -91,23 +91,23 @@ class SessionTables:
         return table
 
     def _are_open(self, table: ClassTable, rows: Rows) -> Bool:
-        """Return of which of these rows the verdict is but an upper bound."""
-        is_open = np.zeros(len(rows), np.bool_)
+        """Return which of these rows have an inexact result."""
+        is_inexact = np.zeros(len(rows), np.bool_)
         if not len(rows):
-            return is_open
+            return is_inexact
         for ask in table.asks:
             columns = self._ledger.devices[ask.family]
-            is_open |= ~self._judge.families[ask.family].evaluate(ask, columns, rows).is_exact
-        return is_open
+            is_inexact |= ~self._judge.families[ask.family].evaluate(ask, columns, rows).is_exact
+        return is_inexact
 
     def refusing(self, pod_class: PodClass, rows: Rows) -> tuple[RejectedRowSet, ...]:
-        """Return why these rows, none of which takes such a pod, refuse it."""
+        """Group infeasible rows by reason."""
         below = self._ledger.count
         which = np.full(below, -1, np.intp)
         texts: list[str] = []
-        for refusal, refusing in self._tables.refusals(pod_class, below=below).items():
-            which[refusing] = len(texts)
-            texts.append(refusal.text)
+        for rejection, rejected_rows in self._tables.refusals(pod_class, below=below).items():
+            which[rejected_rows] = len(texts)
+            texts.append(rejection.text)
         kinds = 2 * which[rows] + self._lasting(pod_class, rows)
         return tuple(
             RejectedRowSet(
@@ -117,18 +117,18 @@ class SessionTables:
         )
 
     def _lasting(self, pod_class: PodClass, rows: Rows) -> Bool:
-        """Return which of these rows would refuse the pod even if nobody were on them."""
+        """Return which rows would reject the pod even if they were empty."""
         if pod_class.refusal is not None:
             return np.ones(len(rows), np.bool_)
         codes = self._tables.table(pod_class).family.take(rows)
-        lasting = np.zeros(len(rows), np.bool_)
+        unresolvable = np.zeros(len(rows), np.bool_)
         for index, ask in enumerate(pod_class.asks):
             own = codes == index
-            lasting[own] = self._refuse_always(ask, rows[own])
-        return lasting
+            unresolvable[own] = self._refuse_always(ask, rows[own])
+        return unresolvable
 
     def _refuse_always(self, ask: PodDeviceRequest, rows: Rows) -> Bool:
-        """Return which rows refuse what is asked of a family, whoever is on them."""
+        """Return which rows would reject one family's request even if they were empty."""
         columns = self._ledger.devices.get(ask.family)
         if columns is None:
             return np.ones(len(rows), np.bool_)
@@ -142,8 +142,8 @@ class SessionTables:
         for code in dict.fromkeys(codes[~always].tolist()):
             if self._judge.is_hopeless(ask, kinds[code]):
                 always |= codes == code
-        for place, row in enumerate(rows.tolist()) if columns.closed else ():
+        for index, row in enumerate(rows.tolist()) if columns.closed else ():
             closed = columns.closed.get(row)
             if closed:
-                always[place] = BLOCKED_BY_NODE in closed
+                always[index] = BLOCKED_BY_NODE in closed
         return always

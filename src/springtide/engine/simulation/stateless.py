@@ -1,7 +1,7 @@
-"""Which nodes of a call take a pod, each as it was sent: the whole of a call without state.
+"""Stateless filtering of the nodes in a request.
 
-The answer is a function of pod and nodes. Nodes with the same devices in the same use are asked once, and
-what was worked out of equal annotations before is remembered.
+The result depends only on the pod and the nodes. Nodes with equal devices and usage are evaluated
+once, and parsed annotations are cached.
 """
 
 import re
@@ -34,22 +34,22 @@ from springtide.model.rejection import Rejection
 
 PODS_ANNOTATION: Final = "springtide.io/simulated-pods"
 CACHE_BYTES_MAX: Final = 192 << 20
-"""How much of nodes' annotations is remembered, with what was found in them."""
+"""Size limit of the cache of node annotations and their parsed form."""
 STATES_MAX: Final = 16_384
-"""How many distinct states of nodes are the identical object wherever they are met."""
+"""Maximum number of interned node states."""
 ENTRY_BYTES: Final = 200
 POD_BYTES: Final = 1_000
-"""What an entry weighs beside its texts, and each of the pods in it."""
+"""Estimated cache overhead per entry and per pod."""
 
 ReadPods = Callable[[str], tuple[Pod, ...] | str]
-"""Reads the pods in a node's annotation; a text is what is wrong with it."""
+"""Parses the pods in a node annotation, or returns an error message."""
 
 _UNFIT_FOR_IDS: Final = re.compile(r"[^A-Za-z0-9.-]")
-"""What would end an id within the texts that it stands in."""
+"""Characters that could be delimiters in an encoded allocation."""
 
 
 class NodeDeviceState(msgspec.Struct, frozen=True, cache_hash=True):
-    """A node as far as devices go: nodes with equal ones give equal answers."""
+    """A node's devices and usage. Equal states give equal results."""
 
     devices: tuple[tuple[str, DeviceView | Rejection], ...]
 
@@ -59,7 +59,7 @@ LiveUsage = Callable[[Pod, Iterable[str]], Mapping[str, NodeDeviceState]]
 
 
 class InspectedNode(msgspec.Struct, frozen=True, kw_only=True):
-    """What was found of one node."""
+    """A node's inventory (`supply`), pods (`standing`) and device state (`place`)."""
 
     supply: ResolvedInventory
     standing: NodePods
@@ -67,10 +67,10 @@ class InspectedNode(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FilterGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """Nodes that give the same answer, by their places in the call.
+    """Nodes with the same result, by position in the request.
 
-    `annotations` are those that the pod would get there, the node's name standing as `ANY_NODE`; none of
-    them count where there is a `refusal`.
+    Unless there is a `refusal`, `annotations` are those that the pod would get, with `ANY_NODE` as
+    the node name.
     """
 
     positions: list[int]
@@ -79,9 +79,9 @@ class FilterGroup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeInspector:
-    """Looks at nodes: what devices they have, and who stands on them.
+    """Resolves and caches the devices and pods of nodes.
 
-    `replays` counts the nodes whose pods were placed anew.
+    `replays` counts the nodes whose pods had to be placed after a cache miss.
     """
 
     def __init__(
@@ -104,17 +104,17 @@ class NodeInspector:
         )
 
     def seen(self, node: Node) -> InspectedNode:
-        """Return what there is to be seen of a node."""
+        """Inspect a node, using the cache."""
         relevant = self._relevant
         texts = tuple([each for each in node.annotations.items() if each[0] in relevant])
         key = (texts, self._supplier.labels(node)) if self._reads_labels else texts
-        known = self.memo.get(key)
-        if known is None:
-            known = self._look(node, texts)
+        cached = self.memo.get(key)
+        if cached is None:
+            cached = self._look(node, texts)
             weight = ENTRY_BYTES + sum(len(text) for _, text in texts)
-            weight += POD_BYTES * len(known.standing.held)
-            self.memo.put(key, known, weight=weight)
-        return known
+            weight += POD_BYTES * len(cached.standing.held)
+            self.memo.put(key, cached, weight=weight)
+        return cached
 
     def _look(self, node: Node, texts: DeviceAnnotations) -> InspectedNode:
         pods = node.annotations.get(PODS_ANNOTATION)
@@ -122,28 +122,30 @@ class NodeInspector:
             return self._empty_node(self._supplier.supply(node, texts, with_ids=False))
         devices = tuple([each for each in texts if each[0] != PODS_ANNOTATION])
         supply = self._supplier.supply(node, devices)
-        standing = self._standing(pods, supply)
-        return InspectedNode(supply=supply, standing=standing, place=self._place(supply, standing))
+        node_pods = self._standing(pods, supply)
+        return InspectedNode(
+            supply=supply, standing=node_pods, place=self._place(supply, node_pods)
+        )
 
     def _empty_node(self, supply: ResolvedInventory) -> InspectedNode:
-        known = self._empty.get(supply.found)
-        if known is None:
-            made = InspectedNode(
+        cached = self._empty.get(supply.found)
+        if cached is None:
+            created = InspectedNode(
                 supply=supply, standing=NO_PODS, place=self._place(supply, NO_PODS)
             )
-            known = self._empty.put(supply.found, made, weight=1)
-        return known
+            cached = self._empty.put(supply.found, created, weight=1)
+        return cached
 
     def _place(self, supply: ResolvedInventory, standing: NodePods) -> NodeDeviceState:
-        made = NodeDeviceState(used_devices(supply, standing))
-        return self._places.get(made) or self._places.put(made, made, weight=1)
+        created = NodeDeviceState(used_devices(supply, standing))
+        return self._places.get(created) or self._places.put(created, created, weight=1)
 
     def _standing(self, text: str, supply: ResolvedInventory) -> NodePods:
         pods = self._read_pods(text)
         if isinstance(pods, str):
-            why = f"device allocation of pods unreadable: {PODS_ANNOTATION}: {pods}"
-            shut = (BlockedFamily(family=name, uid="", why=why) for name, _ in supply.found)
-            return NodePods(shut=tuple(shut))
+            reason = f"device allocation of pods unreadable: {PODS_ANNOTATION}: {pods}"
+            blocked = (BlockedFamily(family=name, uid="", why=reason) for name, _ in supply.found)
+            return NodePods(shut=tuple(blocked))
         self.replays += 1
         return place_node_pods(pods, supply, self.judge)
 
@@ -151,42 +153,42 @@ class NodeInspector:
 def filter_nodes(
     pod: Pod, nodes: Sequence[Node], sight: NodeInspector, *, live: LiveUsage | None = None
 ) -> tuple[FilterGroup, ...]:
-    """Return every node exactly once, with what it says to the pod; each group in the order given."""
+    """Partition the nodes by their result for the pod, keeping request order in groups."""
     pod_class = sight.judge.class_of(pod)
     if not pod_class.asks and pod_class.refusal is None:
         return (FilterGroup(positions=list(range(len(nodes)))),)
     # A caller that lists a node's pods has its own view of that node, which takes precedence.
     bare = (node.name for node in nodes if PODS_ANNOTATION not in node.annotations)
     existing = {} if live is None else live(pod, bare)
-    alike: dict[NodeDeviceState, list[int]] = {}
+    by_state: dict[NodeDeviceState, list[int]] = {}
     for position, node in enumerate(nodes):
-        place = existing.get(node.name) or sight.seen(node).place
-        known = alike.get(place)
-        if known is None:
-            alike[place] = [position]
+        state = existing.get(node.name) or sight.seen(node).place
+        cached = by_state.get(state)
+        if cached is None:
+            by_state[state] = [position]
         else:
-            known.append(position)
+            cached.append(position)
     return tuple(
-        _evaluate_group(pod_class, place, positions, sight.judge)
-        for place, positions in alike.items()
+        _evaluate_group(pod_class, state, positions, sight.judge)
+        for state, positions in by_state.items()
     )
 
 
 def _evaluate_group(
     pod_class: PodClass, place: NodeDeviceState, positions: list[int], judge: DeviceEvaluator
 ) -> FilterGroup:
-    answer = judge.answer(pod_class, dict(place.devices).__getitem__)
-    if isinstance(answer, Rejection):
-        return FilterGroup(positions=positions, refusal=answer)
-    return FilterGroup(positions=positions, annotations=judge.annotations(answer))
+    result = judge.answer(pod_class, dict(place.devices).__getitem__)
+    if isinstance(result, Rejection):
+        return FilterGroup(positions=positions, refusal=result)
+    return FilterGroup(positions=positions, annotations=judge.annotations(result))
 
 
 def id_name(node: str) -> str:
-    """Return what stands for the name of a node in the ids of its devices."""
+    """Sanitize a node name for use in device IDs."""
     return _UNFIT_FOR_IDS.sub("-", node)
 
 
 def with_node_name(annotations: Mapping[str, str], node: str) -> dict[str, str]:
-    """Return annotations with the ids that the devices have on this node."""
+    """Replace `ANY_NODE` in the annotations' device IDs with this node's name."""
     name = id_name(node)
     return {key: text.replace(ANY_NODE, name) for key, text in annotations.items()}

@@ -1,9 +1,8 @@
-"""Templates: what one more node of a group would be.
+"""Builds the template node of a node group.
 
-The node comes from a live node of the group (the first that is ready and stays), else from the one
-that the input describes. Its devices come from the registrations of the group's ready nodes, else
-from a device profile: the one that the node names, the one that the group names, or the only one
-whose selector matches. Never from nothing: what is not known is a refusal with its reason.
+The node is copied from the group's first ready, schedulable node, or else taken from the input. Its
+devices come from the registrations of ready nodes, or else from a device profile. Unknown devices
+are never guessed; they give a rejection.
 """
 
 import re
@@ -33,8 +32,8 @@ from springtide.model.workload import DaemonSet
 _DELETED_TAINT = "ToBeDeletedByClusterAutoscaler"
 _NOT_SERVING_CONDITIONS = ("DiskPressure", "NetworkUnavailable")
 _NOT_SERVING_TAINTS = frozenset(
-    f"node.kubernetes.io/{trouble}"
-    for trouble in ("not-ready", "disk-pressure", "network-unavailable")
+    f"node.kubernetes.io/{condition}"
+    for condition in ("not-ready", "disk-pressure", "network-unavailable")
 )
 
 
@@ -46,11 +45,10 @@ class TemplateSource(StrEnum):
 
 
 class NodeTemplate(msgspec.Struct, frozen=True, kw_only=True):
-    """One more node of a group: the node, its devices by family, and the pods it starts with.
+    """A new node of a group, with its devices by family and its initial pods.
 
-    `refusals` says, by family, why the group's devices are not known. `origin` names the live node
-    that the node was copied from, if it was. `device_uses` is what claims of its pods hold of the
-    devices in the node's slices, by the uid of the pod.
+    `refusals` explains the families whose devices are unknown. `origin` names the copied node, if
+    any. `device_uses` has the pods' node-local DRA allocations, by pod UID.
     """
 
     group: NodeGroup
@@ -64,11 +62,9 @@ class NodeTemplate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TemplateInputs(msgspec.Struct, frozen=True, kw_only=True):
-    """What templates are made from.
+    """The cluster state that templates are built from.
 
-    `registered` holds what each node registers, by node name and family, `pods_on` the pods that
-    occupy each node. `devices` are the device objects, `slices_on` the slices that belong to one node
-    by its name.
+    `registered`, `pods_on` and `slices_on` are keyed by node name. `devices` has the DRA objects.
     """
 
     registered: Mapping[str, Mapping[str, Inventory | Rejection]]
@@ -119,7 +115,7 @@ def build_template(
         node = replace(node, device_slices=slices)
     is_live = origin is not described
     profile = profile_of(node, fleet.profiles, named=group.profile)
-    inventories, refusals = _devices(group, origin, own, profile, fleet)
+    inventories, rejections = _devices(group, origin, own, profile, fleet)
     pods = (
         _live_pods(origin, node, fleet)
         if is_live
@@ -130,7 +126,7 @@ def build_template(
         node=node,
         source=TemplateSource.WARM if is_live else TemplateSource.INPUT,
         inventories=inventories,
-        refusals=refusals,
+        refusals=rejections,
         pods=pods,
         device_uses=local_allocations(pods, slices, fleet.devices) if slices else {},
         origin=origin.name if is_live else "",
@@ -138,9 +134,9 @@ def build_template(
 
 
 def _slices(origin: Node, own: Sequence[Node], fleet: TemplateInputs) -> tuple[ResourceSlice, ...]:
-    """Return the slices of the node that is copied, or else those of another one of the group.
+    """Return the ResourceSlices of the copied node, or else of another ready node.
 
-    Those of a node whose drivers are still at it are only taken if no other node has any.
+    Incomplete pools are used only as a last resort.
     """
     names = [origin.name, *(node.name for node in own if is_node_ready(node))]
     found = [slices for name in names if (slices := fleet.slices_on.get(name, ()))]
@@ -148,19 +144,19 @@ def _slices(origin: Node, own: Sequence[Node], fleet: TemplateInputs) -> tuple[R
 
 
 def _origin(own: Sequence[Node], described: Node | None) -> Node | None:
-    """Return the node to copy: a live one that stays, else the described one, else any."""
-    staying = (
+    """Return the node to copy: a usable one, else the input's template, else any."""
+    usable = (
         node
         for node in own
         if is_node_ready(node)
         and not node.is_unschedulable
         and all(taint.key != _DELETED_TAINT for taint in node.taints)
     )
-    return next(staying, None) or described or next(iter(own), None)
+    return next(usable, None) or described or next(iter(own), None)
 
 
 def is_node_ready(node: Node) -> bool:
-    """Return whether Cluster Autoscaler takes the node for ready: more than its condition counts."""
+    """Return whether Cluster Autoscaler considers the node ready."""
     return (
         node.is_ready
         and all(node.conditions.get(condition) != "True" for condition in _NOT_SERVING_CONDITIONS)
@@ -175,10 +171,10 @@ def _described(group: NodeGroup) -> Node | None:
 
 
 def _live_pods(sample: Node, node: Node, fleet: TemplateInputs) -> tuple[Pod, ...]:
-    """Return what stays of the sampled node, and what would push its way onto it sooner or later."""
+    """Return the sample's DaemonSet and mirror pods, plus missing critical DaemonSets."""
     kept = _kept_pods(sample, fleet)
-    pushing = [daemon for daemon in fleet.daemons if daemon.is_critical]
-    return (*kept, *expected_daemon_pods(pushing, node, kept)) if pushing else kept
+    critical = [daemon for daemon in fleet.daemons if daemon.is_critical]
+    return (*kept, *expected_daemon_pods(critical, node, kept)) if critical else kept
 
 
 def _kept_pods(sample: Node, fleet: TemplateInputs) -> tuple[Pod, ...]:
@@ -200,27 +196,27 @@ def _devices(
     fleet: TemplateInputs,
 ) -> TemplateDevices:
     inventories: list[tuple[str, Inventory]] = []
-    refusals: list[tuple[str, Rejection]] = []
+    rejections: list[tuple[str, Rejection]] = []
     for family in fleet.families:
         samples, malformed = _registrations(origin, own, family, fleet)
-        answer = (
+        result = (
             common_inventory(group.name, samples, _policy(group, profile))
             if samples
             else profile_inventory(family, profile)
             or malformed
             or _undescribed(group, own, family, profile)
         )
-        if isinstance(answer, Inventory):
-            inventories.append((family, answer))
+        if isinstance(result, Inventory):
+            inventories.append((family, result))
         else:
-            refusals.append((family, answer))
-    return tuple(inventories), tuple(refusals)
+            rejections.append((family, result))
+    return tuple(inventories), tuple(rejections)
 
 
 def _registrations(
     origin: Node, own: Sequence[Node], family: str, fleet: TemplateInputs
 ) -> tuple[list[tuple[str, Inventory]], Rejection | None]:
-    """Return what ready nodes register, or else the copied node, and a malformed registration."""
+    """Return the inventories of ready nodes (or else the origin) and any parse error."""
     samples: dict[str, Inventory] = {}
     malformed: Rejection | None = None
     for node in (*own, origin):
@@ -241,14 +237,14 @@ def _undescribed(
     group: NodeGroup, own: Sequence[Node], family: str, profile: DeviceProfile | Rejection | None
 ) -> Rejection:
     if isinstance(profile, DeviceProfile):
-        why = f"device profile {profile.name} describes no {family} device"
+        detail = f"device profile {profile.name} describes no {family} device"
     elif own:
         nodes = f"none of its {len(own)} nodes" if len(own) > 1 else f"its node {own[0].name}"
         verb = "has registered" if len(own) > 1 else "has not registered"
-        why = f"{nodes} {verb} devices of {family}"
+        detail = f"{nodes} {verb} devices of {family}"
     else:
-        why = "no node of the group is up, and no device profile matches it"
-    return unregistered(family, detail=why)
+        detail = "no node of the group is up, and no device profile matches it"
+    return unregistered(family, detail=detail)
 
 
 def _policy(group: NodeGroup, profile: DeviceProfile | Rejection | None) -> Homogeneity:

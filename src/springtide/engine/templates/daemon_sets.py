@@ -1,8 +1,8 @@
-"""The DaemonSet pods that a node runs as soon as it is there.
+"""Predicts the DaemonSet pods of a new node.
 
-A DaemonSet runs on a node that its pod's node selector, required node affinity and tolerations
-accept (its controller adds tolerations for node conditions). DaemonSets come from the input, or,
-where the input has only their pods, from those pods with the node that each was bound to removed.
+A DaemonSet runs where its node selector, required affinity and tolerations allow, including the
+tolerations that its controller adds. DaemonSets missing from the input are reconstructed from their
+pods, without the node name affinity.
 """
 
 from collections.abc import Iterable, Sequence
@@ -30,7 +30,7 @@ _CONDITION_TOLERATIONS = tuple(
 
 
 def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[DaemonSet, ...]:
-    """Return every DaemonSet, from the objects and from the pods of those that are missing."""
+    """Return the given DaemonSets, plus those reconstructed from pods."""
     found = {(item.namespace, item.name): item for item in objects}
     # During a rollout the pods of one DaemonSet differ; the newest shows what a new node gets.
     daemons = sorted((pod for pod in pods if pod.is_daemon), key=lambda pod: pod.name)

@@ -1,8 +1,7 @@
-"""Which device profile describes a node that has registered nothing, and what it promises.
+"""Resolves the device profile of a node that has no registration.
 
-The profile that the node names in an annotation, else the one that its group names, else the only one
-whose selector matches its labels. One that is missing, ambiguous or degraded is a refusal with its
-reason.
+The node's annotation takes precedence, then the group's profile, then selectors. A missing,
+ambiguous or degraded profile gives a rejection.
 """
 
 from collections.abc import Sequence
@@ -23,7 +22,7 @@ PROFILE_ANNOTATION: Final = "springtide.io/device-profile"
 def profile_of(
     node: Node, profiles: Sequence[DeviceProfile], *, named: str = ""
 ) -> DeviceProfile | Rejection | None:
-    """Return the profile of a node, whose group may name one; None if there is none."""
+    """Return a node's profile, or None. `named` is its group's profile."""
     wanted = node.annotations.get(PROFILE_ANNOTATION) or named
     if wanted:
         found = next((profile for profile in profiles if profile.name == wanted), None)
@@ -38,7 +37,7 @@ def profile_of(
 def profile_inventory(
     family: str, profile: DeviceProfile | Rejection | None
 ) -> Inventory | Rejection | None:
-    """Return what the profile promises: what real nodes last registered, if any did."""
+    """Return a profile's devices, preferring the last verified ones over the spec."""
     if not isinstance(profile, DeviceProfile):
         return profile
     if profile.degraded:
@@ -57,5 +56,5 @@ def _with_vendor_prefix(device: Device, family: str) -> Device:
     return replace(device, type=f"{family}{separator}{device.type}")
 
 
-def _unusable(why: str) -> Rejection:
-    return Rejection(rule="profile", reasons=(f"{PROFILE} {why}",), is_unresolvable=True)
+def _unusable(reason: str) -> Rejection:
+    return Rejection(rule="profile", reasons=(f"{PROFILE} {reason}",), is_unresolvable=True)

@@ -1,8 +1,8 @@
-"""The devices of a new node, agreed upon by the nodes that exist (device-profile contract §2–3).
+"""Derives a new node's devices from the existing nodes of its group.
 
-Stable fields must agree across samples as the policy says; dynamic ones are reset: ids are made
-up, every device is healthy and free. A NUMA node that samples disagree on is unknown; each such
-device then stands on a node of its own, so that nothing that asks for NUMA binding relies on it.
+Static fields must agree according to the homogeneity policy. IDs are generated, and all devices are
+healthy and free. If samples disagree on a device's NUMA node, it gets a unique one, so that NUMA
+binding never relies on it.
 """
 
 from collections import Counter
@@ -20,24 +20,24 @@ _FIELDS = ("type", "memory_mib", "cores", "slots", "mode", "mig_profiles", "link
 def common_inventory(
     group: str, samples: Sequence[tuple[str, Inventory]], policy: Homogeneity
 ) -> Inventory | Rejection:
-    """Return the inventory of a new node, or why the samples (node name, inventory) give none."""
+    """Return a new node's inventory from (node name, inventory) samples, or a rejection."""
     family = samples[0][1].family
     fresh = [(node, reset_devices(group, inventory)) for node, inventory in samples]
-    answer = _POLICIES[policy](fresh)
-    if isinstance(answer, str):
+    result = _POLICIES[policy](fresh)
+    if isinstance(result, str):
         return Rejection(
             rule=family,
-            reasons=(f"device profile heterogeneous: {answer}",),
+            reasons=(f"device profile heterogeneous: {result}",),
             is_unresolvable=True,
         )
-    return Inventory(family, answer)
+    return Inventory(family, result)
 
 
 Sample = tuple[str, tuple[Device, ...]]
 
 
 def reset_devices(group: str, inventory: Inventory) -> tuple[Device, ...]:
-    """Return the devices as those of a node of this group that has just come up."""
+    """Return the devices with template IDs, healthy and uncordoned."""
     ids = {
         device.id: f"template-{group}-{position}"
         for position, device in enumerate(inventory.devices)

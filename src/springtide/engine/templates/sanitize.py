@@ -1,9 +1,8 @@
-"""What a template must not inherit from the node it was copied from.
+"""Removes node-specific state from a template, as Cluster Autoscaler does.
 
-Cluster Autoscaler's rules for a template copied from a real node: its own taints, taints that a
-node condition put there, startup and status taints go, and so does ours on a node whose devices are
-not as promised; all other taints and all labels but the hostname stay, and a label marks the template.
-Operators may name further taints that do not belong to new nodes.
+Autoscaler, node condition, startup, status and profile mismatch taints are removed, as are any that
+the group ignores. Other taints and all labels but the hostname are kept, and the template label is
+added.
 """
 
 from collections.abc import Collection, Mapping
@@ -45,11 +44,11 @@ MIRRORED_LABELS = (
     ("topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/region"),
     ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone"),
 )
-"""Labels with an older name that means the same."""
+"""GA labels and their deprecated equivalents."""
 
 
 def sanitize_node(node: Node, name: str, *, ignored_taints: Collection[str] = ()) -> Node:
-    """Return the node as a new node of its group would be: another name, no passing taints."""
+    """Return the node renamed, ready and without transient taints."""
     return replace(
         node,
         name=name,
@@ -64,7 +63,7 @@ def sanitize_node(node: Node, name: str, *, ignored_taints: Collection[str] = ()
 
 
 def mirror_labels(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the labels of a described node with those that an older name stands for as well."""
+    """Return the labels under both their GA and their deprecated names."""
     found = dict(labels)
     for name, older in MIRRORED_LABELS:
         if name in labels:

@@ -1,9 +1,7 @@
-"""Replays of recorded clusters: pods come one by one, are placed once and stay.
+"""Replays GPU cluster traces, in which each pod is placed once and never leaves.
 
-`workload` says who comes in which order and how nodes rank, drawn from a seed or as recorded; `state`
-is the cluster while it fills, `tables` keep what a policy thinks of each node for each class of pods,
-`replay` places one pod after the other. `measuring` turns placements, whoever made them, into a `Run`:
-what is allocated, what is a fragment for the typical pods (`typical`, `fragmentation`), and what failed.
+`workload` fixes the arrival order and node ranks, `replay` places the pods with a `policy`, and
+`measurement` turns any placements into a `TraceRun` with allocation, fragmentation and failures.
 """
 
 from springtide.engine.trace.errors import UnusableTraceError

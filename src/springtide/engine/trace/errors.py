@@ -1,7 +1,7 @@
-"""Faults of traces that can be read but not replayed."""
+"""Errors for traces that parse but cannot be replayed."""
 
 from springtide.base.errors import SpringtideError
 
 
 class UnusableTraceError(SpringtideError):
-    """Nodes, pods, order and ratio do not go together; the message says what to change."""
+    """The nodes, pods, arrival order or load ratio are inconsistent."""

@@ -1,12 +1,16 @@
-"""Fragmentation: how much of a node's idle GPUs the typical pods cannot use.
+"""Fragmentation: the idle GPU capacity that typical pods cannot use (Weng et al., 2023).
 
-Each typical pod calls idle GPU milli of a node a fragment or not, by what ends it there (Weng and
-others, 2023): `q1` both GPUs and CPU are short, `q2` GPUs are, or parts of GPUs too small for it, `q3`
-it can use them, `q4` CPU is short, `xl` and `xr` it asks for no GPU and its CPU fits or not, `no_access`
-it does not take the model. The node's amount is what all but `q3` come to, weighed by shares.
+For each typical pod, a node's idle GPU milli falls into these categories:
 
-Sums run label by label, each over the typical pods in their order: results are compared digit by
-digit, and another order of adding gives other last digits, which decide some ties.
+- `q1`: insufficient GPUs and CPU
+- `q2`: insufficient GPUs, or GPU remainders that are too small
+- `q3`: usable
+- `q4`: insufficient CPU
+- `xl`, `xr`: the pod requests no GPU, and its CPU fits or does not
+- `no_access`: the pod does not accept the GPU model
+
+Fragmentation is the share-weighted sum of all but `q3`. Keep the summation order (by category, then
+by pod): rounding decides some ties, and results are compared exactly.
 """
 
 from bisect import bisect_right
@@ -23,7 +27,7 @@ CACHE_ENTRIES_MAX: Final = 2**18
 
 
 class _GpuRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A typical pod on a node: which of the distinct parts it asks, of how many GPUs, its share."""
+    """A typical pod: the index of its per-GPU amount, its GPU count and its share."""
 
     part: int
     gpus: int
@@ -31,7 +35,7 @@ class _GpuRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class _PodCategories(msgspec.Struct, frozen=True, kw_only=True):
-    """Typical pods by what does not depend on a node's GPUs; shares where nothing else matters."""
+    """Typical pods grouped by CPU fit and GPU model; only shares where GPUs do not matter."""
 
     fitting: tuple[_GpuRequest, ...]
     short: tuple[_GpuRequest, ...]
@@ -43,8 +47,8 @@ class _PodCategories(msgspec.Struct, frozen=True, kw_only=True):
 class FragmentationMeasure:
     """The measure for one list of typical pods.
 
-    A node counts by its model, by its CPU only as far as typical pods tell it apart, its `level`, and
-    by what is free of its GPUs, in ascending order.
+    A node is described by its GPU model, its CPU `level` and its free milli per GPU in ascending
+    order.
     """
 
     def __init__(
@@ -59,11 +63,11 @@ class FragmentationMeasure:
         self._amounts: dict[tuple[str, int, tuple[int, ...]], float] = {}
 
     def level(self, cpu_milli: int) -> int:
-        """Return how many of the CPU asks that typical pods make fit into this much."""
+        """Return how many distinct typical CPU requests fit in `cpu_milli`."""
         return bisect_right(self._steps, cpu_milli)
 
     def amount(self, model: str, level: int, gpus: tuple[int, ...]) -> float:
-        """Return how much of the node is a fragment, in GPU milli."""
+        """Return a node's fragmentation in GPU milli."""
         key = model, level, gpus
         amount = self._amounts.get(key)
         if amount is None:
@@ -74,19 +78,19 @@ class FragmentationMeasure:
         return amount
 
     def labels(self, model: str, level: int, gpus: tuple[int, ...]) -> tuple[float, ...]:
-        """Return what the node's idle GPUs are, in the order of `LABELS`."""
+        """Return a node's idle GPU milli by category, in the order of `LABELS`."""
         pods = self._sorted.get((model, level)) or self._sort(model, level)
         total, counts, below = sum(gpus), *self._at_parts(gpus)
         q1 = q2 = q3 = q4 = xl = xr = no_access = 0.0
-        for ask in pods.fitting:
-            lost = below[ask.part] if counts[ask.part] >= ask.gpus else total
-            q2 += ask.share * lost
-            q3 += ask.share * (total - lost)
-        for ask in pods.short:
-            if counts[ask.part] >= ask.gpus:
-                q4 += ask.share * total
+        for request in pods.fitting:
+            lost = below[request.part] if counts[request.part] >= request.gpus else total
+            q2 += request.share * lost
+            q3 += request.share * (total - lost)
+        for request in pods.short:
+            if counts[request.part] >= request.gpus:
+                q4 += request.share * total
             else:
-                q1 += ask.share * total
+                q1 += request.share * total
         for share in pods.cpu_fitting:
             xl += share * total
         for share in pods.cpu_short:
@@ -96,13 +100,13 @@ class FragmentationMeasure:
         return q1, q2, q3, q4, xl, xr, no_access
 
     def _at_parts(self, gpus: tuple[int, ...]) -> tuple[list[int], list[int]]:
-        """Return for each part how many GPUs have it free, and what the others have together."""
+        """For each per-GPU amount, count the GPUs that fit it and sum the others' free milli."""
         sums = [0, *accumulate(gpus)]
         found = [bisect_right(gpus, part - 1) for part in self._parts]
         return [len(gpus) - index for index in found], [sums[index] for index in found]
 
     def _sort(self, model: str, level: int) -> _PodCategories:
-        """Sort the typical pods for nodes of this model and level of CPU, each in their order."""
+        """Categorize the typical pods for a GPU model and CPU level, keeping their order."""
         cpu_free = self._steps[level - 1] if level else -1
         of_cpu = [pod for pod in self._typical if not pod.gpus]
         of_gpus = [pod for pod in self._typical if pod.gpus]

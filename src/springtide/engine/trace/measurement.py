@@ -1,7 +1,7 @@
-"""From placements to a run: the curves on the way and the state at the end.
+"""Measures a sequence of placements: curves over arrivals and the final state.
 
-It asks nothing about who placed the pods, so placements of a policy, of the live scheduling path and of
-a recording are measured alike. Placing more on a GPU or a node than it has is a bug.
+Placements from a policy, the extender or a recording are measured alike. Overcommitting a GPU or
+node fails an assertion.
 """
 
 from collections import Counter
@@ -25,21 +25,23 @@ def measure_run(
     *,
     fragmentation: FragmentationMeasure | None = None,
 ) -> TraceRun:
-    """Return the run of these placements: a row or -1 and GPUs, for the first arrivals each."""
+    """Measure (row, GPU indices) placements for the first arrivals; -1 means failed."""
     shapes = [shape_of(pod) for pod in workload.pods]
     arrivals = [shapes[index] for index in workload.arrivals[: len(placed)].tolist()]
-    watch = _FragmentationTracker(workload, fragmentation or FragmentationMeasure(workload.typical))
-    frag_milli = [watch.after(*each) for each in zip(placed, arrivals, strict=True)]
+    tracker = _FragmentationTracker(
+        workload, fragmentation or FragmentationMeasure(workload.typical)
+    )
+    frag_milli = [tracker.after(*each) for each in zip(placed, arrivals, strict=True)]
     rows = np.array([row for row, _ in placed], np.int32)
-    asked_milli = np.array([shape.total_milli for shape in arrivals], np.int64)
-    state, capacity = watch.state, workload.capacity
+    requested_milli = np.array([shape.total_milli for shape in arrivals], np.int64)
+    state, capacity = tracker.state, workload.capacity
     return TraceRun(
         nodes=rows,
         devices=tuple(devices for _, devices in placed),
-        arrived_milli=np.cumsum(asked_milli),
-        used_milli=np.cumsum(np.where(rows == NOWHERE, 0, asked_milli)),
+        arrived_milli=np.cumsum(requested_milli),
+        used_milli=np.cumsum(np.where(rows == NOWHERE, 0, requested_milli)),
         frag_milli=np.array(frag_milli, np.float64),
-        labels=watch.labels(),
+        labels=tracker.labels(),
         cpu_used_milli=capacity.cpu_milli - sum(state.cpu_free),
         memory_used_mib=capacity.memory_mib - sum(state.memory_free),
         nodes_used=sum(slots < PODS_MAX for slots in state.slots_free),
@@ -50,7 +52,7 @@ def measure_run(
 
 
 class _FragmentationTracker:
-    """The cluster while pods are placed again, and what of it is a fragment."""
+    """Reapplies placements and tracks total fragmentation."""
 
     def __init__(self, workload: TraceWorkload, fragmentation: FragmentationMeasure) -> None:
         self.state = TraceCluster(workload.nodes)
@@ -60,7 +62,7 @@ class _FragmentationTracker:
         self._total = reduce(add, self._amounts, 0.0)
 
     def after(self, placed: tuple[int, tuple[int, ...]], shape: PodShape) -> float:
-        """Place one pod; return how much of the cluster is a fragment then."""
+        """Place one pod and return the cluster's fragmentation."""
         row, devices = placed
         if row != NOWHERE:
             self.state.take(row, shape, devices)
@@ -70,7 +72,7 @@ class _FragmentationTracker:
         return self._total
 
     def labels(self) -> dict[str, float]:
-        """Return what the idle GPUs of the cluster are now."""
+        """Return the cluster's idle GPU milli by category."""
         rows = range(len(self._amounts))
         parts = [self._fragmentation.labels(*self._node(row)) for row in rows]
         totals = (reduce(add, each) for each in zip(*parts, strict=True))

@@ -1,4 +1,4 @@
-"""Curves over arrival as published: values by how much was asked for so far, in per cent of the GPUs."""
+"""Curves over cumulative demand, in percent of GPU capacity, as in the published results."""
 
 from typing import Final
 
@@ -11,25 +11,25 @@ ARRIVED_PCT_MAX: Final = 130
 
 
 def allocation_pct(run: TraceRun, *, last_pct: int = ARRIVED_PCT_MAX) -> Float64:
-    """Return how many per cent of all GPU milli are used, by arrival from 0 to `last_pct` per cent.
+    """Return allocated GPU capacity in percent, for demand from 0 to `last_pct`.
 
-    The published experiments note each value with two decimals and take means of those.
+    The published experiments round each value to two decimals before averaging.
     """
     used_pct = (100 * run.used_milli / run.capacity.gpu_milli).round(2)
     return by_arrival(run, used_pct, last_pct=last_pct)
 
 
 def frag_pct(run: TraceRun, *, last_pct: int = ARRIVED_PCT_MAX) -> Float64:
-    """Return how many per cent of all GPU milli are fragments, by arrival."""
+    """Return fragmented GPU capacity in percent, by demand."""
     return by_arrival(run, 100 * run.frag_milli / run.capacity.gpu_milli, last_pct=last_pct)
 
 
 def by_arrival(
     run: TraceRun, values: Int64 | Float64, *, last_pct: int = ARRIVED_PCT_MAX
 ) -> Float64:
-    """Return the mean of values by arrival in whole per cent, not a number where there are none.
+    """Average values per whole percent of demand.
 
-    A per cent at which nothing was noted has the mean of its two neighbours.
+    An empty bucket gets the mean of its two neighbours, or NaN if they are empty too.
     """
     arrived_pct = np.rint(100 * run.arrived_milli / run.capacity.gpu_milli).astype(np.int64)
     size = last_pct + 2
@@ -44,7 +44,7 @@ def by_arrival(
 
 
 def _neighbour_sums(values: Float64) -> Float64:
-    """Return for each place the sum of its neighbours."""
+    """Return the sum of each element's neighbours."""
     padded = np.pad(values, 1)
     return padded[:-2] + padded[2:]
 

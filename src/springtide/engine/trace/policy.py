@@ -1,4 +1,4 @@
-"""What a policy is to a replay: it scores nodes that take a pod, and picks GPUs on the chosen one."""
+"""The policy interface of trace replay: score feasible nodes, then pick GPUs."""
 
 from collections.abc import Callable, Sequence
 from typing import Protocol
@@ -13,13 +13,13 @@ from springtide.model.columns import Float64
 
 
 class ScoreBuffer(Protocol):
-    """Scores by rows, to be written one by one."""
+    """Writable scores by row."""
 
     def __setitem__(self, row: int, score: float) -> None: ...
 
 
 class TraceContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What a policy may read and draw from while one cluster fills."""
+    """The state and random source available to a policy."""
 
     state: TraceCluster
     fragmentation: FragmentationMeasure
@@ -27,14 +27,14 @@ class TraceContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TracePlacer(Protocol):
-    """A policy at work on one cluster."""
+    """A policy instance for one replay."""
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Write what it thinks of these rows, which take the pod; one left out is refused."""
+        """Write the scores of these feasible rows; a row left unwritten is rejected."""
         ...
 
     def chosen(self, scores: Float64) -> int:
-        """Return the row to place on; refused rows have minus infinity, and one has not."""
+        """Return the chosen row. Rejected rows have a score of -inf."""
         ...
 
     def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
@@ -42,7 +42,7 @@ class TracePlacer(Protocol):
         ...
 
     def moved(self, row: int) -> None:
-        """Hear that a pod was placed on this row."""
+        """Handle a placement on this row."""
         ...
 
 

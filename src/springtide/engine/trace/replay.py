@@ -1,7 +1,7 @@
-"""Replays: the pods of a workload come one by one, and a policy finds each a place.
+"""Replays a workload under one policy.
 
-`Replay.place` is one decision, so that a caller can time it; `replayed` makes them all. A pod that fits
-nowhere at its turn has failed: there is no queue.
+`TraceReplay.place` makes one decision, so that callers can time it. There is no queue: a pod that
+does not fit on arrival fails.
 """
 
 from array import array
@@ -25,7 +25,7 @@ REJECTED = -inf
 
 
 class _ScoreTable:
-    """The scores of one shape as cells to write and as an array to search, on the same memory."""
+    """One shape's scores: `cells` for fast writes and `array` for searches share memory."""
 
     __slots__ = ("array", "cells", "seen")
 
@@ -36,7 +36,7 @@ class _ScoreTable:
 
 
 class ScoreTables:
-    """The tables of all shapes that came so far."""
+    """One score table per shape; only changed rows are rescored."""
 
     def __init__(self, state: TraceCluster, placing: TracePlacer) -> None:
         self._state = state
@@ -44,7 +44,7 @@ class ScoreTables:
         self._tables: dict[PodShape, _ScoreTable] = {}
 
     def scores(self, shape: PodShape) -> Float64:
-        """Return the score of each row as it is now, minus infinity where the pod does not fit."""
+        """Return each row's current score, or -inf where the pod does not fit."""
         table = self._tables.get(shape)
         if table is None:
             table = self._tables[shape] = _ScoreTable(len(self._state.models))
@@ -59,7 +59,7 @@ class ScoreTables:
 
 
 class TraceAssignment(NamedTuple):
-    """Where a pod went: its row, -1 for nowhere, and the indices of its GPUs."""
+    """A pod's row (-1 if it failed) and GPU indices."""
 
     row: int
     devices: tuple[int, ...]
@@ -69,10 +69,9 @@ FAILED = TraceAssignment(NOWHERE, ())
 
 
 class TraceReplay:
-    """One workload under one policy, from the empty cluster on.
+    """One workload under one policy, starting from an empty cluster.
 
-    A measure of fragmentation may be given, made of the same typical pods, to keep what it remembers
-    over several replays.
+    Pass a `fragmentation` measure for the same typical pods to share its cache between replays.
     """
 
     def __init__(
@@ -95,7 +94,7 @@ class TraceReplay:
         self.placed: list[TraceAssignment] = []
 
     def place(self) -> TraceAssignment:
-        """Place the next pod that comes."""
+        """Place the next pod."""
         shape = self._shapes[self._arrivals[len(self.placed)]]
         scores = self._tables.scores(shape)
         row = self._placing.chosen(scores)
@@ -108,7 +107,7 @@ class TraceReplay:
         return found
 
     def run(self) -> TraceRun:
-        """Return what the replay has come to."""
+        """Measure the placements so far."""
         return measure_run(self._workload, self.placed, fragmentation=self._fragmentation)
 
 
@@ -119,7 +118,7 @@ def replay_trace(
     rng: Rng,
     fragmentation: FragmentationMeasure | None = None,
 ) -> TraceRun:
-    """Return what a policy makes of a workload."""
+    """Replay a whole workload and measure it."""
     replay = TraceReplay(workload, policy, rng=rng, fragmentation=fragmentation)
     for _ in range(len(workload.arrivals)):
         replay.place()

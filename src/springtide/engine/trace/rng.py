@@ -1,10 +1,8 @@
-"""Chance for traces: a generator that gives the same numbers for ever, on every machine.
+"""A random number generator that is reproducible across machines and versions.
 
-SplitMix64 (Steele, Lea and Flood, 2014): a counter in steps of a fixed odd number, each value mixed. A
-seed has several streams, so that drawing more of one thing moves nothing else: the order of pods, the
-clones, the ranks of nodes and what a policy draws are independent. Numbers below a bound are the high
-half of a product (Lemire, 2019), with rejection, so that each is equally likely. Libraries promise
-stable raw numbers at best, not stable shuffles; results that are to be compared over years need both.
+This is SplitMix64 (Steele, Lea and Flood, 2014) with unbiased bounded integers (Lemire, 2019). Each
+seed has independent streams, so extra draws for one purpose do not affect another. Libraries
+guarantee stable raw numbers at best, but benchmarks also need stable shuffles.
 """
 
 from collections.abc import MutableSequence
@@ -19,7 +17,7 @@ ItemT = TypeVar("ItemT")
 
 
 class RandomStream(IntEnum):
-    """What numbers are drawn for."""
+    """The purpose of a random stream."""
 
     ORDER = 1
     TUNING = 2
@@ -28,7 +26,7 @@ class RandomStream(IntEnum):
 
 
 class SplitMix64:
-    """A seeded source; an `Rng`."""
+    """A seeded `Rng`."""
 
     __slots__ = ("_counter",)
 
@@ -45,7 +43,7 @@ class SplitMix64:
                 return product >> 64
 
     def shuffle(self, items: MutableSequence[ItemT]) -> None:
-        """Put the items into an order of which each is equally likely (Fisher and Yates)."""
+        """Shuffle in place (Fisher-Yates)."""
         for last in range(len(items) - 1, 0, -1):
             other = self.choice_index(last + 1)
             items[last], items[other] = items[other], items[last]

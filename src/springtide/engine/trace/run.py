@@ -1,4 +1,4 @@
-"""What one replay came to: where each pod went, the curves on the way, and the state at the end."""
+"""The result of a trace replay."""
 
 from collections.abc import Mapping
 
@@ -13,7 +13,7 @@ NOWHERE = -1
 
 
 class TraceCapacity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """All that the nodes have together."""
+    """The total capacity of all nodes."""
 
     cpu_milli: int
     memory_mib: int
@@ -22,12 +22,12 @@ class TraceCapacity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class TraceRun(msgspec.Struct, frozen=True, kw_only=True):
-    """One replay; arrays have one item an arrival, in the order of arrival.
+    """One replay. Arrays have one entry per arrival, in order.
 
-    `nodes` are rows of the workload's nodes or -1, `devices` the GPUs on them. `arrived_milli`,
-    `used_milli` and `frag_milli` stand after the arrival. `labels` say at the end, in GPU milli, what
-    idle GPUs are to the typical pods: `q1 q2 q3 q4 xl xr no_access`; all but `q3` are fragments.
-    `failed_by_class` counts pods by what they ask: `cpu`, `fractional`, or how many whole GPUs.
+    `nodes` has workload rows or -1, and `devices` the GPU indices. `arrived_milli`, `used_milli`
+    and `frag_milli` are measured after each arrival. `labels` has the final idle GPU milli by
+    fragmentation category. `failed_by_class` counts failures by kind: `cpu`, `fractional`, or the
+    number of whole GPUs.
     """
 
     nodes: Int32
@@ -45,17 +45,15 @@ class TraceRun(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def arrived(self) -> int:
-        """Return how many pods came."""
         return len(self.nodes)
 
     @property
     def failed(self) -> int:
-        """Return how many of them fit nowhere."""
+        """Return the number of pods that fit no node."""
         return int(np.count_nonzero(self.nodes == NOWHERE))
 
 
 def capacity_of(nodes: tuple[TraceNode, ...]) -> TraceCapacity:
-    """Return what these nodes have together."""
     gpus = sum(node.gpus for node in nodes)
     return TraceCapacity(
         cpu_milli=sum(node.cpu_milli for node in nodes),

@@ -1,4 +1,4 @@
-"""Shapes: what a pod asks of a node, without its name. Pods of one shape get the same verdicts."""
+"""Pod shapes: requests without identity. Pods of one shape get the same results."""
 
 from typing import Final
 
@@ -9,11 +9,11 @@ from springtide.model.trace import GPU_MILLI, TracePod
 CPU_KIND: Final = "cpu"
 FRACTIONAL_KIND: Final = "fractional"
 KINDS: Final = (CPU_KIND, FRACTIONAL_KIND, "1", "2", "4", "8")
-"""The kinds of pods that public tables count; a pod of another number of GPUs is a kind too."""
+"""The pod kinds in published tables. Any other GPU count is also a kind."""
 
 
 class PodShape(msgspec.Struct, frozen=True, kw_only=True):
-    """One ask: nothing of a GPU, a part of one, or `gpus` whole ones, of these models or of any."""
+    """A request for no GPU, a fraction of one, or whole GPUs; empty `models` allows any."""
 
     cpu_milli: int
     memory_mib: int
@@ -23,24 +23,22 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def total_milli(self) -> int:
-        """Return what is asked of all GPUs together."""
+        """Return the GPU milli requested across all GPUs."""
         return self.gpus * self.gpu_milli
 
     @property
     def is_fractional(self) -> bool:
-        """Return whether a part of one GPU is asked."""
         return 0 < self.gpu_milli < GPU_MILLI
 
     @property
     def kind(self) -> str:
-        """Return what the pod is counted as."""
+        """Return the pod's reporting category."""
         if not self.gpus:
             return CPU_KIND
         return FRACTIONAL_KIND if self.is_fractional else str(self.gpus)
 
 
 def shape_of(pod: TracePod) -> PodShape:
-    """Return what a pod asks for."""
     return PodShape(
         cpu_milli=pod.cpu_milli,
         memory_mib=pod.memory_mib,

@@ -1,8 +1,8 @@
-"""A recorded cluster while it fills: what is free on each node, one row a node in the order of ranks.
+"""Free capacity during a trace replay, with one row per node in rank order.
 
-Plain lists, because a placement reads and writes single cells, which arrays make slow. Beside what is
-free stands what follows from it and is asked often. Every change of a row is one entry of `log`; there
-is no other invalidation. Policies read all of it and write none.
+Plain lists are faster than arrays for single-cell access. Frequently used derived values are stored
+too. Each row change is appended to `log`, the only means of invalidation. Policies must not modify
+the state.
 """
 
 from collections.abc import Iterable, Sequence
@@ -12,11 +12,11 @@ from springtide.engine.trace.shape import PodShape
 from springtide.model.trace import GPU_MILLI, TraceNode
 
 PODS_MAX: Final = 1001
-"""So many pods fit a node of the published experiments."""
+"""The pod limit per node in the published experiments."""
 
 
 class TraceCluster:
-    """What is free, by rows."""
+    """Free resources by row."""
 
     __slots__ = (
         "cpu_free",
@@ -39,18 +39,18 @@ class TraceCluster:
         self.slots_free = [PODS_MAX] * len(nodes)
         self.gpus_free = [[GPU_MILLI] * node.gpus for node in nodes]
         self.pods_on = [[0] * node.gpus for node in nodes]
-        """How many pods each GPU has."""
+        """Pod count per GPU."""
         self.largest_free = [GPU_MILLI if node.gpus else 0 for node in nodes]
-        """The largest free part of a GPU."""
+        """The largest free amount on one GPU."""
         self.idle = [node.gpus for node in nodes]
-        """How many GPUs are wholly free."""
+        """The number of idle GPUs."""
         self.total_free = [node.gpus * GPU_MILLI for node in nodes]
         self.kinds: list[frozenset[str]] = [frozenset()] * len(nodes)
-        """Which kinds of pods with GPUs a node has."""
+        """The kinds of GPU pods on each node."""
         self.log: list[int] = []
 
     def feasible(self, shape: PodShape, rows: Iterable[int]) -> list[int]:
-        """Return those of the rows that take a pod of this shape."""
+        """Return the rows that fit a pod of this shape."""
         cpu_free, memory_free, slots_free = self.cpu_free, self.memory_free, self.slots_free
         cpu_milli, memory_mib = shape.cpu_milli, shape.memory_mib
         found = [
@@ -70,7 +70,7 @@ class TraceCluster:
         return [row for row in found if models[row] in allowed]
 
     def take(self, row: int, shape: PodShape, devices: Sequence[int]) -> None:
-        """Place a pod on the node's GPUs with these indices; it stays."""
+        """Place a pod on these GPUs of a node."""
         assert len(set(devices)) == len(devices) == shape.gpus
         self.cpu_free[row] -= shape.cpu_milli
         self.memory_free[row] -= shape.memory_mib

@@ -1,10 +1,9 @@
-"""Typical pods: the commonest asks of a pod list, which fragmentation is measured against.
+"""Typical pods: the most common requests, against which fragmentation is measured.
 
-Pods are counted by what they ask of CPU and GPUs and by the models they take, as these stand in the list.
-The commonest come first; of equal ones the larger CPU, then the larger part of a GPU, then more GPUs,
-then the later text of models. As many are kept as it takes to cover 95 % of all pods. Clones do not
-count, memory plays no part. Order and arithmetic are those of the published experiments to the last
-digit, because some scores hang on it.
+Pods are grouped by CPU, GPUs and accepted models; memory and clones are ignored. Groups are sorted,
+descending, by count, CPU, GPU fraction, GPU count and model string, and kept until they cover 95%
+of pods. Order and arithmetic match the published experiments exactly, because some scores depend on
+rounding.
 """
 
 from collections import Counter
@@ -21,7 +20,7 @@ _RequestKey = tuple[int, int, int, tuple[str, ...]]
 
 
 class TypicalPod(msgspec.Struct, frozen=True, kw_only=True):
-    """One ask and its share of all that are typical; shares add up to 1."""
+    """A request and its share of the typical pods; shares sum to 1."""
 
     cpu_milli: int
     gpus: int
@@ -31,7 +30,7 @@ class TypicalPod(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def typical_pods(pods: Sequence[TracePod]) -> tuple[TypicalPod, ...]:
-    """Return the typical pods of a list, the commonest first."""
+    """Return the typical pods, most common first."""
     counts = Counter((pod.cpu_milli, pod.gpu_milli, pod.gpus, pod.models) for pod in pods)
     ordered = sorted(counts.items(), key=_rank, reverse=True)
     kept, covered = 0, 0

@@ -1,8 +1,7 @@
-"""Who comes in which order, and how nodes rank: drawn from a seed, or as recorded.
+"""The arrival order and node ranks of a replay, from a seed or a recording.
 
-A seed decides three things, each by a stream of its own (`chance`), over names in sorted order so that
-the order of the file plays no part: the order of pods; how their number is tuned to a share of the
-cluster's GPUs (`tuning`); and the rank of nodes, the lowest of which wins among equals.
+A seed has separate streams for pod order, load tuning and node ranks (the lowest rank wins ties).
+Inputs are sorted by name first, so file order does not matter.
 """
 
 import math
@@ -26,10 +25,10 @@ _NAME = attrgetter("name")
 
 
 class TraceWorkload(msgspec.Struct, frozen=True, kw_only=True):
-    """All that a replay starts from.
+    """The input of a replay.
 
-    `nodes` stand in the order of their ranks, `pods` are the list in the order of names. `arrivals`
-    are indices of `pods`, with `is_clone` beside them.
+    `nodes` are in rank order and `pods` in name order. `arrivals` indexes `pods`, and `is_clone` is
+    parallel to it.
     """
 
     nodes: tuple[TraceNode, ...]
@@ -43,7 +42,7 @@ class TraceWorkload(msgspec.Struct, frozen=True, kw_only=True):
 def seeded_workload(
     nodes: Sequence[TraceNode], pods: Sequence[TracePod], *, seed: int, tune: float
 ) -> TraceWorkload:
-    """Return the workload of a seed, tuned to this share of the GPUs; 0 leaves the list as it is."""
+    """Generate a workload with demand of `tune` times GPU capacity; 0 disables tuning."""
     pods = sorted(pods, key=_NAME)
     ranked = sorted(nodes, key=_NAME)
     SplitMix64(seed, RandomStream.RANKS).shuffle(ranked)
@@ -65,7 +64,7 @@ def recorded_workload(
     arrivals: Iterable[tuple[str, bool]],
     ranks: Sequence[str],
 ) -> TraceWorkload:
-    """Return the workload of a recording: names of pods, whether they are clones, names of nodes."""
+    """Build a workload from (pod name, is clone) arrivals and ranked node names."""
     pods = sorted(pods, key=_NAME)
     by_name = {node.name: node for node in nodes}
     if unmatched := by_name.keys() ^ set(ranks):
@@ -123,7 +122,11 @@ def tune_arrivals(
     chance: SplitMix64,
     arrivals_max: int = ARRIVALS_MAX,
 ) -> list[int]:
-    """Return the order with clones added or pods left out; a target of 0 changes nothing."""
+    """Add or drop random pods until GPU demand meets the target; 0 changes nothing.
+
+    Clones are appended until the next would exceed the target. As in the published experiments,
+    that check counts only one GPU of a clone, so a multi-GPU clone may overshoot.
+    """
     if not math.isfinite(target_milli) or target_milli < 0:
         raise UnusableTraceError("The share of GPUs to ask for is no number from 0 on; give one.")
     total_milli = sum(pod.gpus * pod.gpu_milli for pod in pods)

@@ -1,7 +1,7 @@
-"""Expanders: which of several node groups that would help is the best.
+"""Expanders, which choose the node group to scale up.
 
-Names and rules are those of Cluster Autoscaler's expanders; `least-waste` also counts device
-memory and cores, `price` takes prices from the node groups, `priority` the groups' own numbers.
+Names and behavior follow Cluster Autoscaler. `least-waste` also counts device memory and cores;
+`price` and `priority` use values set on the node groups.
 """
 
 from springtide.policies.expanders.basic import (

@@ -1,4 +1,4 @@
-"""Expanders that count: most pods helped, fewest nodes added."""
+"""The priority, random, most-pods and least-nodes expanders."""
 
 from collections.abc import Sequence
 
@@ -10,7 +10,7 @@ LOWEST_WINNING = -1
 
 
 class RandomExpander:
-    """Keeps one option, each with the same chance."""
+    """Keeps one option, chosen uniformly at random."""
 
     name = "random"
 
@@ -18,7 +18,6 @@ class RandomExpander:
         self._rng = rng
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option."""
         drawn = self._rng.choice_index(len(options))
         return [
             OptionVerdict(option, index == drawn, "drawn" if index == drawn else "not drawn")
@@ -27,12 +26,15 @@ class RandomExpander:
 
 
 class PriorityExpander:
-    """Keeps the options whose group has the highest priority."""
+    """Keeps the options with the highest group priority.
+
+    As in Cluster Autoscaler, a priority below -1 never wins over another group.
+    """
 
     name = "priority"
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option; if no priority can win, all stay."""
+        """Evaluate the options, keeping all if no priority can win."""
         eligible = [
             option.group.priority for option in options if option.group.priority >= LOWEST_WINNING
         ]
@@ -54,12 +56,11 @@ def _priority_reason(priority: int) -> str:
 
 
 class MostPodsExpander:
-    """Keeps the options that let the most pods run."""
+    """Keeps the options that schedule the most pods."""
 
     name = "most-pods"
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option."""
         counts = [len(option.estimate.placed) for option in options]
         return [
             OptionVerdict(option, count == max(counts), f"lets {_plural(count, 'pod')} run")
@@ -73,7 +74,7 @@ class LeastNodesExpander:
     name = "least-nodes"
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option; one that adds none is not an option."""
+        """Evaluate the options, dropping those that add no nodes."""
         counts = [option.node_count for option in options]
         least = min((count for count in counts if count > 0), default=0)
         return [

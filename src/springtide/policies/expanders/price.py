@@ -1,10 +1,9 @@
-"""Price: the cheapest way to run the pods, leaning towards nodes of a sensible size.
+"""The price expander of Cluster Autoscaler.
 
-Cluster Autoscaler's price expander: the price of the new nodes over the price of the pods they
-run, each with a small constant added that calms small numbers, times a factor that grows with the
-distance of the node's cpu from the size preferred for a cluster like this, and fades as more nodes
-are added. Nodes with devices take a fixed large factor, so that among them the price decides and
-plain nodes win where they would do.
+The score is the price of the new nodes divided by the value of their pods, with a stabilization
+constant added to both. It is multiplied by an unfitness factor, which grows as the node's CPU
+deviates from the preferred size and fades as more nodes are added. Accelerator nodes get a large
+fixed factor, so price decides among them and CPU nodes win where they suffice.
 """
 
 from collections.abc import Sequence
@@ -23,16 +22,15 @@ _MIB = 1 << 20
 _STABILISATION: Amounts = {CPU: 500, MEMORY: 500 * _MIB}
 _DEVICE_FACTOR = 1000.0
 _FADING_NODES = 15.0
-# Nodes in the cluster (at most) to the cpu, in thousandths, of a node of sensible size.
+# Pairs of maximum cluster size and preferred node CPU in millicores.
 _PREFERRED_CPU = ((2, 1000), (6, 2000), (20, 4000), (60, 8000), (200, 16000))
 _PREFERRED_CPU_LARGEST = 32000
 
 
 class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
-    """What a pod is worth an hour, by what it requests, and how large the cluster is.
+    """Hourly resource prices, used to compare options that schedule different pods.
 
-    The worth only weighs options against each other that run different pods. `preferred_cpu_milli`
-    overrides the node size that the cluster's size suggests.
+    `preferred_cpu_milli` overrides the node size derived from `cluster_size`.
     """
 
     per_core_hour: float = 0.033174
@@ -41,13 +39,13 @@ class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
     preferred_cpu_milli: int | None = None
 
     def worth(self, wanted: Amounts) -> float:
-        """Return the price of an hour of these requests."""
+        """Return the hourly price of these requests."""
         cores, gib = wanted.get(CPU, 0) / 1000, wanted.get(MEMORY, 0) / _GIB
         return cores * self.per_core_hour + gib * self.per_gib_hour
 
     @property
     def preferred(self) -> int:
-        """Return the cpu, in thousandths, that a new node should have."""
+        """Return the preferred CPU of a new node, in millicores."""
         if self.preferred_cpu_milli is not None:
             return self.preferred_cpu_milli
         fitting = (cpu for size, cpu in _PREFERRED_CPU if self.cluster_size <= size)
@@ -63,7 +61,6 @@ class PriceExpander:
         self._model = model
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option."""
         scores = [self._score(option) for option in options]
         least = min((score for score in scores if score is not None), default=None)
         return [
@@ -76,18 +73,20 @@ class PriceExpander:
         if price is None or price <= 0:
             return None
         count = option.node_count
-        calm = self._model.worth(_STABILISATION)
+        stabilization = self._model.worth(_STABILISATION)
         worth = sum(self._model.worth(pod_requests(pod.spec)) for pod in option.estimate.placed)
-        return self._factor(option, count) * (price * count + calm) / (worth + calm)
+        return (
+            self._factor(option, count) * (price * count + stabilization) / (worth + stabilization)
+        )
 
     def _factor(self, option: ExpansionOption, count: int) -> float:
         if option.template.inventories or has_accelerators(option.template.node):
             return _DEVICE_FACTOR
-        have = amounts(option.template.node.capacity).get(CPU, 0)
-        if have <= 0:
+        node_cpu = amounts(option.template.node.capacity).get(CPU, 0)
+        if node_cpu <= 0:
             return _DEVICE_FACTOR
         preferred = self._model.preferred
-        distance = max(preferred / have, have / preferred)
+        distance = max(preferred / node_cpu, node_cpu / preferred)
         return (distance - 1.0) * (1.0 - tanh((count - 1) / _FADING_NODES)) + 1.0
 
 

@@ -1,4 +1,4 @@
-"""The expanders by name, and chains of them."""
+"""Builds expander chains from their names."""
 
 from collections.abc import Sequence
 
@@ -25,12 +25,12 @@ EXPANDER_NAMES = (
 
 
 class InvalidExpanderError(SpringtideError):
-    """A chain names an expander that does not exist, twice, or after `random`."""
+    """An expander is unknown, duplicated, or listed after `random`."""
 
 
 def build_expanders(names: Sequence[str], *, prices: PriceModel, rng: Rng) -> tuple[Expander, ...]:
-    """Return the expanders of these names, in order; raises `UnknownExpander`."""
-    made: dict[str, Expander] = {
+    """Return the named expanders in order, or raise InvalidExpanderError."""
+    expanders: dict[str, Expander] = {
         LeastWasteExpander.name: LeastWasteExpander(),
         PriceExpander.name: PriceExpander(prices),
         PriorityExpander.name: PriorityExpander(),
@@ -39,7 +39,7 @@ def build_expanders(names: Sequence[str], *, prices: PriceModel, rng: Rng) -> tu
         RandomExpander.name: RandomExpander(rng),
     }
     for position, name in enumerate(names):
-        if name not in made:
+        if name not in expanders:
             raise InvalidExpanderError(
                 f"expander {name!r} does not exist: use {', '.join(EXPANDER_NAMES)}"
             )
@@ -47,4 +47,4 @@ def build_expanders(names: Sequence[str], *, prices: PriceModel, rng: Rng) -> tu
             raise InvalidExpanderError(f"expander {name!r} is named twice: name each once")
         if name == RandomExpander.name and position != len(names) - 1:
             raise InvalidExpanderError("expander 'random' leaves one option: put it last")
-    return tuple(made[name] for name in names)
+    return tuple(expanders[name] for name in names)

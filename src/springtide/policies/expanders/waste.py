@@ -1,8 +1,7 @@
-"""Least waste: the group whose new nodes stay least empty.
+"""The least-waste expander.
 
-Cluster Autoscaler adds the unused parts of cpu and memory of the new nodes. Devices are what makes
-a node dear, so the unused parts of device memory and device cores are added too; a group without
-devices wastes none.
+Cluster Autoscaler sums the unused fractions of CPU and memory on the new nodes. Devices dominate a
+node's cost, so unused device memory and cores are added too.
 """
 
 from collections.abc import Sequence
@@ -16,7 +15,7 @@ from springtide.model.resources import amounts
 
 
 class Waste(msgspec.Struct, frozen=True, kw_only=True):
-    """Unused parts of an option's new nodes, 0 to 1; None where the group has no such thing."""
+    """Unused fractions of the new nodes, from 0 to 1; None without devices."""
 
     cpu: float
     memory: float
@@ -25,12 +24,10 @@ class Waste(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def total(self) -> float:
-        """Return the sum that is compared."""
         return self.cpu + self.memory + (self.device_memory or 0) + (self.device_cores or 0)
 
     @property
     def text(self) -> str:
-        """Return what stays free, in words: everything that is compared."""
         parts = (
             ("device memory", self.device_memory),
             ("device cores", self.device_cores),
@@ -42,12 +39,11 @@ class Waste(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LeastWasteExpander:
-    """Keeps the options with the smallest waste; exact ties stay."""
+    """Keeps the options with the least waste, including exact ties."""
 
     name = "least-waste"
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option."""
         wastes = [compute_waste(option) for option in options]
         least = min(item.total for item in wastes)
         return [
@@ -57,20 +53,19 @@ class LeastWasteExpander:
 
 
 def compute_waste(option: ExpansionOption) -> Waste:
-    """Return the unused parts of the option's new nodes."""
     capacity = amounts(option.template.node.capacity)
     count = option.node_count
-    wanted = {CPU: 0, MEMORY: 0}
+    requested = {CPU: 0, MEMORY: 0}
     for pod in option.estimate.placed:
         requests = pod_requests(pod.spec)
-        for name in wanted:
-            wanted[name] += requests.get(name, 0)
+        for name in requested:
+            requested[name] += requests.get(name, 0)
     devices = option.estimate.devices
     memory_total = _scale_to_node_count(option, sum(item.memory_total_mib for item in devices))
     cores_total = _scale_to_node_count(option, sum(item.cores_total for item in devices))
     return Waste(
-        cpu=_unused(wanted[CPU], count * capacity.get(CPU, 0)),
-        memory=_unused(wanted[MEMORY], count * capacity.get(MEMORY, 0)),
+        cpu=_unused(requested[CPU], count * capacity.get(CPU, 0)),
+        memory=_unused(requested[MEMORY], count * capacity.get(MEMORY, 0)),
         device_memory=_unused(sum(item.memory_used_mib for item in devices), memory_total)
         if memory_total
         else None,
@@ -81,7 +76,7 @@ def compute_waste(option: ExpansionOption) -> Waste:
 
 
 def _scale_to_node_count(option: ExpansionOption, total: int) -> int:
-    """Return what all nodes have that are paid for, from what those have that take pods."""
+    """Scale a total from the nodes that receive pods to all nodes that are added."""
     return total * option.node_count // max(1, option.estimate.node_count)
 
 

@@ -1,12 +1,12 @@
-"""The policy `fragmentation`: a pod goes where it spoils least of what others could use.
+"""The `fragmentation` policy: place each pod where it strands the least capacity.
 
-What is free is worth what the pods that come could take of it. `shapes` counts which pods come,
-`states` says of one device in one use which shapes it serves, `worth` adds devices up to nodes under what
-CPU the node has left, and `policy` compares each node before and after.
+Free capacity is valued by how much of it future pods can use. `shapes` learns the request
+distribution, `device_utility` values each device state, `node_utility` sums devices subject to free
+CPU, and `policy` compares each node before and after a placement.
 
-The measure is fragmentation gradient descent (Weng and others, USENIX ATC 2023) carried on: from
-thousandths of a GPU to memory, cores and slots of any device, from CPU that is there or not to CPU for
-so many pods more, and from a list of typical pods given beforehand to one learned on the way.
+This extends fragmentation gradient descent (Weng et al., USENIX ATC 2023). It covers memory, cores
+and slots of any device, accounts for how many pods the free CPU allows, and learns the typical pods
+online.
 """
 
 from springtide.policies.fragmentation.policy import NAME, FragmentationPolicy

@@ -1,8 +1,8 @@
-"""Devices in use, each distinct state once: a code stands for a kind of device and what is used of it.
+"""Interned device states; a cluster has far fewer states than devices.
 
-A cluster has far fewer states of devices than devices. A kind is all that is registered of a device but
-its name and place; a state adds what is used of slots, memory and cores. Codes are found once and stand
-as long as there is room, whatever pods come; code 0 stands for no device.
+A kind is a device's registration without its identity and topology. A state adds the used slots,
+memory and cores. Codes do not depend on the request distribution, and remain valid until the table
+is reset.
 """
 
 from typing import Final
@@ -17,7 +17,7 @@ from springtide.model.device import Device, DeviceView, Inventory
 REQUESTS_MAX: Final = 1_024
 INVENTORIES_MAX: Final = 65_536
 NO_DEVICE: Final = 0
-"""The code of a cell without a device, and of a device that nobody can be given."""
+"""The code of an empty cell or an unusable device."""
 
 _UNKNOWN: Final = -1
 
@@ -26,9 +26,9 @@ DeviceStateKey = tuple[int, int, int, int]
 
 
 class DeviceStateTable:
-    """The states of one family's devices, and what becomes of each once it serves a pod.
+    """The device states of one family, and their transitions on allocation.
 
-    `mixes` are the kinds that nodes have, each once; code 0 is that of a node without devices.
+    `mixes` interns the sets of kinds found on nodes; code 0 is a node without devices.
     """
 
     def __init__(self, family: DeviceFamily) -> None:
@@ -43,7 +43,6 @@ class DeviceStateTable:
         self._counts: dict[PodDeviceRequest, tuple[Int32, bool]] = {}
 
     def __len__(self) -> int:
-        """Return how many states there are."""
         return len(self._values)
 
     def kinds_in(self, inventory: Inventory) -> tuple[tuple[int, ...], int]:
@@ -69,11 +68,11 @@ class DeviceStateTable:
         )
 
     def is_for_one(self, ask: PodDeviceRequest) -> bool:
-        """Return whether pods that ask this take one device, of whatever kind."""
+        """Return whether the request needs exactly one device of every kind."""
         return self._counted(ask)[1]
 
     def counts(self, ask: PodDeviceRequest) -> Int32:
-        """Return how many devices a pod takes that asks this, by mix: the most that any kind says."""
+        """Return the number of devices needed per mix: the maximum over its kinds."""
         return self._counted(ask)[0]
 
     def _counted(self, ask: PodDeviceRequest) -> tuple[Int32, bool]:
@@ -92,7 +91,7 @@ class DeviceStateTable:
         return known
 
     def after(self, codes: Int32, ask: PodDeviceRequest) -> Int32:
-        """Return the codes that devices have once each serves this ask; their own if they cannot."""
+        """Return each device's state after allocation, unchanged if it does not fit."""
         known = self._after.get(ask)
         if known is None or len(known) < len(self):
             known = self._longer(ask, known)
@@ -122,7 +121,6 @@ class DeviceStateTable:
 
 
 def _fits(device: Device, state: DeviceStateKey, portion: DevicePortion) -> bool:
-    """Return whether a device in this state takes the portion once more."""
     _, slots, memory_mib, cores = state
     return (
         slots < device.slots

@@ -1,8 +1,8 @@
-"""What each state of a device is good for: which shapes it serves, and what is free of it then.
+"""The utility of each device state: which shapes fit, and how much is free.
 
-Amounts of a device are thousandths of all it has, the mean of memory and of cores, the latter only if some
-shape asks for cores of such devices. Slots limit but are not counted: a slot is worth nothing alone.
-All are whole numbers, so that sums do not depend on the order of what is added up.
+Amounts are in thousandths of a device: the mean of memory and cores, or memory alone if no shape
+requests cores. Slots constrain the fit but have no value of their own. All values are integers, so
+sums do not depend on their order.
 """
 
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ from springtide.policies.fragmentation.shapes import RequestShape
 
 MILLI: Final = 1000
 UNUSABLE_RANK: Final = 2**62
-"""The rank of a device that cannot serve."""
+"""The rank of a device that the request does not fit."""
 
 _UNKNOWN: Final = -(2**62)
 
@@ -30,10 +30,10 @@ Float32 = npt.NDArray[np.float32]
 
 
 class DeviceUtility:
-    """The states of one family's devices as these shapes see them.
+    """The device states of one family, evaluated against a set of shapes.
 
-    `amounts` [states, 2 * shapes + 1] says per shape whether a device serves one more pod, then per shape
-    what it has free if it does, else 0, and last what it has free. `weight` is that of all shapes.
+    `amounts` is [states, 2 * shapes + 1]: per shape whether it fits, then per shape the free amount
+    if it fits, and last the free amount. `weight` is the total of all shapes.
     """
 
     def __init__(self, states: DeviceStateTable, shapes: Sequence[RequestShape]) -> None:
@@ -60,21 +60,21 @@ class DeviceUtility:
         self.learn()
 
     def learn(self) -> None:
-        """Describe the states that have come up since the last time."""
+        """Evaluate the states added since the last call."""
         states = self.states
         if self._described == len(states):
             return
         for kind in range(len(self._has_cores), len(states.kinds)):
             self._add_kind(kind)
-        news = states.known.values[self._described :]
+        new_states = states.known.values[self._described :]
         self._described = len(states)
         if len(states) > len(self._spoilt):
             self.amounts = grow_array(self.amounts, 2 * len(states))
             self._spoilt = grow_array(self._spoilt, 2 * len(states))
-        self._describe(slice(len(states) - len(news), len(states)), news)
+        self._describe(slice(len(states) - len(new_states), len(states)), new_states)
 
     def ranks(self, codes: Int32, ask: PodDeviceRequest) -> Int64:
-        """Return how much each device is spoilt by serving; of equal ones the fullest is the lowest."""
+        """Rank devices by added fragmentation; ties go to the fullest."""
         known = self._ranks.get(ask)
         if known is None or len(known) < len(self.states):
             known = self._longer(ask, known)
@@ -105,8 +105,8 @@ class DeviceUtility:
     def _add_kind(self, kind: int) -> None:
         device = self.states.kinds.values[kind]
         portions = [self._portion(ask, kind) for ask in self._asks]
-        asked = [DevicePortion(count=1) if each is None else each for each in portions]
-        self._has_cores.append(any(each.cores for each in asked))
+        requested = [DevicePortion(count=1) if each is None else each for each in portions]
+        self._has_cores.append(any(each.cores for each in requested))
         needs = [
             0 if each is None else each.count * self._milli(kind, each.memory_mib, each.cores)
             for each in portions
@@ -116,11 +116,11 @@ class DeviceUtility:
         self._counts = np.vstack([self._counts, np.array([counts], np.float32)])
         self._needs = np.vstack([self._needs, np.array([needs], np.float32)])
         self._can = np.vstack([self._can, np.array([can], np.bool_)])
-        self._memory = np.vstack([self._memory, [[each.memory_mib for each in asked]]])
-        self._cores = np.vstack([self._cores, [[each.cores for each in asked]]])
+        self._memory = np.vstack([self._memory, [[each.memory_mib for each in requested]]])
+        self._cores = np.vstack([self._cores, [[each.cores for each in requested]]])
 
     def bounds(self, mix: Int32, rows: Rows) -> tuple[Float32, Float32]:
-        """Return the devices that pods take, and what these amount to, on nodes of these mixes."""
+        """Return the device count and total amount that each shape needs on these rows."""
         if self._mixes < len(self.states.mixes):
             self._mixes = len(self.states.mixes)
             kinds = [list(mix) for mix in self.states.mixes.values]
@@ -134,12 +134,12 @@ class DeviceUtility:
         states = self.states
         return None if ask is None else states.family.portion(ask, states.kinds.values[kind])
 
-    def _describe(self, where: slice, news: Sequence[DeviceStateKey]) -> None:
-        devices = [self.states.kinds.values[kind] for kind, *_ in news]
-        kinds = np.array([kind for kind, *_ in news], np.intp)
+    def _describe(self, where: slice, new_states: Sequence[DeviceStateKey]) -> None:
+        devices = [self.states.kinds.values[kind] for kind, *_ in new_states]
+        kinds = np.array([kind for kind, *_ in new_states], np.intp)
         left = [
             (device.memory_mib - memory_mib, device.cores - cores, device.slots - slots)
-            for device, (_, slots, memory_mib, cores) in zip(devices, news, strict=True)
+            for device, (_, slots, memory_mib, cores) in zip(devices, new_states, strict=True)
         ]
         free = np.array(
             [
@@ -158,7 +158,7 @@ class DeviceUtility:
         self._spoilt[where] = free * (self.weight - (serves @ self.weights).astype(np.int64))
 
     def _milli(self, kind: int, memory_mib: int, cores: int) -> int:
-        """Return so much of a device: the mean of memory and cores, if cores are asked for at all."""
+        """Convert memory and cores to thousandths of a device."""
         device = self.states.kinds.values[kind]
         memory = MILLI * max(memory_mib, 0) // max(device.memory_mib, 1)
         if not self._has_cores[kind]:
@@ -167,9 +167,9 @@ class DeviceUtility:
 
 
 class _MixTable:
-    """A number per mix and shape, 0 where no device of the mix can serve the shape at all.
+    """A value per mix and shape; 0 where the mix cannot serve the shape.
 
-    There it plays no part. So where all others agree, which they mostly do, one row stands for all.
+    Zeros are irrelevant, so one row is broadcast if all other values agree, as they usually do.
     """
 
     def __init__(self, by_mix: Float32) -> None:
@@ -178,5 +178,5 @@ class _MixTable:
         self._common = common if ((by_mix == 0) | (by_mix == common)).all() else None
 
     def of(self, mix: Int32, rows: Rows) -> Float32:
-        """Return the numbers of these rows, whose mixes are given of all, or one row for all."""
+        """Return the values for these rows; `mix` covers all ledger rows."""
         return self._by_mix.take(mix.take(rows), axis=0) if self._common is None else self._common

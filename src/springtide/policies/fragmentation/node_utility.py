@@ -1,12 +1,12 @@
-"""What the free devices of nodes are worth to the shapes, node by node, kept up with the ledger.
+"""The utility of each node's free devices, updated incrementally from the ledger.
 
-Of a node a shape can use what the devices that serve it have free, if they are enough for one pod and the
-node has CPU for one. Where CPU ends before the devices do, a small part of what it leaves unusable
-counts as lost: where it lasts for two pods and a half, two and a half times what a pod takes is all that
-it reaches. The part is small since nobody knows which pods come next: where pods come and go, nodes that
-are kept for what may not come stand idle. Memory plays no part, for the same reason.
+A shape can use the free capacity of the devices that it fits, provided the node has enough devices
+and CPU for one pod. If CPU runs out first, a small fraction of the stranded capacity counts as
+lost: CPU for 2.5 pods reaches 2.5 times a pod's device request. The fraction is small because,
+under churn, nodes saved for pods that never arrive stay idle. Host memory is ignored for the same
+reason.
 
-All amounts are whole numbers below 2^53, so that no sum depends on the order or number of rows.
+All amounts are integers below 2^53, so sums do not depend on the order or number of rows.
 """
 
 from typing import Final
@@ -24,15 +24,17 @@ from springtide.policies.fragmentation.device_utility import DeviceUtility, Floa
 from springtide.policies.fragmentation.shapes import RequestShape
 
 CPU_INDEX: Final = 1
-"""Where CPU is among the resources of a ledger, always."""
+"""The fixed index of CPU in a ledger's resource columns."""
 PARTS: Final = 16
-"""Losses are counted in such parts of a device's thousandths, times the weights of the shapes. One of them
-is for how far CPU lasts: without it, pods that stay are packed worse; with four, a cluster that pods leave
-refuses several times as much of them."""
+"""Losses are counted in 1/PARTS of a device thousandth, times the shape weights.
+
+One part accounts for capacity stranded by CPU. With none, long-running pods pack worse; with four,
+a cluster with churn rejects several times as much demand.
+"""
 
 
 class NodeUtility:
-    """One family's devices of all nodes of a ledger, as shapes see them."""
+    """One family's devices on all nodes, evaluated against a set of shapes."""
 
     def __init__(
         self, useful: DeviceUtility, shapes: tuple[RequestShape, ...], ledger: Ledger
@@ -44,7 +46,7 @@ class NodeUtility:
         self.see_as(useful, shapes)
 
     def see_as(self, useful: DeviceUtility, shapes: tuple[RequestShape, ...]) -> None:
-        """See all nodes as these shapes do from now on, to which devices are useful in this way."""
+        """Re-evaluate all nodes for a new set of shapes."""
         self._useful = useful
         self._cpu: Float32 = np.array([each.cpu_milli for each in shapes], np.float32)
         whole = np.array([-PARTS * useful.weight], np.float64)
@@ -52,7 +54,7 @@ class NodeUtility:
         self._amounts: Float32 = useful.amounts.take(self._codes, axis=0).sum(axis=1)
 
     def follow(self, columns: DeviceColumns) -> None:
-        """Learn of what has changed in the ledger."""
+        """Apply the ledger's changes since the last call."""
         ledger = self._ledger
         seen, self._position = self._position, ledger.changes.position
         if seen == self._position:
@@ -76,7 +78,7 @@ class NodeUtility:
         self._amounts = grow_array(self._amounts, rows)
 
     def _codes_of(self, columns: DeviceColumns, row: int) -> list[int]:
-        """Return the states of a row's devices, as many as cells."""
+        """Return the states of a row's devices, padded to the column width."""
         states, inventory = self._useful.states, columns.inventory_at(row)
         kinds, self._mix[row] = ((), 0) if inventory is None else states.kinds_in(inventory)
         memory_mib, cores, slots, opaque = columns.used[:, row].tolist()
@@ -88,10 +90,7 @@ class NodeUtility:
         return codes + [NO_DEVICE] * (columns.width - len(codes))
 
     def amounts(self, rows: Rows, ask: PodDeviceRequest | None) -> Float32:
-        """Return the amounts of these nodes before [0] and after [1] a pod takes the ask's devices.
-
-        It takes those that it spoils least.
-        """
+        """Return node amounts before [0] and after [1] allocating the best devices."""
         found: Float32 = self._amounts.take((rows, rows), axis=0)
         if ask is None:
             return found
@@ -112,7 +111,7 @@ class NodeUtility:
     def _take_several(
         self, amounts: Float32, rows: Rows, ask: PodDeviceRequest, *, codes: Int32, ranks: Int64
     ) -> None:
-        """Change the amounts of nodes as if devices of the lowest ranks had served."""
+        """Update `amounts` for an allocation of the lowest-ranked devices."""
         useful = self._useful
         after = useful.states.after(codes, ask)
         useful.learn()
@@ -124,30 +123,27 @@ class NodeUtility:
         amounts -= useful.amounts.take(codes, axis=0).sum(axis=1)
 
     def gained(self, amounts: Float32, rows: Rows, free: Float32) -> Float64:
-        """Return by how much less of nodes is lost to the shapes after than before, weighted.
+        """Return the weighted reduction in fragmentation per node.
 
-        Amounts, which are used up, and the CPU that nodes have free [2, nodes], are given before and
-        after a placement.
+        `amounts` and the `free` CPU hold the values before and after placement. `amounts` is
+        overwritten.
         """
         useful = self._useful
         counts, needs = useful.bounds(self._mix, rows)
         lasting, usable = amounts[..., : useful.width], amounts[..., useful.width : -1]
-        room: Float32 = free[..., None] / self._cpu
-        is_enough = room >= 1
+        cpu_limit: Float32 = free[..., None] / self._cpu
+        is_enough = cpu_limit >= 1
         is_enough &= lasting >= counts
-        room *= needs
-        np.floor(room, out=room)
+        cpu_limit *= needs
+        np.floor(cpu_limit, out=cpu_limit)
         usable *= is_enough
-        np.minimum(room, usable, out=lasting)
+        np.minimum(cpu_limit, usable, out=lasting)
         gained: Float64 = np.dot(amounts[1] - amounts[0], self._weights)
         return gained
 
 
 def free_cpu_before_after(ledger: Ledger, rows: Rows, taken: Int64) -> Float32:
-    """Return the CPU [2, nodes] of nodes that is free before and after so much is taken.
-
-    It is in thousandths of a core, so that single precision holds it exactly.
-    """
+    """Return free CPU as [2, nodes], in millicores so that float32 is exact."""
     resources = ledger.resources
     free = resources.allocatable[CPU_INDEX].take(rows)
     free -= resources.used[CPU_INDEX].take(rows)
@@ -157,5 +153,5 @@ def free_cpu_before_after(ledger: Ledger, rows: Rows, taken: Int64) -> Float32:
 
 
 def cpu_deltas(pod_class: PodClass) -> Int64:
-    """Return what `free_of` takes off: nothing before, and the CPU that a pod asks for after."""
+    """Return the CPU to subtract before (0) and after placing a pod."""
     return np.array([[0], [dict(pod_class.amounts).get(CPU, 0)]], np.int64)

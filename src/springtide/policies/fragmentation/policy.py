@@ -1,4 +1,4 @@
-"""The policy itself: each node before and after, and each device of the node that was chosen."""
+"""Scores nodes and ranks devices by the change in fragmentation."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -23,16 +23,18 @@ from springtide.policies.fragmentation.shapes import ShapeHistogram
 
 NAME: Final = "fragmentation"
 STEP_MILLI: Final = 80
-"""Nodes whose losses differ by less are equal, and the first one is taken: that fills node by node. Finer,
-pods that name models of GPUs are packed worse; coarser, pods that take several find fewer whole nodes.
-Found on the public trace with other seeds than those that results are told of."""
+"""Score granularity. Ties go to the first node, which fills nodes one at a time.
+
+A finer step packs pods with GPU model constraints worse; a coarser one leaves fewer whole nodes for
+multi-GPU pods. Tuned on the public trace, with other seeds than the reported results.
+"""
 STATES_MAX: Final = 16_384
 CLASSES_MAX: Final = 4_096
 RANKED_MAX: Final = 65_536
 
 
 class FragmentationPolicy:
-    """Prefers nodes and devices whose free devices stay useful to the pods that come."""
+    """Prefers placements that keep free capacity usable for future pods."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
         self._families = families
@@ -47,41 +49,43 @@ class FragmentationPolicy:
 
     @property
     def version(self) -> int:
-        """Return a number that changes when other shapes are common."""
+        """Return a counter that changes when the common shapes are recomputed."""
         return self._shapes.version
 
     def see(self, pod_class: PodClass, count: int = 1) -> None:
-        """Count pods that ask for a place or hold one; once a pod, before it is placed."""
+        """Record pending or scheduled pods; call once per pod, before placing it."""
         self._shapes.see(pod_class, count)
 
     def scores(self, pod_class: PodClass, ledger: Ledger, rows: Rows) -> Float32:
-        """Return the scores of rows that take a pod of this class; the highest is preferred."""
+        """Score feasible rows for a pod class; higher is better."""
         self._follow(ledger)
-        asks, taken = self._read(pod_class)
+        requests, taken = self._read(pod_class)
         free = free_cpu_before_after(ledger, rows, taken)
         gain: Float64 = np.zeros(len(rows))
-        for family, worth in self._worths.items():
-            gain += worth.gained(worth.amounts(rows, asks.get(family)), rows, free)
+        for family, node_utility in self._worths.items():
+            gain += node_utility.gained(
+                node_utility.amounts(rows, requests.get(family)), rows, free
+            )
         scores: Float32 = (gain // self._step).astype(np.float32)
         return scores
 
     def _read(self, pod_class: PodClass) -> tuple[dict[str, PodDeviceRequest], Int64]:
-        """Return what pods of a class ask of each family, and of nodes."""
+        """Return the cached device requests by family and CPU deltas of a pod class."""
         known = self._classes.get(pod_class)
         if known is None:
             if len(self._classes) >= CLASSES_MAX:
                 self._classes.clear()
-            asks = {ask.family: ask for ask in pod_class.asks}
-            known = self._classes[pod_class] = asks, cpu_deltas(pod_class)
+            requests = {ask.family: ask for ask in pod_class.asks}
+            known = self._classes[pod_class] = requests, cpu_deltas(pod_class)
         return known
 
     @property
     def _step(self) -> int:
-        """Return by how much losses differ that are told apart, as they are counted."""
+        """Return the score granularity in weighted loss units."""
         return max(PARTS * STEP_MILLI * self._shapes.weight, 1)
 
     def ranks(self, ask: PodDeviceRequest, view: DeviceView) -> Ranks:
-        """Return in which order the devices of a node are tried: the least spoilt first."""
+        """Rank a node's devices, least added fragmentation first."""
         self._forget()
         key = ask, self._states[ask.family].codes(view)
         known = self._ranked.get(key)
@@ -95,27 +99,29 @@ class FragmentationPolicy:
         return known
 
     def _follow(self, ledger: Ledger) -> None:
-        """See all nodes of the ledger as they are now."""
+        """Apply the ledger's changes since the last call."""
         self._forget()
         if ledger is not self._ledger:
             self._worths.clear()
             self._ledger = ledger
         for family, columns in ledger.devices.items():
-            worth = self._worths.get(family)
-            if worth is None:
-                useful = self._useful_of(family)
-                worth = self._worths[family] = NodeUtility(useful, self._shapes.picked, ledger)
-            worth.follow(columns)
+            node_utility = self._worths.get(family)
+            if node_utility is None:
+                utility = self._useful_of(family)
+                node_utility = self._worths[family] = NodeUtility(
+                    utility, self._shapes.picked, ledger
+                )
+            node_utility.follow(columns)
 
     def _useful_of(self, family: str) -> DeviceUtility:
-        useful = self._useful.get(family)
-        if useful is None:
-            useful = DeviceUtility(self._states[family], self._shapes.picked)
-            self._useful[family] = useful
-        return useful
+        utility = self._useful.get(family)
+        if utility is None:
+            utility = DeviceUtility(self._states[family], self._shapes.picked)
+            self._useful[family] = utility
+        return utility
 
     def _forget(self) -> None:
-        """Drop what is out of date, and all states of a family if there are too many."""
+        """Drop stale caches, and reset a family's states if there are too many."""
         for name, states in self._states.items():
             if len(states) > STATES_MAX and len(states) > 2 * self._devices(name):
                 self._states[name] = DeviceStateTable(self._families[name])
@@ -126,10 +132,10 @@ class FragmentationPolicy:
             self._seen_as = self._shapes.version
             self._useful.clear()
             self._ranked.clear()
-            for name, worth in self._worths.items():
-                worth.see_as(self._useful_of(name), self._shapes.picked)
+            for name, node_utility in self._worths.items():
+                node_utility.see_as(self._useful_of(name), self._shapes.picked)
 
     def _devices(self, family: str) -> int:
-        """Return how many devices there are, each of which may be in a state of its own."""
+        """Return the device count, an upper bound on the states in use."""
         columns = None if self._ledger is None else self._ledger.devices.get(family)
         return 0 if columns is None else int(columns.count.sum())

@@ -1,8 +1,8 @@
-"""Which pods come: what the pods seen so far ask for, counted, the commonest kept as shapes.
+"""Online histogram of pod request shapes.
 
-Shapes are picked anew each time twice as many pods were seen again as there were before, so that a
-list is never older than a third of what is known, and scores are seldom out of date. Counts are halved once they add
-up to `SEEN_MAX`, which lets a cluster forget. Pods that ask for no device say nothing about devices.
+The most common shapes are recomputed whenever the pod count has tripled, so they reflect at least a
+third of all pods and cached scores are rarely invalidated. Counts are halved at `SEEN_MAX`, so old
+workloads decay. Pods without device requests are ignored.
 """
 
 from typing import Final
@@ -21,9 +21,9 @@ COVERED_PCT: Final = 95
 
 
 class RequestShape(msgspec.Struct, frozen=True, kw_only=True):
-    """What a number of pods ask for: of devices, and CPU of a node.
+    """The device and CPU requests of `weight` pods.
 
-    No shape asks for less than a thousandth of a core, so that room for it can be counted.
+    `cpu_milli` is at least 1, because free CPU is divided by it.
     """
 
     asks: tuple[PodDeviceRequest, ...]
@@ -31,7 +31,7 @@ class RequestShape(msgspec.Struct, frozen=True, kw_only=True):
     weight: int
 
     def ask_of(self, family: str) -> PodDeviceRequest | None:
-        """Return what it asks of a family, None if nothing."""
+        """Return the request for a family, if any."""
         return next((ask for ask in self.asks if ask.family == family), None)
 
 
@@ -39,7 +39,7 @@ _ShapeKey = tuple[tuple[PodDeviceRequest, ...], int]
 
 
 class ShapeHistogram:
-    """The shapes of the pods seen so far; `weight` is of all, `version` counts how often they were picked."""
+    """The most common shapes (`picked`), their total `weight` and a `version` counter."""
 
     def __init__(self) -> None:
         self.version = 0
@@ -51,7 +51,7 @@ class ShapeHistogram:
         self._since = 0
 
     def see(self, pod_class: PodClass, count: int = 1) -> None:
-        """Count pods of this class, which asked for a place or hold one."""
+        """Record pending or scheduled pods of this class."""
         if not pod_class.asks or count < 1:
             return
         kind = self._kinds.get(pod_class)
@@ -70,18 +70,18 @@ class ShapeHistogram:
         self.version += 1
         kept: list[RequestShape] = []
         covered = 0
-        # Sorting is stable: of kinds seen equally often, the one seen first comes first.
+        # The sort is stable, so ties keep insertion order.
         for kind, count in sorted(self._counts.items(), key=lambda item: -item[1]):
             if len(kept) == SHAPES_MAX or covered * 100 >= COVERED_PCT * self._seen:
                 break
             covered += count
-            asks, cpu_milli = kind
-            kept.append(RequestShape(asks=asks, cpu_milli=cpu_milli, weight=count))
+            requests, cpu_milli = kind
+            kept.append(RequestShape(asks=requests, cpu_milli=cpu_milli, weight=count))
         self.picked = tuple(kept)
         self.weight = sum(shape.weight for shape in kept)
 
     def _forget(self) -> None:
-        """Halve all counts; what was seen once is forgotten."""
+        """Halve all counts, dropping shapes seen only once."""
         self._counts = {kind: count // 2 for kind, count in self._counts.items() if count > 1}
         self._seen = sum(self._counts.values())
         self._since = min(self._since, self._seen)

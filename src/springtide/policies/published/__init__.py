@@ -1,8 +1,8 @@
-"""Placement as published, for comparison: one module a policy, each on the cluster of a replay.
+"""Published placement policies, used as baselines in trace replays.
 
-Six are those of "Beware of Fragmentation" (Weng and others, USENIX ATC 2023), as their simulator
-decides; `first-fit` takes the node of the lowest rank, and the `hami` ones score as HAMi's scheduler
-does. Scores are whole numbers where the origin truncates them: ties are common and go to the lowest rank.
+Six follow the simulator of "Beware of Fragmentation" (Weng et al., USENIX ATC 2023). `first-fit`
+takes the lowest-ranked node, and the `hami-*` policies score like HAMi. Scores are truncated where
+the original truncates them, so ties are common; the lowest rank wins.
 """
 
 from collections.abc import Mapping
@@ -32,6 +32,6 @@ PUBLISHED: Final[Mapping[str, TracePolicy]] = {
     "hami-default": hami_default,
     "hami-spread": hami_spread,
 }
-"""The policies by the names that people type."""
+"""The policies by command-line name."""
 
 __all__ = ["PUBLISHED"]

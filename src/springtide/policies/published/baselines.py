@@ -1,4 +1,4 @@
-"""BestFit: the node on which the least CPU and GPU would be left."""
+"""Baselines: BestFit, DotProd, first fit, GPU clustering, GPU packing and random."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -19,7 +19,7 @@ from springtide.policies.published.scoring import (
 
 SHARED_GPU_SCORE_MIN: Final = 50
 IDLE_GPU_SCORE_MIN: Final = 33
-"""A node in use whose GPUs suffice scores 50 to 100, one that must give an idle GPU 33 to 50."""
+"""A busy node scores 50 to 100 if its busy GPUs suffice, and 33 to 50 otherwise."""
 
 SAME_KIND_SCORE: Final = 75
 MIXED_KIND_SCORE: Final = 50
@@ -28,24 +28,22 @@ USAGE_SCORE_MAX: Final = 25
 
 
 class RandomFit:
-    """Chance is that of the setting; whole GPUs are the lowest idle ones, as with other policies."""
+    """Picks a random feasible node, and a random GPU for a fractional request."""
 
     def __init__(self, setting: TraceContext) -> None:
         self._state = setting.state
         self._rng = setting.rng
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score every node alike."""
         for row in rows:
             scores[row] = 0
 
     def chosen(self, scores: Float64) -> int:
-        """Return one of the rows that take the pod, the first where none does."""
+        """Return a random feasible row, or 0 if there is none."""
         rows = np.flatnonzero(scores == 0)
         return int(rows[self._rng.choice_index(len(rows))]) if len(rows) else 0
 
     def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
-        """Return whole GPUs, or one of those that have the part free."""
         free = self._state.gpus_free[row]
         if not shape.is_fractional:
             return idle_gpus(shape, free) if shape.gpus else ()
@@ -53,14 +51,13 @@ class RandomFit:
         return (fitting[self._rng.choice_index(len(fitting))],)
 
     def moved(self, row: int) -> None:
-        """Pay no heed."""
+        """Do nothing."""
 
 
 class GpuPacking(HighestScore):
-    """Pods without a GPU score nodes alike."""
+    """Prefers busy GPUs, then busy nodes. Pods without GPUs score all nodes equally."""
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score by what the GPUs that the pod would take have to do already."""
         for row in rows:
             scores[row] = self._scored(shape, row) if shape.gpus else 0
 
@@ -77,10 +74,10 @@ class GpuPacking(HighestScore):
 
 
 class GpuClustering(HighestScore):
-    """Pods without a GPU score nodes alike, and are of no kind."""
+    """Groups pods by their GPU count. Pods without GPUs score all nodes equally."""
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score by which kinds a node has, and a little by how full it is."""
+        """Score by the kinds of pods on a node, then by its GPU usage."""
         state, kind = self.state, shape.kind
         for row in rows:
             if not shape.gpus:
@@ -99,19 +96,17 @@ def _affinity_score(kind: str, kinds: frozenset[str]) -> int:
 
 
 class FirstFit(HighestScore):
-    """All nodes are equal, so the first wins."""
+    """Scores all nodes equally, so the lowest-ranked feasible node wins."""
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score every node alike."""
         for row in rows:
             scores[row] = 0
 
 
 class DotProd(HighestScore):
-    """The smaller the product of free and asked shares, the better."""
+    """Prefers the smallest dot product of free and requested resources."""
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score by one less the mean of the products, in hundredths."""
         cpu_free, total_free = self.state.cpu_free, self.state.total_free
         cpu_share = shape.cpu_milli / CPU_MILLI_MAX
         gpu_share = shape.total_milli / GPUS_MILLI_MAX
@@ -122,10 +117,13 @@ class DotProd(HighestScore):
 
 
 class BestFit(HighestScore):
-    """Scores are then stretched to 0..100 over the nodes that fit, which moves no maximum and no tie."""
+    """Prefers the node with the least CPU and GPU left.
+
+    The original also normalizes scores to 0..100, which changes neither maxima nor ties.
+    """
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score by what would be left, each as a share of the largest node's."""
+        """Score by the remaining resources, relative to the largest node."""
         cpu_free, total_free = self.state.cpu_free, self.state.total_free
         cpu_milli, total_milli = shape.cpu_milli, shape.total_milli
         for row in rows:

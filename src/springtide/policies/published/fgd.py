@@ -1,8 +1,8 @@
-"""Fragmentation gradient descent: the node and GPU on which fragmentation grows least or falls most.
+"""Fragmentation gradient descent (FGD).
 
-A placement is worth 100 / (1 + e^-d), truncated, where d is by how many whole GPUs it lessens what of the
-node typical pods cannot use (`engine.trace.fragmentation`). A part of a GPU is tried on every GPU that
-has it free; other pods can be placed in one way.
+A placement scores 100 / (1 + e^-d), truncated, where d is the reduction in the node's fragmentation
+in whole GPUs. A fractional request is tried on every GPU that fits; other pods have one placement
+per node.
 """
 
 from bisect import insort
@@ -19,7 +19,7 @@ CACHE_ENTRIES_MAX: Final = 2**17
 
 
 class _Node:
-    """A node as the measure sees it: its model, level of CPU, free parts of GPUs, and its amount."""
+    """A node's GPU model, CPU level and free GPU amounts, with its fragmentation."""
 
     __slots__ = ("amount", "gpus", "key")
 
@@ -30,7 +30,7 @@ class _Node:
 
 
 class Fgd(HighestScore):
-    """Scores are remembered by what a node is to the measure: many nodes are the same one."""
+    """Minimizes fragmentation; scores are cached by node state, which many nodes share."""
 
     def __init__(self, setting: TraceContext, *, entries_max: int = CACHE_ENTRIES_MAX) -> None:
         super().__init__(setting)
@@ -40,23 +40,23 @@ class Fgd(HighestScore):
         self._remembered: dict[tuple[object, ...], int] = {}
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score by the best that the pod can do to fragmentation on each node."""
+        """Score each node by its best placement."""
         cpu_free, nodes, level = self.state.cpu_free, self._nodes, self._measure.level
-        remembered = self._remembered
-        asked = shape.gpus, shape.gpu_milli
+        cached = self._remembered
+        request = shape.gpus, shape.gpu_milli
         for row in rows:
             node = nodes[row]
             level_after = level(cpu_free[row] - shape.cpu_milli)
-            key = asked, level_after, node.key
-            score = remembered.get(key)
+            key = request, level_after, node.key
+            score = cached.get(key)
             if score is None:
-                if len(remembered) >= self._entries_max:
-                    remembered.clear()
-                score = remembered[key] = max(self._by_part(shape, node, level_after).values())
+                if len(cached) >= self._entries_max:
+                    cached.clear()
+                score = cached[key] = max(self._by_part(shape, node, level_after).values())
             scores[row] = score
 
     def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
-        """Return whole GPUs, or the one with the highest score, the lowest index among equals."""
+        """Return whole GPUs, or the best-scoring one; ties go to the lowest index."""
         free = self.state.gpus_free[row]
         if not shape.is_fractional:
             return idle_gpus(shape, free)
@@ -66,7 +66,7 @@ class Fgd(HighestScore):
         return (next(index for index, milli in enumerate(free) if found.get(milli) == best),)
 
     def moved(self, row: int) -> None:
-        """Note what the node is now."""
+        """Refresh the cached state of a changed node."""
         self._nodes[row] = self._node(row)
 
     def _node(self, row: int) -> _Node:
@@ -76,7 +76,7 @@ class Fgd(HighestScore):
         return _Node(key, measure.amount(*key))
 
     def _by_part(self, shape: PodShape, node: _Node, level_after: int) -> dict[int, int]:
-        """Return the score of each way to place the pod, by what the GPU has free before."""
+        """Score each possible placement, keyed by the GPU's free amount before it."""
         if shape.is_fractional:
             fitting = {milli for milli in node.gpus if milli >= shape.gpu_milli}
             after = {milli: _subtract(node.gpus, milli, shape.gpu_milli) for milli in fitting}
@@ -91,7 +91,7 @@ class Fgd(HighestScore):
 
 
 def _subtract(gpus: tuple[int, ...], milli: int, taken_milli: int) -> tuple[int, ...]:
-    """Return what is free, in ascending order, once a part of a GPU with so much free is taken."""
+    """Return the sorted free amounts after allocating from a GPU with `milli` free."""
     left = list(gpus)
     left.remove(milli)
     insort(left, milli - taken_milli)

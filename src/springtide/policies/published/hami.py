@@ -1,9 +1,8 @@
-"""HAMi's scores on the trace: how much of slots, cores and memory of its devices a node has in use.
+"""HAMi's binpack and spread scores, applied to a trace.
 
-A device has ten slots, and a pod takes one on each that it gets; cores and memory are both the part of
-the GPU that the trace tells. Under binpack the fullest node wins, under spread the emptiest, and the
-devices of a node are chosen the same way by what they would have in use. Pods without a GPU follow the
-same node score, though in a cluster HAMi leaves them to the default scheduler. NUMA plays no part.
+A device has ten slots and a pod uses one per device. Cores and memory both equal the trace's GPU
+fraction. Binpack prefers the fullest node or device, spread the emptiest. Pods without GPUs use the
+same node score, although HAMi leaves them to kube-scheduler. NUMA is ignored.
 """
 
 from collections.abc import Sequence
@@ -26,14 +25,14 @@ class HamiPolicy(HighestScore):
         self._packs_devices = packs_devices
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
-        """Score by what is in use; a node without enough devices that have a slot is refused."""
+        """Score by usage, rejecting nodes without enough devices with a free slot."""
         sign = 1 if self._packs_nodes else -1
         for row in rows:
             if len(self._fitting(shape, row)) >= shape.gpus:
                 scores[row] = sign * self._in_use(row)
 
     def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
-        """Return the devices that would have the most in use, or the least."""
+        """Return the fullest or emptiest devices that fit."""
         sign = -1 if self._packs_devices else 1
         ordered = sorted(
             self._fitting(shape, row),
@@ -59,23 +58,21 @@ class HamiPolicy(HighestScore):
 
 
 def _sum(slots: int, used_milli: int) -> int:
-    """Return the shares of slots, cores and memory in use together, in thousandths of a device.
+    """Sum the usage of slots, cores and memory, in thousandths of a device.
 
-    Whole numbers, so that equal nodes are equal; HAMi multiplies by ten, which moves nothing.
+    Integers keep ties exact. HAMi's factor of ten does not affect the order.
     """
     return slots * GPU_MILLI // SLOTS + 2 * used_milli
 
 
 def hami_binpack(setting: TraceContext) -> HamiPolicy:
-    """Return full nodes first, and on them full devices."""
     return HamiPolicy(setting, packs_nodes=True, packs_devices=True)
 
 
 def hami_default(setting: TraceContext) -> HamiPolicy:
-    """Return what HAMi ships: full nodes first, and on them empty devices."""
+    """Return HAMi's default policy: binpack nodes, spread devices."""
     return HamiPolicy(setting, packs_nodes=True, packs_devices=False)
 
 
 def hami_spread(setting: TraceContext) -> HamiPolicy:
-    """Return empty nodes first, and on them empty devices."""
     return HamiPolicy(setting, packs_nodes=False, packs_devices=False)

@@ -1,4 +1,4 @@
-"""What published policies share: the highest score wins, and parts of GPUs go where they fit best."""
+"""Node and GPU selection shared by the published policies."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -11,29 +11,27 @@ from springtide.model.trace import GPU_MILLI
 
 CPU_MILLI_MAX: Final = 128_000
 GPUS_MILLI_MAX: Final = 8_000
-"""The largest node of the public trace, by which published scores divide on any cluster."""
+"""The largest node of the public trace; published scores always normalize by it."""
 
 
 class HighestScore:
-    """A policy whose highest score wins, and the lowest rank among equals."""
+    """Picks the node with the highest score; ties go to the lowest rank."""
 
     def __init__(self, setting: TraceContext) -> None:
         self.state = setting.state
 
     def chosen(self, scores: Float64) -> int:
-        """Return the first row of the highest score."""
         return int(scores.argmax())
 
     def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
-        """Return whole GPUs, or the one whose free part is the smallest that suffices."""
         return best_fit(shape, self.state.gpus_free[row])
 
     def moved(self, row: int) -> None:
-        """Pay no heed: scores are worked out from the state."""
+        """Do nothing; scores are computed from the current state."""
 
 
 def best_fit(shape: PodShape, free: Sequence[int]) -> tuple[int, ...]:
-    """Return the GPUs of a node by best fit, the lowest index among equals."""
+    """Select GPUs by best fit; ties go to the lowest index."""
     if not shape.gpus:
         return ()
     if shape.is_fractional:
@@ -43,12 +41,12 @@ def best_fit(shape: PodShape, free: Sequence[int]) -> tuple[int, ...]:
 
 
 def idle_gpus(shape: PodShape, free: Sequence[int]) -> tuple[int, ...]:
-    """Return as many wholly idle GPUs as are asked for, the lowest indices first."""
+    """Return the requested number of idle GPUs, lowest index first."""
     idle = [index for index, milli in enumerate(free) if milli == GPU_MILLI]
     return tuple(idle[: shape.gpus])
 
 
 def fullest_fitting_gpus(shape: PodShape, state: TraceCluster, row: int) -> list[int]:
-    """Return what is free of the GPUs that a pod would take, the fullest first."""
+    """Return the free amounts of the GPUs that a pod would use, fullest first."""
     free = sorted(milli for milli in state.gpus_free[row] if milli >= shape.gpu_milli)
     return free[: shape.gpus]

@@ -1,4 +1,4 @@
-"""What the parts of the engine take from the settings of a workload."""
+"""Derives the configuration of each state machine from `ReplicaSettings`."""
 
 from typing import Final
 
@@ -19,11 +19,10 @@ from springtide.replicas.model.settings import ReplicaSettings
 _SECOND_MS = 1000
 SAFETY_PARTS: Final = 3
 PULLS_MISSED: Final = 2
-"""After so many pulls without an evaluation, windows begin anew."""
+"""Windows reset after this many poll intervals without an evaluation."""
 
 
 def query_config(settings: ReplicaSettings) -> QueryConfig:
-    """Return what all queries share."""
     pull = settings.pull
     return QueryConfig(
         workload=settings.workload,
@@ -36,13 +35,13 @@ def query_config(settings: ReplicaSettings) -> QueryConfig:
 
 
 def policies(settings: ReplicaSettings) -> tuple[MetricPolicy, ...]:
-    """Return every policy as it is asked for."""
+    """Return the built-in policies with their defaults, then the custom ones."""
     shared = query_config(settings)
     return (*(with_defaults(each, shared) for each in settings.built_in), *settings.custom)
 
 
 def round_config(settings: ReplicaSettings) -> RoundConfig:
-    """Return how rounds go; where all are to drain, one stays expected to say so."""
+    """In drain_all mode one replica stays desired, so that it can export the count."""
     limits = settings.limits
     if settings.knobs.mode is ControllerMode.DRAIN_ALL:
         limits = replace(limits, allows_zero=False)
@@ -56,7 +55,7 @@ def round_config(settings: ReplicaSettings) -> RoundConfig:
 
 
 def label_rules(settings: ReplicaSettings, *, has_ordinals: bool) -> LabelRules:
-    """Return how labels follow; who only observes leaves everybody a place."""
+    """In observe mode, labels ignore the desired count."""
     mode = settings.knobs.mode
     return LabelRules(
         schedule=settings.schedule,
@@ -71,7 +70,6 @@ def label_rules(settings: ReplicaSettings, *, has_ordinals: bool) -> LabelRules:
 
 
 def export_rules(settings: ReplicaSettings) -> ExportRules:
-    """Return what a member goes by when it shows itself in metrics."""
     return ExportRules(
         is_enabled=settings.is_enabled,
         export_interval_ms=settings.pull.export_interval_ms,
@@ -82,7 +80,6 @@ def export_rules(settings: ReplicaSettings) -> ExportRules:
 
 
 def recovery_config(settings: ReplicaSettings) -> RecoveryConfig:
-    """Return what is compared after an outage, and for how long."""
     is_observing = settings.knobs.mode is ControllerMode.OBSERVE
     return RecoveryConfig(
         window_down_ms=settings.windows.down_ms,
@@ -92,7 +89,7 @@ def recovery_config(settings: ReplicaSettings) -> RecoveryConfig:
 
 
 def leadership_timing(settings: ReplicaSettings) -> LeadershipTiming:
-    """Return how patient those are who want to lead; a third of the lease is kept for slow clocks."""
+    """A third of the lease is reserved as a margin for clock drift."""
     return LeadershipTiming(
         ttl_ms=settings.lease_ttl_ms,
         safety_ms=settings.lease_ttl_ms // SAFETY_PARTS,
@@ -101,7 +98,6 @@ def leadership_timing(settings: ReplicaSettings) -> LeadershipTiming:
 
 
 def initial_windows(settings: ReplicaSettings, *, now_ms: int, expect: int) -> StabilizationWindows:
-    """Return the windows as they begin."""
     windows = StabilizationWindows(up_ms=settings.windows.up_ms, down_ms=settings.windows.down_ms)
     return reset_windows(windows, now_ms=now_ms, expect=expect)
 
@@ -114,7 +110,7 @@ def windows_after_reload(
     now_ms: int,
     expect: int,
 ) -> StabilizationWindows:
-    """Return the windows under new settings: kept, unless they or the thresholds changed."""
+    """Keep the windows, unless their lengths or the thresholds changed."""
     if before.windows == after.windows and _thresholds(before) == _thresholds(after):
         return windows
     return initial_windows(after, now_ms=now_ms, expect=expect)
@@ -123,7 +119,7 @@ def windows_after_reload(
 def policy_windows_after_reload(
     windows: PolicyWindows, before: ReplicaSettings, after: ReplicaSettings
 ) -> PolicyWindows:
-    """Return the policies' own windows under new settings: begun anew where thresholds changed."""
+    """Keep the per-policy windows, unless the thresholds changed."""
     return windows if _thresholds(before) == _thresholds(after) else PolicyWindows()
 
 

@@ -1,9 +1,7 @@
-"""The leader's decision as one machine: answers in, a status out, with providers asked in between.
+"""The leader's state machine: from policy values, through providers, to a new status.
 
-It joins what the other modules do. Windows begin anew where a status was lost or changed by
-others, and where no evaluation was made for as long as a window: silence is no demand to shrink.
-Two clocks are told apart: `now_ms` counts since 1970 and times rounds, `steady_ms` never runs back
-and times windows.
+Stabilization windows reset when the status is lost or overwritten, and after a window without
+evaluations. Rounds use Unix time (`now_ms`); windows use monotonic time (`steady_ms`).
 """
 
 from typing import TypeAlias, assert_never
@@ -42,19 +40,16 @@ from springtide.replicas.model.policy import MetricPolicy
 
 
 class DecisionConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """What a leader decides by."""
-
     policies: tuple[MetricPolicy, ...]
     course: RoundConfig
     providers: tuple[ProviderRef, ...] = ()
 
 
 class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """One evaluation is due: what every policy says, and what must stay.
+    """Input of one evaluation.
 
-    A policy that is not in `judged` has no answer yet, which is an unknown. Each sentence in
-    `holds` keeps the workload from shrinking, as after an outage. `are_victims_drained` counts
-    where the leader says who goes first.
+    `judged` has each policy's values; a missing policy is unknown. Each entry of `holds` is a
+    reason that blocks scale-down. `are_victims_drained` applies to coordinated Deployments.
     """
 
     judged: dict[str, PolicyValues]
@@ -68,7 +63,7 @@ class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class OverrideSet(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """An operator orders a number, or takes the order back with None."""
+    """A manual replica override; None clears it."""
 
     replicas: int | None
     cause: str
@@ -76,7 +71,7 @@ class OverrideSet(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class DecisionState(msgspec.Struct, frozen=True, kw_only=True):
-    """The windows, the rounds, and the evaluation whose providers are still being asked."""
+    """`due` and `asking` track an evaluation awaiting providers; `ordered` is the override."""
 
     windows: StabilizationWindows = StabilizationWindows()
     growing: LegacyWindows = LegacyWindows()
@@ -91,7 +86,7 @@ class DecisionState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Evaluated(msgspec.Struct, frozen=True):
-    """Show how the number came about."""
+    """Report an evaluation's result and explanation."""
 
     replicas: int
     suggestion: ReplicaSuggestion
@@ -112,49 +107,56 @@ Transition: TypeAlias = tuple[DecisionState, tuple[Command, ...]]
 
 
 def step(book: DecisionConfig, state: DecisionState, event: Event) -> Transition:
-    """Fold one event into the decision; say what is to be asked, written and shown."""
     match event:
         case EvaluationDue():
             return _begin_evaluation(book, state, event)
         case ProviderReturned() | ProviderFailed():
             if state.asking is None:
                 return state, ()
-            asking, asked = providers.step(state.asking, event)
-            return _advance_providers(book, state, asking, asked)
+            chain, calls = providers.step(state.asking, event)
+            return _advance_providers(book, state, chain, calls)
         case OverrideSet(replicas=replicas, is_forced=is_forced):
             return replace(state, ordered=replicas, is_forced=is_forced), ()
         case _:
             return _step_rounds(book, state, event)
 
 
-def _begin_evaluation(book: DecisionConfig, state: DecisionState, due: EvaluationDue) -> Transition:
-    """Join what the policies say, each within its own limits once something is expected."""
-    stood = apply_fallbacks(
-        book.policies, policy_readings(book.policies, due.judged), state.failures
+def _begin_evaluation(
+    config: DecisionConfig, state: DecisionState, due: EvaluationDue
+) -> Transition:
+    """Combine the policies, within their own limits once a status exists."""
+    fallbacks = apply_fallbacks(
+        config.policies, policy_readings(config.policies, due.judged), state.failures
     )
-    said = stood.readings
-    is_truncated = book.course.knobs.rounding is Rounding.TRUNCATE
+    readings = fallbacks.readings
+    is_truncated = config.course.knobs.rounding is Rounding.TRUNCATE
     status = state.rounds.status
-    state = replace(state, due=due, own_limits=stood.words, failures=stood.failures)
-    suggestion = combine(said, is_truncated=is_truncated)
+    state = replace(state, due=due, own_limits=fallbacks.words, failures=fallbacks.failures)
+    suggestion = combine(readings, is_truncated=is_truncated)
     if status is not None:
         moment = PolicyLimitInput(
             expect=status.expect,
-            current=current_replicas(status, due.now_ms, knobs=book.course.knobs),
+            current=current_replicas(status, due.now_ms, knobs=config.course.knobs),
             steady_ms=due.steady_ms,
-            silence_ms=book.course.silence_ms,
+            silence_ms=config.course.silence_ms,
         )
-        found = apply_policy_limits(
-            book.policies, said, windows=state.policies, moment=moment, is_truncated=is_truncated
+        result = apply_policy_limits(
+            config.policies,
+            readings,
+            windows=state.policies,
+            moment=moment,
+            is_truncated=is_truncated,
         )
-        suggestion = found.suggestion
-        state = replace(state, policies=found.windows, own_limits=(*stood.words, *found.words))
-    asking, asked = providers.begin(book.providers, suggestion)
-    return _advance_providers(book, state, asking, asked)
+        suggestion = result.suggestion
+        state = replace(
+            state, policies=result.windows, own_limits=(*fallbacks.words, *result.words)
+        )
+    chain, calls = providers.begin(config.providers, suggestion)
+    return _advance_providers(config, state, chain, calls)
 
 
 def _advance_providers(
-    book: DecisionConfig,
+    config: DecisionConfig,
     state: DecisionState,
     asking: providers.ProviderChain,
     asked: tuple[CallProvider, ...],
@@ -162,33 +164,33 @@ def _advance_providers(
     state = replace(state, asking=asking)
     if not asking.is_done or state.due is None:
         return state, asked
-    complaints = tuple(round_messages.ReportProblem(words) for words in asking.complaints)
+    complaints = tuple(round_messages.ReportProblem(message) for message in asking.complaints)
     due = state.due
     state = replace(state, asking=None, due=None)
-    state, commands = _decide(book, state, due, asking.suggestion)
+    state, commands = _decide(config, state, due, asking.suggestion)
     return state, (*complaints, *commands)
 
 
 def _decide(
-    book: DecisionConfig, state: DecisionState, due: EvaluationDue, suggestion: ReplicaSuggestion
+    config: DecisionConfig, state: DecisionState, due: EvaluationDue, suggestion: ReplicaSuggestion
 ) -> Transition:
     status = state.rounds.status
     expect, current, why = due.observed, due.observed, ""
     if status is not None:
         expect = status.expect
-        current = current_replicas(status, due.now_ms, knobs=book.course.knobs)
-        standing = ReplicaCounts(
+        current = current_replicas(status, due.now_ms, knobs=config.course.knobs)
+        counts = ReplicaCounts(
             expect=expect,
             current=current,
             floor=due.floor,
             ordered=state.ordered,
             is_forced=state.is_forced,
         )
-        state, found, words = _evaluate(book, state, due, suggestion, standing)
-        kept = apply_holds(found, standing, due.holds, limits=book.course.limits)
+        state, result, message = _evaluate(config, state, due, suggestion, counts)
+        kept = apply_holds(result, counts, due.holds, limits=config.course.limits)
         expect = kept.replicas
-        doubted = describe_unknowns(book.policies, due.judged)
-        why = " ".join([*doubted, *state.own_limits, words, *kept.words])
+        unknowns = describe_unknowns(config.policies, due.judged)
+        why = " ".join([*unknowns, *state.own_limits, message, *kept.words])
     decided = Decided(
         replicas=expect,
         observed=due.observed,
@@ -198,57 +200,57 @@ def _decide(
         is_down_unknown=state.ordered is None and (suggestion.down is None or bool(due.holds)),
         are_victims_drained=due.are_victims_drained,
     )
-    state, commands = _step_rounds(book, state, decided, steady_ms=due.steady_ms)
+    state, commands = _step_rounds(config, state, decided, steady_ms=due.steady_ms)
     return state, (Evaluated(expect, suggestion, why), *commands)
 
 
 def _evaluate(
-    book: DecisionConfig,
+    config: DecisionConfig,
     state: DecisionState,
     due: EvaluationDue,
     suggestion: ReplicaSuggestion,
-    standing: ReplicaCounts,
+    counts: ReplicaCounts,
 ) -> tuple[DecisionState, int, str]:
-    limits, knobs = book.course.limits, book.course.knobs
+    limits, knobs = config.course.limits, config.course.knobs
     match knobs.window_mode:
         case WindowMode.KUBERNETES:
             windows = reset_if_idle(
                 state.windows,
                 now_ms=due.steady_ms,
-                expect=standing.expect,
-                silence_ms=book.course.silence_ms,
+                expect=counts.expect,
+                silence_ms=config.course.silence_ms,
             )
-            found: ReplicaEvaluation = evaluate(
-                suggestion, standing, limits=limits, windows=windows, now_ms=due.steady_ms
+            result: ReplicaEvaluation = evaluate(
+                suggestion, counts, limits=limits, windows=windows, now_ms=due.steady_ms
             )
-            return replace(state, windows=found.windows), found.replicas, found.why
+            return replace(state, windows=result.windows), result.replicas, result.why
         case WindowMode.GROW:
             status = state.rounds.status
             left_ms = max(0, status.scaling_ms - due.now_ms) if status is not None else 0
-            grown = evaluate_legacy(
+            legacy = evaluate_legacy(
                 suggestion,
-                standing,
+                counts,
                 limits=limits,
                 windows=state.growing,
                 now_ms=due.steady_ms,
                 calm_ms=due.steady_ms + left_ms,
             )
-            words = f"The windows of older fleets let through {grown.replicas}."
-            return replace(state, growing=grown.windows), grown.replicas, words
+            message = f"The windows of older fleets let through {legacy.replicas}."
+            return replace(state, growing=legacy.windows), legacy.replicas, message
         case _:
             assert_never(knobs.window_mode)
 
 
 def _step_rounds(
-    book: DecisionConfig,
+    config: DecisionConfig,
     state: DecisionState,
     event: round_messages.Event,
     *,
     steady_ms: int | None = None,
 ) -> Transition:
-    """Step the rounds; windows that are to begin anew do so at the next evaluation."""
-    found, commands = rounds.step(book.course, state.rounds, event)
-    state = replace(state, rounds=found)
+    """Step the round machine and apply any window reset that it requests."""
+    result, commands = rounds.step(config.course, state.rounds, event)
+    state = replace(state, rounds=result)
     kept: list[Command] = []
     for command in commands:
         match command:

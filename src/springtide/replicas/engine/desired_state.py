@@ -1,7 +1,7 @@
-"""What is wanted of an executor, from the samples of one workload's members.
+"""Derives an executor's desired state from member metrics.
 
-Stale samples and those that are no numbers are left out, and what is left unknown by that is said. A member
-that has told an index has spoken, also with 0; only a number above 0 must keep serving.
+Stale and non-numeric samples are dropped. A member that exports index 0 counts as reporting, but
+not as Ready.
 """
 
 from decimal import ROUND_CEILING, Decimal, InvalidOperation
@@ -13,7 +13,7 @@ from springtide.replicas.engine.metrics import LabeledSample, SampleTable
 
 
 class WorkloadSamples(msgspec.Struct, frozen=True, kw_only=True):
-    """The three metrics of one workload; older samples than `age_s_max` do not count."""
+    """A workload's three metrics; samples older than `age_s_max` are ignored."""
 
     expected: SampleTable
     index: SampleTable
@@ -23,7 +23,6 @@ class WorkloadSamples(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def desired_from_samples(heard: WorkloadSamples) -> DesiredState:
-    """Return what is wanted, None where it is unknown, with the words why."""
     generation, why_generation = _largest(heard, heard.generation, "the generation", least=0)
     expect, why_expect = _largest(heard, heard.expected, "what is expected", least=1)
     floor, why_floor = _largest(heard, heard.index, "who must serve", least=0)
@@ -39,13 +38,13 @@ def desired_from_samples(heard: WorkloadSamples) -> DesiredState:
 
 
 def _largest(
-    heard: WorkloadSamples, table: SampleTable, what: str, *, least: int
+    metrics: WorkloadSamples, table: SampleTable, what: str, *, least: int
 ) -> tuple[int | None, str]:
     if len(table.names) > 1:
         return None, f"{what} is there by several names: {', '.join(table.names)}"
     if table.is_partial:
         return None, f"the samples of {what} may be incomplete"
-    counted = _fresh_samples(heard, table)
+    counted = _fresh_samples(metrics, table)
     if not counted:
         return None, f"there is no sample of {what} that is new and a number"
     largest = max(number for number, _ in counted)
@@ -54,27 +53,26 @@ def _largest(
     return largest, ""
 
 
-def _ready(heard: WorkloadSamples) -> frozenset[int]:
-    return frozenset(number for number, _ in _fresh_samples(heard, heard.index) if number > 0)
+def _ready(metrics: WorkloadSamples) -> frozenset[int]:
+    return frozenset(number for number, _ in _fresh_samples(metrics, metrics.index) if number > 0)
 
 
-def _count_reporters(heard: WorkloadSamples) -> int:
-    samples = (sample for _, sample in _fresh_samples(heard, heard.index))
-    return len({each.labels.get(heard.member_label, "") for each in samples})
+def _count_reporters(metrics: WorkloadSamples) -> int:
+    samples = (sample for _, sample in _fresh_samples(metrics, metrics.index))
+    return len({each.labels.get(metrics.member_label, "") for each in samples})
 
 
-def _fresh_samples(heard: WorkloadSamples, table: SampleTable) -> list[tuple[int, LabeledSample]]:
-    """Return the samples that are new, with their numbers."""
+def _fresh_samples(metrics: WorkloadSamples, table: SampleTable) -> list[tuple[int, LabeledSample]]:
     found = []
     for sample in (each for samples in table.samples.values() for each in samples):
         number = _number(sample.text)
-        if number is not None and table.unix_s - sample.unix_s <= heard.age_s_max:
+        if number is not None and table.unix_s - sample.unix_s <= metrics.age_s_max:
             found.append((number, sample))
     return found
 
 
 def _number(text: str) -> int | None:
-    """Return a number that is not negative, rounded up; None for anything else."""
+    """Parse a non-negative number and round it up, or return None."""
     try:
         number = Decimal(text)
     except InvalidOperation:

@@ -1,7 +1,6 @@
-"""One evaluation: from a suggestion to the number of replicas to expect, with every stage in words.
+"""Turns a suggestion into the desired replica count, with an explanation per stage.
 
-The order is fixed: what is asked for, the step, floor and bounds, the windows, and bounds once
-more. `Evaluation.stages` says what each of them did, so that the number can be told to somebody.
+The order is fixed: demand, step limit, floor and bounds, stabilization, and bounds again.
 """
 
 from enum import StrEnum
@@ -18,8 +17,6 @@ from springtide.replicas.model.limits import ReplicaLimits
 
 
 class EvaluationStage(StrEnum):
-    """What a number goes through, in this order."""
-
     DEMAND = "Demand"
     STEP = "Step"
     BOUNDS = "Bounds"
@@ -27,7 +24,7 @@ class EvaluationStage(StrEnum):
 
 
 class StageResult(msgspec.Struct, frozen=True):
-    """What one stage made of a number, and why."""
+    """A stage's replica count and explanation (`words`)."""
 
     stage: EvaluationStage
     replicas: int
@@ -35,7 +32,7 @@ class StageResult(msgspec.Struct, frozen=True):
 
 
 class ReplicaCounts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What holds when an evaluation begins: what is expected, what runs, and what must stay."""
+    """The desired (`expect`) and current counts, the floor, and any override (`ordered`)."""
 
     expect: int
     current: int
@@ -45,7 +42,7 @@ class ReplicaCounts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ReplicaEvaluation(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of replicas to expect, how it came about, and the windows after it."""
+    """`raw` is the count before stabilization; `windows` is the updated state."""
 
     replicas: int
     raw: int
@@ -54,7 +51,6 @@ class ReplicaEvaluation(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def why(self) -> str:
-        """Return every stage as one text."""
         return " ".join(each.words for each in self.stages)
 
 
@@ -66,13 +62,13 @@ def evaluate(
     windows: StabilizationWindows,
     now_ms: int,
 ) -> ReplicaEvaluation:
-    """Return what to expect from now on, in Kubernetes' way of calming."""
+    """Evaluate with HPA-style stabilization windows."""
     demand = _demand(clamp_scale_down(suggestion), standing)
     step = _step(demand.replicas, standing, limits)
     bounds = _bounds(step.replicas, standing.floor, limits)
-    calmed = stabilize(windows, bounds.replicas, now_ms=now_ms, expect=standing.expect)
-    is_calm = standing.is_forced and standing.ordered is not None
-    reached = bounds.replicas if is_calm else calmed.replicas
+    stabilized = stabilize(windows, bounds.replicas, now_ms=now_ms, expect=standing.expect)
+    skips_windows = standing.is_forced and standing.ordered is not None
+    reached = bounds.replicas if skips_windows else stabilized.replicas
     kept = apply_bounds(reached, floor=standing.floor, limits=limits)
     last = StageResult(
         EvaluationStage.WINDOWS, kept, _explain_windows(bounds.replicas, kept, windows)
@@ -81,18 +77,16 @@ def evaluate(
         replicas=kept,
         raw=bounds.replicas,
         stages=(demand, step, bounds, last),
-        windows=calmed.windows,
+        windows=stabilized.windows,
     )
 
 
-def _demand(suggestion: ReplicaSuggestion, standing: ReplicaCounts) -> StageResult:
-    if standing.ordered is not None:
-        words = f"An operator ordered {standing.ordered}."
-        return StageResult(EvaluationStage.DEMAND, standing.ordered, words)
-    replicas = choose_replicas(suggestion, standing.expect)
-    return StageResult(
-        EvaluationStage.DEMAND, replicas, _explain_demand(suggestion, standing.expect)
-    )
+def _demand(suggestion: ReplicaSuggestion, counts: ReplicaCounts) -> StageResult:
+    if counts.ordered is not None:
+        message = f"An operator ordered {counts.ordered}."
+        return StageResult(EvaluationStage.DEMAND, counts.ordered, message)
+    replicas = choose_replicas(suggestion, counts.expect)
+    return StageResult(EvaluationStage.DEMAND, replicas, _explain_demand(suggestion, counts.expect))
 
 
 def _explain_demand(suggestion: ReplicaSuggestion, expect: int) -> str:
@@ -106,29 +100,29 @@ def _explain_demand(suggestion: ReplicaSuggestion, expect: int) -> str:
     return f"The load lies between both thresholds of {expect}, so they stay."
 
 
-def _step(raw: int, standing: ReplicaCounts, limits: ReplicaLimits) -> StageResult:
-    reached = limit_step(raw, current=standing.current, limits=limits)
+def _step(raw: int, counts: ReplicaCounts, limits: ReplicaLimits) -> StageResult:
+    reached = limit_step(raw, current=counts.current, limits=limits)
     if reached == raw:
         return StageResult(EvaluationStage.STEP, raw, "One step reaches it.")
-    step = abs(reached - standing.current)
+    step = abs(reached - counts.current)
     return StageResult(
         EvaluationStage.STEP,
         reached,
-        f"One step is {step}, which from {standing.current} is {reached}.",
+        f"One step is {step}, which from {counts.current} is {reached}.",
     )
 
 
 def _bounds(raw: int, floor: int, limits: ReplicaLimits) -> StageResult:
     reached = apply_bounds(raw, floor=floor, limits=limits)
     if reached == raw:
-        words = "That is within the bounds."
+        message = "That is within the bounds."
     elif reached < raw:
-        words = f"At most {limits.most} are allowed."
+        message = f"At most {limits.most} are allowed."
     elif reached == floor:
-        words = f"At least {floor} must stay, because something stands on them."
+        message = f"At least {floor} must stay, because something stands on them."
     else:
-        words = f"At least {limits.least} must be."
-    return StageResult(EvaluationStage.BOUNDS, reached, words)
+        message = f"At least {limits.least} must be."
+    return StageResult(EvaluationStage.BOUNDS, reached, message)
 
 
 def _explain_windows(raw: int, kept: int, windows: StabilizationWindows) -> str:
@@ -139,7 +133,6 @@ def _explain_windows(raw: int, kept: int, windows: StabilizationWindows) -> str:
 
 
 def limit_step(raw: int, *, current: int, limits: ReplicaLimits) -> int:
-    """Return the number that one step from the current one reaches."""
     if raw > current and limits.step_up_max > 0:
         return min(raw, current + limits.step_up_max)
     if raw < current and limits.step_down_max > 0:
@@ -148,5 +141,5 @@ def limit_step(raw: int, *, current: int, limits: ReplicaLimits) -> int:
 
 
 def apply_bounds(raw: int, *, floor: int, limits: ReplicaLimits) -> int:
-    """Return the number inside the bounds, and not below the floor where they allow it."""
+    """Clamp to the floor and the bounds. The configured maximum overrides the floor."""
     return min(max(raw, floor, limits.least), limits.most)

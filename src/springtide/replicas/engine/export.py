@@ -1,9 +1,8 @@
-"""What one member shows of itself in metrics, from what it knows at a moment.
+"""Computes the scaling metrics that a member exports.
 
-Who holds the lock never takes back the number of replicas to scale to. A follower shows it only as
-long as it heard of the status lately, so that a member that is cut off does not hold others up for
-good. The number of a member that may hold state is shown until it serves no more, and then as zero
-for as long as it takes until everybody has seen it.
+The leader always exports the desired count. A follower does so only while its status is fresh, so a
+partitioned member cannot block scaling forever. A member exports its index while it is Ready, then
+zero for long enough to be scraped.
 """
 
 from typing import Final
@@ -28,12 +27,10 @@ PHASE_NUMBERS: Final = {
     RoundPhase.WAITING: 3,
     RoundPhase.DONE: 4,
 }
-"""How `hpa_round_phase` shows the phase; zero is no status."""
+"""Values of `hpa_round_phase`; 0 means no status."""
 
 
 class ExportRules(msgspec.Struct, frozen=True, kw_only=True):
-    """How often metrics are taken and fetched, and how old a follower's status may be."""
-
     is_enabled: bool = True
     export_interval_ms: int = 10_000
     scrape_interval_ms: int = 15_000
@@ -42,15 +39,15 @@ class ExportRules(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def linger_ms(self) -> int:
-        """Return how long a last value has to be shown until everybody has seen it."""
+        """How long a final value must be exported to be scraped."""
         return self.export_interval_ms + self.scrape_interval_ms
 
 
 class ExportInput(msgspec.Struct, frozen=True, kw_only=True):
-    """What a member knows of itself and of the status at one moment.
+    """A member's current state.
 
-    `unready_ms` is for how long it has not served, None while it does. `stateful_count` is how
-    many members may hold state, for workloads whose members have no order.
+    `unready_ms` is how long it has not been Ready, or None. `stateful_count` is the number of Ready
+    members, for workloads without ordinals.
     """
 
     now_ms: int
@@ -65,7 +62,7 @@ class ExportInput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExportedValues(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What the member shows; None is no series at all."""
+    """None means that the series is absent."""
 
     expect: int | None
     stateful_index: int | None
@@ -76,12 +73,11 @@ class ExportedValues(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def expect_name(knobs: ScalingBehavior) -> str:
-    """Return under which name replicas are shown; nobody scales by what is only observed."""
+    """Return the metric name. Observe mode uses one that no HPA reads."""
     return EXPECT_OBSERVED if knobs.mode is ControllerMode.OBSERVE else EXPECT
 
 
 def exported_values(rules: ExportRules, seat: ExportInput) -> ExportedValues:
-    """Return what the member shows now."""
     status = seat.status
     return ExportedValues(
         expect=_expect(rules, seat),
@@ -94,7 +90,7 @@ def exported_values(rules: ExportRules, seat: ExportInput) -> ExportedValues:
 
 
 def mask(rules: ExportRules, seat: ExportInput) -> int:
-    """Return who the member is, both labels and the phase, a bit each."""
+    """Return the bit mask of leadership, ordinal, labels and round phase."""
     bits = (
         (LEADER_BIT, seat.holds_lock),
         (ORDINAL_BIT, seat.has_ordinal),
@@ -108,29 +104,29 @@ def mask(rules: ExportRules, seat: ExportInput) -> int:
 
 
 def has_lingered(rules: ExportRules, seat: ExportInput) -> bool:
-    """Return whether everybody has seen that a stopping member serves no more."""
+    """Return whether a stopping member has exported zero long enough to be scraped."""
     is_gone = seat.labels.plan.is_stopping and not seat.labels.is_ready
     return is_gone and seat.unready_ms is not None and seat.unready_ms >= rules.linger_ms
 
 
-def _expect(rules: ExportRules, seat: ExportInput) -> int | None:
-    if not rules.is_enabled or seat.status is None:
+def _expect(rules: ExportRules, member: ExportInput) -> int | None:
+    if not rules.is_enabled or member.status is None:
         return None
-    if not seat.holds_lock and not _follower_may_export(rules, seat):
+    if not member.holds_lock and not _follower_may_export(rules, member):
         return None
-    return exported_replicas(seat.status, seat.now_ms, knobs=rules.knobs)
+    return exported_replicas(member.status, member.now_ms, knobs=rules.knobs)
 
 
-def _follower_may_export(rules: ExportRules, seat: ExportInput) -> bool:
-    is_known = seat.status_age_ms <= rules.status_age_ms_max
-    return is_known and (rules.knobs.do_followers_export or seat.has_led)
+def _follower_may_export(rules: ExportRules, member: ExportInput) -> bool:
+    is_known = member.status_age_ms <= rules.status_age_ms_max
+    return is_known and (rules.knobs.do_followers_export or member.has_led)
 
 
-def _stateful_index(rules: ExportRules, seat: ExportInput) -> int | None:
-    if not rules.is_enabled or has_lingered(rules, seat):
+def _stateful_index(rules: ExportRules, member: ExportInput) -> int | None:
+    if not rules.is_enabled or has_lingered(rules, member):
         return None
-    return seat.labels.stateful_index if seat.stateful_count is None else seat.stateful_count
+    return member.labels.stateful_index if member.stateful_count is None else member.stateful_count
 
 
-def _phase(rules: ExportRules, status: ScalingStatus, seat: ExportInput) -> RoundPhase:
-    return phase(status, seat.now_ms, knobs=rules.knobs)
+def _phase(rules: ExportRules, status: ScalingStatus, member: ExportInput) -> RoundPhase:
+    return phase(status, member.now_ms, knobs=rules.knobs)

@@ -1,7 +1,7 @@
-"""When a member may take its labels and when it must give them up, from what it plans by.
+"""Decides when a member may gain its labels and when it must drop them.
 
-Three things send a member away: a status that has no place for it, a stop, and a planned shutdown.
-Each has its own two times, and the earliest holds. A status that is lost sends nobody away.
+A scale-down, a stop and a planned shutdown each set a Target and a Ready deadline; the earliest
+applies. A lost status never drains a member.
 """
 
 import msgspec
@@ -13,10 +13,7 @@ from springtide.replicas.model.status import ScalingStatus
 
 
 class LabelRules(msgspec.Struct, frozen=True, kw_only=True):
-    """How labels follow the status; where they are not led by it, every member has its place.
-
-    Where all are to drain nobody has a place, whatever the status says.
-    """
+    """Unless `is_led`, labels ignore the desired count. `do_all_drain` drains every member."""
 
     schedule: RoundSchedule = RoundSchedule()
     is_enabled: bool = True
@@ -30,7 +27,7 @@ class LabelRules(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LabelPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """What a member knows of its place and its future."""
+    """The member's index, last status and scheduled stops."""
 
     booted_ms: int
     index: int | None = None
@@ -43,12 +40,11 @@ class LabelPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_stopping(self) -> bool:
-        """Return whether the member was told to stop."""
         return self.stop_target_ms is not None
 
 
 class LabelGates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Which way is open now; `ready_left_ms` is when serving should have ended."""
+    """The allowed transitions; `ready_left_ms` is the deadline for dropping Ready."""
 
     may_be_target: bool
     may_be_ready: bool
@@ -58,8 +54,6 @@ class LabelGates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def evaluate_gates(rules: LabelRules, plan: LabelPlan, look: ChecksPolled) -> LabelGates:
-    """Return which way is open at this look."""
-
     def is_past(at_ms: int | None) -> bool:
         if at_ms is None:
             return False
@@ -69,13 +63,16 @@ def evaluate_gates(rules: LabelRules, plan: LabelPlan, look: ChecksPolled) -> La
     stays = _is_desired(rules, plan) and not plan.is_stopping and plan.shutdown_ms is None
     target_left_ms = _earliest(_leaving_target(rules, plan, is_held=is_held))
     ready_left_ms = _earliest(_leaving_ready(rules, plan, is_held=is_held))
-    is_let_in = look.ready in {CheckResult.YES, CheckResult.ABSENT}
+    passes_ready_check = look.ready in {CheckResult.YES, CheckResult.ABSENT}
     return LabelGates(
         may_be_target=stays
         and plan.is_available
         and not is_held
         and is_past(_start_ms(rules, plan)),
-        may_be_ready=stays and not is_held and is_let_in and is_past(_ready_ms(rules, plan, look)),
+        may_be_ready=stays
+        and not is_held
+        and passes_ready_check
+        and is_past(_ready_ms(rules, plan, look)),
         has_target_left=is_past(target_left_ms) or not plan.is_available,
         has_ready_left=is_past(ready_left_ms),
         ready_left_ms=ready_left_ms,
@@ -100,13 +97,13 @@ def _start_ms(rules: LabelRules, plan: LabelPlan) -> int:
     return plan.status.start_ms
 
 
-def _ready_ms(rules: LabelRules, plan: LabelPlan, look: ChecksPolled) -> int:
+def _ready_ms(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> int:
     if not rules.is_enabled:
         return plan.booted_ms + rules.first_target_ms
     waited_ms = plan.booted_ms + rules.init_wait_ms
     if plan.status is None:
         return waited_ms
-    if look.ready is CheckResult.ABSENT:
+    if checks.ready is CheckResult.ABSENT:
         return max(plan.status.end_ms, waited_ms)
     return plan.booted_ms if rules.is_ready_early else plan.status.end_ms
 

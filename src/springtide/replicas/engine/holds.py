@@ -1,8 +1,7 @@
-"""What keeps a workload from shrinking whatever its load says: sentences, and none if nothing does.
+"""Holds: conditions that block scale-down regardless of load.
 
-A hold is no unknown metric: the windows go on, and shrinking goes on where it stood as soon as the
-last hold is gone. It never keeps a workload from growing, and an operator may force an order past
-it.
+Unlike an unknown metric, a hold does not affect the stabilization windows, so scale-down resumes as
+soon as it clears. Holds never block a scale-up or a forced override.
 """
 
 from collections.abc import Collection
@@ -14,14 +13,12 @@ from springtide.replicas.engine.evaluation import ReplicaCounts
 from springtide.replicas.model.limits import ReplicaLimits
 
 CLOCK_OFFSET_MS_MAX: Final = 30_000
-"""How far our clock may be from others' before nobody is sent away by it."""
+"""Clock skew above which scale-down is blocked."""
 NAMED_MAX: Final = 8
-"""How many members a sentence names."""
+"""Maximum number of indexes listed in a message."""
 
 
 class HoldResult(msgspec.Struct, frozen=True):
-    """The number after all holds, and what they say."""
-
     replicas: int
     words: tuple[str, ...]
 
@@ -29,7 +26,6 @@ class HoldResult(msgspec.Struct, frozen=True):
 def apply_holds(
     replicas: int, standing: ReplicaCounts, holds: tuple[str, ...], *, limits: ReplicaLimits
 ) -> HoldResult:
-    """Return the number that does not shrink while anything holds it."""
     is_forced = standing.is_forced and standing.ordered is not None
     kept = replicas if is_forced else max(replicas, min(standing.expect, limits.most))
     if not holds or kept == replicas:
@@ -38,23 +34,22 @@ def apply_holds(
 
 
 def gap_holds(live: Collection[int]) -> tuple[str, ...]:
-    """Return what is wrong if numbers are missing below the highest member that lives."""
+    """Return a hold if an index below the highest live member is missing."""
     missing = sorted(set(range(1, max(live, default=0))) - set(live))
     if not missing:
         return ()
-    words = f"{_members(missing)} not there, below {max(live)}, which is"
-    return (f"{words}: see why before anybody leaves.",)
+    message = f"{_members(missing)} not there, below {max(live)}, which is"
+    return (f"{message}: see why before anybody leaves.",)
 
 
 def clock_holds(offset_ms: int, *, offset_ms_max: int = CLOCK_OFFSET_MS_MAX) -> tuple[str, ...]:
-    """Return what is wrong if our clock is too far from others'."""
+    """Return a hold if the clock skew is too large."""
     if abs(offset_ms) <= offset_ms_max:
         return ()
     return (f"Our clock is {abs(offset_ms) / 1000:g} s from that of others; set it.",)
 
 
 def format_indexes(numbers: Collection[int]) -> str:
-    """Return numbers as people read them, and how many more there are."""
     named = [str(each) for each in sorted(numbers)]
     more = len(named) - NAMED_MAX
     return ", ".join(named[:NAMED_MAX]) + (f" and {more} more" if more > 0 else "")

@@ -1,4 +1,4 @@
-"""What the labels of one member are told, and what they want done."""
+"""Events and commands of the label state machine."""
 
 from enum import StrEnum
 from typing import TypeAlias
@@ -9,7 +9,7 @@ from springtide.replicas.model.status import ScalingStatus
 
 
 class CheckResult(StrEnum):
-    """What a callback of the application says; one that fails or is late says that nobody knows."""
+    """Result of an application check; UNKNOWN after an error or timeout."""
 
     ABSENT = "Absent"
     YES = "Yes"
@@ -18,7 +18,7 @@ class CheckResult(StrEnum):
 
 
 class ChecksPolled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """It is now so late, and the callbacks say this."""
+    """A clock tick with the results of the application's checks."""
 
     now_ms: int
     cause: str
@@ -27,27 +27,25 @@ class ChecksPolled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class StatusKnown(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """This is the status to follow."""
-
     status: ScalingStatus
     cause: str
 
 
 class StatusLost(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The store is away, or the status was deleted."""
+    """The store is unavailable, or the status was deleted."""
 
     cause: str
 
 
 class IndexKnown(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The member's number, counted from one; None if it has no place among the members."""
+    """The member index, starting at 1; None if the member has none."""
 
     index: int | None
     cause: str
 
 
 class StopRequested(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The member is to stop; without offsets the schedule of rounds says when, before a stop."""
+    """Offsets default to the round schedule for a preStop (`is_ahead`), otherwise to 0."""
 
     now_ms: int
     cause: str
@@ -57,7 +55,7 @@ class StopRequested(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ShutdownPlanned(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """An operator wants this member to leave at this time."""
+    """An operator scheduled this member's drain."""
 
     at_ms: int
     cause: str
@@ -71,38 +69,34 @@ class AvailabilityChanged(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class PublishLabels(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Write both labels, before anybody is told."""
+    """Write both labels to the store, before the application is notified."""
 
     is_target: bool
     is_ready: bool
 
 
 class NotifyTarget(msgspec.Struct, frozen=True, gc=False):
-    """Tell the application whether new state belongs here."""
-
     is_target: bool
 
 
 class NotifyReady(msgspec.Struct, frozen=True, gc=False):
-    """Tell the application whether this member may serve."""
-
     is_ready: bool
 
 
 class Protect(msgspec.Struct, frozen=True, gc=False):
-    """Write down, durably, that this number may hold state."""
+    """Write the protection record for this index."""
 
     index: int
 
 
 class Drained(msgspec.Struct, frozen=True, gc=False):
-    """This number holds no state any more: its durable record may go."""
+    """Delete the protection record for this index."""
 
     index: int
 
 
 class WarnUnprotected(msgspec.Struct, frozen=True, gc=False):
-    """Tell an operator, once, that nothing says whether this member holds state."""
+    """Warn once that no stateful check is registered."""
 
 
 Event: TypeAlias = (

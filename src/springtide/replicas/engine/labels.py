@@ -1,8 +1,7 @@
-"""The two labels of one member: `Target`, it should own new state, and `Ready`, it may still serve.
+"""State machine for a member's labels: Target (takes new state) and Ready (may serve).
 
-Target comes first and goes first. Ready stays for as long as the application says that it holds
-state, and where nobody can say it. Where the status is unknown nothing changes, but a member that
-is told to stop does. Labels move nothing: they tell the application, and it moves its state.
+Target is set first and dropped first. Ready stays while the stateful check is true or unknown.
+While the status is unknown, only a stop changes the labels. The application moves the state itself.
 """
 
 from typing import TypeAlias, assert_never
@@ -32,7 +31,7 @@ from springtide.replicas.engine.label_messages import (
 
 
 class LabelState(msgspec.Struct, frozen=True, kw_only=True):
-    """Both labels, what the member plans by, and whether it has warned."""
+    """`protected` is the index of this member's protection record."""
 
     plan: LabelPlan
     is_target: bool = False
@@ -43,14 +42,14 @@ class LabelState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def stateful_index(self) -> int:
-        """Return what the member exports as its floor: its number while it may serve, or zero.
+        """The member's index while it is Ready, otherwise 0.
 
-        A member that lost its place among the members keeps the number that it is written down by.
+        A member that lost its index keeps exporting that of its protection record.
         """
         return (self.plan.index or self.protected or 0) if self.is_ready else 0
 
     def overdue_ms(self, now_ms: int) -> int:
-        """Return for how long the member holds state past its time."""
+        """Return how long the member has held state past its drain deadline."""
         return 0 if self.overdue_since_ms is None else max(0, now_ms - self.overdue_since_ms)
 
 
@@ -58,7 +57,7 @@ Transition: TypeAlias = tuple[LabelState, tuple[Command, ...]]
 
 
 def step(rules: LabelRules, state: LabelState, event: Event) -> Transition:
-    """Fold one event into the labels; at most one of them changes, and only at a look."""
+    """Apply an event. Labels change only on `ChecksPolled`, and one at a time."""
     match event:
         case ChecksPolled():
             return _on_poll(rules, state, event)
@@ -84,7 +83,7 @@ def _with_plan(state: LabelState, plan: LabelPlan) -> LabelState:
 
 
 def _set_index(state: LabelState, index: int | None) -> Transition:
-    """Take a new number; whoever may serve is written down by it before the old one goes."""
+    """Change the index. A Ready member protects the new one before releasing the old."""
     old = state.protected
     state = _with_plan(state, replace(state.plan, index=index))
     if not state.is_ready or index is None or index == old:
@@ -94,7 +93,7 @@ def _set_index(state: LabelState, index: int | None) -> Transition:
 
 
 def _plan_stop(rules: LabelRules, plan: LabelPlan, event: StopRequested) -> LabelPlan:
-    """Return the plan with the times of a stop; of several stops the earlier times hold."""
+    """Add the stop's deadlines to the plan; of several stops, the earliest apply."""
     is_slow = event.is_ahead and rules.is_enabled
     target_offset_ms = event.target_offset_ms
     if target_offset_ms is None:
@@ -110,16 +109,16 @@ def _plan_stop(rules: LabelRules, plan: LabelPlan, event: StopRequested) -> Labe
     return replace(plan, stop_target_ms=target_ms, stop_ready_ms=ready_ms)
 
 
-def _on_poll(rules: LabelRules, state: LabelState, look: ChecksPolled) -> Transition:
-    found = evaluate_gates(rules, state.plan, look)
-    if state.is_target and found.has_target_left:
+def _on_poll(rules: LabelRules, state: LabelState, checks: ChecksPolled) -> Transition:
+    gates = evaluate_gates(rules, state.plan, checks)
+    if state.is_target and gates.has_target_left:
         return _set_target(state, is_target=False)
-    if not state.is_target and found.may_be_target:
+    if not state.is_target and gates.may_be_target:
         return _set_target(state, is_target=True)
-    if state.is_ready and not state.is_target and found.has_ready_left:
-        return _leave_ready(state, look, found)
-    state = replace(state, overdue_since_ms=None) if not found.has_ready_left else state
-    if not state.is_ready and state.is_target and found.may_be_ready:
+    if state.is_ready and not state.is_target and gates.has_ready_left:
+        return _leave_ready(state, checks, gates)
+    state = replace(state, overdue_since_ms=None) if not gates.has_ready_left else state
+    if not state.is_ready and state.is_target and gates.may_be_ready:
         return _enter_ready(state)
     return state, ()
 
@@ -133,16 +132,16 @@ def _enter_ready(state: LabelState) -> Transition:
     index = state.plan.index
     state = replace(state, is_ready=True, overdue_since_ms=None, protected=index)
     protection = (Protect(index),) if index is not None else ()
-    # The record comes first: a member that dies in between must not have served without one.
+    # Write the record first, so that a member never serves without one.
     return state, (*protection, _labels(state), NotifyReady(is_ready=True))
 
 
-def _leave_ready(state: LabelState, look: ChecksPolled, found: LabelGates) -> Transition:
-    if look.stateful in {CheckResult.YES, CheckResult.UNKNOWN}:
-        since_ms = found.ready_left_ms
+def _leave_ready(state: LabelState, checks: ChecksPolled, gates: LabelGates) -> Transition:
+    if checks.stateful in {CheckResult.YES, CheckResult.UNKNOWN}:
+        since_ms = gates.ready_left_ms
         return replace(state, overdue_since_ms=since_ms), ()
     protected = state.protected
-    warning = () if look.stateful is CheckResult.NO or state.has_warned else (WarnUnprotected(),)
+    warning = () if checks.stateful is CheckResult.NO or state.has_warned else (WarnUnprotected(),)
     state = replace(
         state,
         is_ready=False,

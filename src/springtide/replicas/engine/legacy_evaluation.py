@@ -1,6 +1,7 @@
-"""One evaluation as older fleets do it: one direction after the other, each with its window.
+"""Evaluation and stabilization for `windowMode: grow`, compatible with legacy fleets.
 
-Shrinking comes last and may undo growing. `evaluation` is what a new fleet takes.
+The first demand opens a window, and the most extreme demand is applied when it ends, so even one
+dip causes a scale-down. Scale-down is evaluated last and may undo a scale-up.
 """
 
 from collections.abc import Callable
@@ -14,7 +15,7 @@ from springtide.replicas.model.limits import ReplicaLimits
 
 
 class LegacyWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One direction's window: when it ends, and the extreme that was asked for since it opened."""
+    """`pending` is the most extreme demand since the window opened."""
 
     window_ms: int = 0
     ends_ms: int = 0
@@ -23,8 +24,6 @@ class LegacyWindow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class LegacyWindowResult(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The number that the window lets through, and the window as it is now."""
-
     replicas: int
     window: LegacyWindow
 
@@ -32,19 +31,17 @@ class LegacyWindowResult(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 def update_up_window(
     window: LegacyWindow, asked: int, *, expect: int, now_ms: int, calm_ms: int
 ) -> LegacyWindowResult:
-    """Fold a number into the window that grows; `calm_ms` is when the running round is over."""
     return _update_window(window, asked, expect, _Times(now_ms, calm_ms), max)
 
 
 def update_down_window(
     window: LegacyWindow, asked: int, *, expect: int, now_ms: int, calm_ms: int
 ) -> LegacyWindowResult:
-    """Fold a number into the window that shrinks."""
     return _update_window(window, asked, expect, _Times(now_ms, calm_ms), min)
 
 
 def close_expired(window: LegacyWindow, *, now_ms: int, calm_ms: int) -> LegacyWindow:
-    """Return the window shut, once it has ended and the round that it began is over."""
+    """Close the window once both it and the round it started have ended."""
     if window.ends_ms and now_ms >= max(window.ends_ms, calm_ms):
         return LegacyWindow(window_ms=window.window_ms)
     return window
@@ -56,12 +53,16 @@ class _Times(msgspec.Struct, frozen=True, gc=False):
 
 
 def _update_window(
-    window: LegacyWindow, asked: int, expect: int, times: _Times, further: Callable[[int, int], int]
+    window: LegacyWindow,
+    requested: int,
+    expect: int,
+    times: _Times,
+    further: Callable[[int, int], int],
 ) -> LegacyWindowResult:
-    if asked != expect and further(asked, expect) == asked:
-        window = _open_or_extend(window, asked, times, further)
+    if requested != expect and further(requested, expect) == requested:
+        window = _open_or_extend(window, requested, times, further)
     if not window.ends_ms:
-        window = replace(window, reached=asked)
+        window = replace(window, reached=requested)
     elif times.now_ms >= window.ends_ms:
         expect = further(expect, window.pending)
         window = replace(window, reached=window.pending)
@@ -70,24 +71,20 @@ def _update_window(
 
 
 def _open_or_extend(
-    window: LegacyWindow, asked: int, times: _Times, further: Callable[[int, int], int]
+    window: LegacyWindow, requested: int, times: _Times, further: Callable[[int, int], int]
 ) -> LegacyWindow:
     if window.ends_ms:
-        return replace(window, pending=further(window.pending, asked))
+        return replace(window, pending=further(window.pending, requested))
     begins_ms = max(times.now_ms, times.calm_ms)
-    return replace(window, ends_ms=begins_ms + window.window_ms, pending=asked)
+    return replace(window, ends_ms=begins_ms + window.window_ms, pending=requested)
 
 
 class LegacyWindows(msgspec.Struct, frozen=True, kw_only=True):
-    """Both windows."""
-
     up: LegacyWindow = LegacyWindow()
     down: LegacyWindow = LegacyWindow()
 
 
 class LegacyEvaluation(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of replicas to expect, and the windows after it."""
-
     replicas: int
     windows: LegacyWindows
 
@@ -101,7 +98,7 @@ def evaluate_legacy(
     now_ms: int,
     calm_ms: int,
 ) -> LegacyEvaluation:
-    """Return what to expect; the running round is over at `calm_ms`."""
+    """Return the desired count. `calm_ms` is when the current round ends."""
     raised = update_up_window(
         windows.up,
         _up(suggestion, standing, limits),
@@ -124,20 +121,20 @@ def evaluate_legacy(
     return LegacyEvaluation(replicas=lowered.replicas, windows=pair)
 
 
-def _up(suggestion: ReplicaSuggestion, standing: ReplicaCounts, limits: ReplicaLimits) -> int:
-    reached = min(standing.current, standing.expect)
-    asked = standing.ordered or suggestion.up
-    if asked is not None and asked > reached:
-        reached = limit_step(asked, current=standing.current, limits=limits)
-    return _clamp(reached, standing.floor, limits)
+def _up(suggestion: ReplicaSuggestion, counts: ReplicaCounts, limits: ReplicaLimits) -> int:
+    reached = min(counts.current, counts.expect)
+    requested = counts.ordered or suggestion.up
+    if requested is not None and requested > reached:
+        reached = limit_step(requested, current=counts.current, limits=limits)
+    return _clamp(reached, counts.floor, limits)
 
 
-def _down(suggestion: ReplicaSuggestion, standing: ReplicaCounts, limits: ReplicaLimits) -> int:
-    reached = max(standing.current, standing.expect)
-    asked = standing.ordered or suggestion.down
-    if asked is not None and 0 < asked < reached:
-        reached = limit_step(asked, current=standing.current, limits=limits)
-    return _clamp(reached, standing.floor, limits)
+def _down(suggestion: ReplicaSuggestion, counts: ReplicaCounts, limits: ReplicaLimits) -> int:
+    reached = max(counts.current, counts.expect)
+    requested = counts.ordered or suggestion.down
+    if requested is not None and 0 < requested < reached:
+        reached = limit_step(requested, current=counts.current, limits=limits)
+    return _clamp(reached, counts.floor, limits)
 
 
 def _clamp(replicas: int, floor: int, limits: ReplicaLimits) -> int:

@@ -1,8 +1,4 @@
-"""Names as Prometheus knows them, from names as OpenTelemetry writes them.
-
-The exporter joins a metric's name and unit, and marks counters. What it drops or replaces is
-replaced here alike, so that a query finds what was exported.
-"""
+"""Translates OpenTelemetry names as its Prometheus exporter does, so that queries match."""
 
 import re
 from typing import Final
@@ -16,17 +12,16 @@ _UNIT_SUFFIXES: Final = {
     "": "", "1": "", "By": "bytes", "KiBy": "kibibytes", "MiBy": "mebibytes", "ms": "milliseconds",
     "s": "seconds", "min": "minutes", "h": "hours", "%": "percent",
 }  # fmt: skip
-"""What becomes of units as UCUM writes them; others stand for themselves."""
+"""Suffixes of UCUM units; other units are used as written."""
 _TOTAL: Final = "_total"
 
 
 def label_name(name: str) -> str:
-    """Return a label's name as Prometheus stores it."""
     return _replace_leading_digit(_RUN.sub("_", _NO_LABEL.sub("_", name)))
 
 
 def metric_name(name: str, *, unit: str = "", kind: MetricKind = MetricKind.GAUGE) -> str:
-    """Return a metric's name as Prometheus stores it."""
+    """Return the sanitized name with its unit and `_total` suffixes."""
     base = _clean(name)
     word = _UNIT_SUFFIXES[unit] if unit in _UNIT_SUFFIXES else _clean(unit)
     total = _TOTAL if kind is MetricKind.COUNTER else ""

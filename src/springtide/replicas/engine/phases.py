@@ -1,7 +1,7 @@
-"""Where a round stands, and what others are shown of it meanwhile.
+"""Phases and transitions of a scaling round.
 
-A round is a change with three times. Before the first nothing moves; between the first two state
-moves; until the third the old number is what others see, so that nobody is taken away too early.
+A round has start, end and scaling times. State migrates between start and end. The old replica
+count is exported until the scaling time, so that no member is deleted early.
 """
 
 from enum import StrEnum
@@ -18,7 +18,7 @@ _SECOND_MS: Final = 1000
 
 
 class RoundPhase(StrEnum):
-    """What a round waits for: its start, its end, the scaling, or nothing."""
+    """Before the start, until the end, until the scaling time, and after it."""
 
     PENDING = "Pending"
     MIGRATING = "Migrating"
@@ -32,12 +32,10 @@ PHASE_BITS: Final = {
     RoundPhase.WAITING: 0x400,
     RoundPhase.DONE: 0x800,
 }
-"""How the status mask of members shows the phase."""
+"""Phase bits of the member status mask."""
 
 
 def phase(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> RoundPhase:
-    """Return where a round stands."""
-
     def is_past(at_ms: int) -> bool:
         return is_reached(at_ms, now_ms=now_ms, is_strict=knobs.is_strict_time)
 
@@ -49,7 +47,7 @@ def phase(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) 
 
 
 def is_due(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> bool:
-    """Return whether all times have come, and only the members that leave are waited for."""
+    """Return whether the round is past its scaling time and waits only for drains."""
     is_past = is_reached(status.scaling_ms, now_ms=now_ms, is_strict=knobs.is_strict_time)
     return is_past and _is_draining(status, knobs)
 
@@ -59,13 +57,13 @@ def _is_draining(status: ScalingStatus, knobs: ScalingBehavior) -> bool:
 
 
 def current_replicas(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> int:
-    """Return the replicas that a decision starts from."""
+    """Return the replica count that the next decision starts from."""
     is_done = phase(status, now_ms, knobs=knobs) is RoundPhase.DONE
     return status.expect if is_done else status.current
 
 
 def exported_replicas(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehavior = SAFE) -> int:
-    """Return the replicas that others are to scale to; fewer are never shown early."""
+    """Return the count for the autoscaler. A scale-down is never exported early."""
     is_done = phase(status, now_ms, knobs=knobs) is RoundPhase.DONE
     if knobs.publication is Publication.EARLY and not is_done:
         return max(status.current, status.expect)
@@ -73,8 +71,6 @@ def exported_replicas(status: ScalingStatus, now_ms: int, *, knobs: ScalingBehav
 
 
 class RoundDecision(msgspec.Struct, frozen=True, kw_only=True):
-    """A number of replicas to expect, the number that runs, and why."""
-
     current: int
     expect: int
     why: str
@@ -83,7 +79,7 @@ class RoundDecision(msgspec.Struct, frozen=True, kw_only=True):
 def start_round(
     before: ScalingStatus | None, decision: RoundDecision, schedule: RoundSchedule, *, now_ms: int
 ) -> ScalingStatus:
-    """Return the status that begins a round now; its generation is the next one."""
+    """Return the status of a new round, with the next generation."""
     start_ms = now_ms + schedule.start_delay_ms
     end_ms = start_ms + schedule.period_ms
     return ScalingStatus(
@@ -99,19 +95,18 @@ def start_round(
 
 
 def finish_round(status: ScalingStatus, *, now_ms: int) -> ScalingStatus:
-    """Return the status of a round that is over, in which what was expected runs."""
     return replace(status, current=status.expect, written_ms=now_ms)
 
 
 def cancel_round(status: ScalingStatus, *, now_ms: int) -> ScalingStatus:
-    """Return the round that keeps what runs; nobody has to move for it, so it is over at once."""
+    """Return a round that keeps the current count and completes immediately."""
     why = f"It stayed unknown whether fewer are safe, so the {status.current} that run are kept."
     decision = RoundDecision(current=status.current, expect=status.current, why=why)
     return start_round(status, decision, RoundSchedule(), now_ms=now_ms)
 
 
 def reschedule_round(status: ScalingStatus, wanted: RoundSchedule, *, now_ms: int) -> ScalingStatus:
-    """Return the status with times no earlier than these; a round is never hastened."""
+    """Postpone the round's times; they never move earlier."""
     start_ms = max(status.start_ms, now_ms + wanted.start_delay_ms)
     end_ms = max(status.end_ms, start_ms + wanted.period_ms)
     scaling_ms = max(status.scaling_ms, end_ms + wanted.scaling_delay_ms)
@@ -121,7 +116,7 @@ def reschedule_round(status: ScalingStatus, wanted: RoundSchedule, *, now_ms: in
 
 
 def is_reached(at_ms: int, *, now_ms: int, is_strict: bool = False) -> bool:
-    """Return whether this time has come."""
+    """Return whether `at_ms` has come; with the legacy `is_strict`, from the next second."""
     if is_strict:
         return now_ms // _SECOND_MS > at_ms // _SECOND_MS
     return now_ms >= at_ms

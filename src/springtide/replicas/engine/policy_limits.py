@@ -1,8 +1,7 @@
-"""How far one policy alone may ask for a change, before all of them are joined.
+"""Per-policy step limits and stabilization windows, applied before policies are combined.
 
-A policy's step and windows limit what it may ask for past what is expected; they never take away
-what it needs to carry its load. What it asked for is kept for each direction by itself. An unknown
-asks for no change, and so blocks one through a whole window of that policy.
+They limit only the change that a policy may request, and are tracked per direction. An unknown
+value requests no change, and so blocks one for a full window.
 """
 
 from collections.abc import Iterable
@@ -31,7 +30,7 @@ from springtide.replicas.model.policy import MetricPolicy
 
 
 class PolicyLimitInput(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What is expected and what runs now, and how long a silence is usual."""
+    """`silence_ms` is the longest normal gap between evaluations."""
 
     expect: int
     current: int
@@ -40,14 +39,14 @@ class PolicyLimitInput(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class PolicyWindows(msgspec.Struct, frozen=True, kw_only=True):
-    """What each policy that has limits asked for lately, by its name."""
+    """Stabilization state by policy name."""
 
     ups: dict[str, StabilizationWindows] = {}
     downs: dict[str, StabilizationWindows] = {}
 
 
 class PolicyLimitResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What the policies may ask for together, the windows after it, and what was held back."""
+    """`words` explains each limit that took effect."""
 
     suggestion: ReplicaSuggestion
     windows: PolicyWindows
@@ -55,7 +54,7 @@ class PolicyLimitResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Rule(msgspec.Struct, frozen=True):
-    """What limits one policy in one direction, and what it asked for that way lately."""
+    """One policy's limits and window in one direction."""
 
     policy: str
     limits: ReplicaLimits
@@ -63,8 +62,6 @@ class _Rule(msgspec.Struct, frozen=True):
 
 
 class _DirectionResult(msgspec.Struct, frozen=True):
-    """One direction: what each policy may ask for, the windows after it, and what was held back."""
-
     wishes: dict[str, int]
     windows: dict[str, StabilizationWindows]
     words: tuple[str, ...]
@@ -78,12 +75,11 @@ def apply_policy_limits(
     moment: PolicyLimitInput,
     is_truncated: bool = False,
 ) -> PolicyLimitResult:
-    """Return what the policies ask for together, each within its own limits."""
-    asking, listed = tuple(policies), tuple(readings)
-    wishes = up_suggestions(listed, is_truncated=is_truncated)
-    up = _limit_direction(_up_rules(asking, windows.ups), wishes, moment)
-    wishes = known_down_suggestions(listed, is_truncated=is_truncated)
-    down = _limit_direction(_down_rules(asking, windows.downs), wishes, moment)
+    configured, listed = tuple(policies), tuple(readings)
+    suggestions = up_suggestions(listed, is_truncated=is_truncated)
+    up = _limit_direction(_up_rules(configured, windows.ups), suggestions, moment)
+    suggestions = known_down_suggestions(listed, is_truncated=is_truncated)
+    down = _limit_direction(_down_rules(configured, windows.downs), suggestions, moment)
     return PolicyLimitResult(
         suggestion=max_suggestion(
             up.wishes.values(), down.wishes.values() if may_scale_down(listed) else ()
@@ -122,33 +118,35 @@ def _down_rules(
 
 
 def _limit_direction(
-    rules: list[_Rule], wishes: tuple[PolicySuggestion, ...], moment: PolicyLimitInput
+    rules: list[_Rule], suggestions: tuple[PolicySuggestion, ...], moment: PolicyLimitInput
 ) -> _DirectionResult:
-    """Return the wishes within the limits; zero is the unknown of older fleets' formula."""
-    held = {each.policy: each.replicas for each in wishes}
+    """Limit each suggestion. The legacy formula returns 0 for unknown."""
+    limited = {each.policy: each.replicas for each in suggestions}
     kept: dict[str, StabilizationWindows] = {}
-    words = []
+    messages = []
     for rule in rules:
-        wish = held.get(rule.policy) or None
-        calmed = _stabilize(rule, wish, moment)
-        kept[rule.policy] = calmed.windows
-        if wish is not None and calmed.replicas != wish:
-            held[rule.policy] = calmed.replicas
-            limits = f"by its own limits for {calmed.replicas} now"
-            words.append(f"{rule.policy} asks for {wish}, and {limits}.")
-    return _DirectionResult(held, kept, tuple(words))
+        suggested = limited.get(rule.policy) or None
+        stabilized = _stabilize(rule, suggested, moment)
+        kept[rule.policy] = stabilized.windows
+        if suggested is not None and stabilized.replicas != suggested:
+            limited[rule.policy] = stabilized.replicas
+            limits = f"by its own limits for {stabilized.replicas} now"
+            messages.append(f"{rule.policy} asks for {suggested}, and {limits}.")
+    return _DirectionResult(limited, kept, tuple(messages))
 
 
-def _stabilize(rule: _Rule, wish: int | None, moment: PolicyLimitInput) -> StabilizationResult:
+def _stabilize(rule: _Rule, suggested: int | None, moment: PolicyLimitInput) -> StabilizationResult:
     now_ms, expect = moment.steady_ms, moment.expect
-    begun = reset_if_idle(rule.windows, now_ms=now_ms, expect=expect, silence_ms=moment.silence_ms)
-    asked = expect if wish is None else _one_step(wish, moment, rule.limits)
-    return stabilize(begun, asked, now_ms=now_ms, expect=expect)
+    windows = reset_if_idle(
+        rule.windows, now_ms=now_ms, expect=expect, silence_ms=moment.silence_ms
+    )
+    requested = expect if suggested is None else _one_step(suggested, moment, rule.limits)
+    return stabilize(windows, requested, now_ms=now_ms, expect=expect)
 
 
-def _one_step(wish: int, moment: PolicyLimitInput, limits: ReplicaLimits) -> int:
-    """Return what one step reaches, on the side of the expected number that is asked for."""
-    reached = limit_step(wish, current=moment.current, limits=limits)
-    if wish > moment.expect:
+def _one_step(suggested: int, moment: PolicyLimitInput, limits: ReplicaLimits) -> int:
+    """Apply the step limit without crossing the desired count."""
+    reached = limit_step(suggested, current=moment.current, limits=limits)
+    if suggested > moment.expect:
         return max(moment.expect, reached)
     return min(moment.expect, reached)

@@ -1,7 +1,4 @@
-"""When to ask for a metric again: after a fault that may pass, soon; otherwise at its usual time.
-
-The shorter time is spread by a draw, so that many members do not ask at once.
-"""
+"""Schedules metric polls, with a shorter, jittered delay after transient errors."""
 
 from typing import Final
 
@@ -10,14 +7,13 @@ from springtide.replicas.model.settings import PullSettings
 
 PERMILLE: Final = 1000
 JITTER_PERMILLE: Final = 200
-"""A retry comes up to so much sooner or later."""
 PULLS_MISSED: Final = 2
 
 
 def next_pull_ms(
     pull: PullSettings, judged: PolicyValues, *, now_ms: int, drawn_permille: int
 ) -> int:
-    """Return when to ask again; `drawn_permille` is from 0 to 1000, evenly."""
+    """Return the next poll time; `drawn_permille` is uniformly random from 0 to 1000."""
     assert 0 <= drawn_permille <= PERMILLE
     if not is_retryable(judged.down):
         return now_ms + pull.interval_ms
@@ -26,5 +22,5 @@ def next_pull_ms(
 
 
 def received_ago_ms_max(pull: PullSettings) -> int:
-    """Return for how long an answer may count after it came."""
+    """Return how long a result stays valid after it arrives."""
     return PULLS_MISSED * pull.interval_ms + pull.timeout_ms

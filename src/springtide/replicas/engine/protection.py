@@ -1,8 +1,7 @@
-"""Who holds state, written down durably: a crash never lowers the floor.
+"""Protection records, which keep a crash from lowering the floor.
 
-A member's record stands from when it may serve until it is drained, until the next run of the same
-number has said what it recovered, or until an operator releases it. A record whose member is gone
-is a crash, or a partition, and never a drain.
+A record exists from when a member becomes Ready until it drains, its next boot declares what it
+recovered, or an operator releases it. A record without a member means a crash or a partition.
 """
 
 from collections.abc import Mapping
@@ -15,7 +14,7 @@ from springtide.replicas.model.member import ProtectionRecord
 
 
 class ProtectionState(msgspec.Struct, frozen=True, kw_only=True):
-    """All records by number, who lives, and which loss has been told."""
+    """Records by index, live boot IDs, and boots already reported as lost (`told`)."""
 
     records: dict[int, ProtectionRecord] = {}
     living: frozenset[str] = frozenset()
@@ -23,15 +22,13 @@ class ProtectionState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BecameReady(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A member may serve from now on."""
-
     index: int
     record: ProtectionRecord
     cause: str
 
 
 class DrainedFully(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A run of a member says that it holds nothing any more."""
+    """This boot of the member holds no more state."""
 
     index: int
     boot: str
@@ -39,7 +36,7 @@ class DrainedFully(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Recovered(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The next run of a number says what it has recovered: its state, or that there is none."""
+    """A restarted member declares whether it recovered its state."""
 
     index: int
     record: ProtectionRecord
@@ -48,7 +45,7 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Released(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """An operator gives a number up, knowing that its state is lost or elsewhere."""
+    """An operator released an index whose state is lost or has moved."""
 
     index: int
     operator: str
@@ -56,41 +53,37 @@ class Released(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class RecordsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """What the store holds."""
-
     records: dict[int, ProtectionRecord]
     cause: str
 
 
 class MembersSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Which runs live, by `boot`."""
+    """The boot IDs of the live members."""
 
     living: frozenset[str]
     cause: str
 
 
 class PutRecord(msgspec.Struct, frozen=True):
-    """Write this record."""
-
     index: int
     record: ProtectionRecord
 
 
 class DeleteRecord(msgspec.Struct, frozen=True):
-    """Delete the record of this run, and of no other."""
+    """Delete the record only if it belongs to `boot`."""
 
     index: int
     boot: str
 
 
 class Audit(msgspec.Struct, frozen=True):
-    """Keep this sentence where operators' deeds are kept."""
+    """Log an operator's action."""
 
     words: str
 
 
 class MemberLost(msgspec.Struct, frozen=True):
-    """Tell the application that a member that may hold state is gone, and did not drain."""
+    """Report that a member disappeared without draining."""
 
     index: int
     record: ProtectionRecord
@@ -104,12 +97,12 @@ Transition: TypeAlias = tuple[ProtectionState, tuple[Command, ...]]
 def floor(
     records: Mapping[int, ProtectionRecord], ready_indexes: frozenset[int] = frozenset()
 ) -> int:
-    """Return the highest number that may hold state, by its label or by its record."""
+    """Return the highest index that is Ready or has a record."""
     return max((0, *records, *ready_indexes))
 
 
 def step(state: ProtectionState, event: Event) -> Transition:
-    """Fold one event into the records; what the store shows is taken as it is."""
+    """Apply an event. Records read from the store are authoritative."""
     match event:
         case BecameReady(index=index, record=record):
             return _put(state, index, record)
@@ -128,17 +121,17 @@ def step(state: ProtectionState, event: Event) -> Transition:
 
 
 def _put(state: ProtectionState, index: int, record: ProtectionRecord) -> Transition:
-    """Keep the record of an earlier run: only that number's owner may say what became of it."""
-    kept = state.records.get(index)
-    if kept is not None and kept.boot != record.boot:
+    """Write a record, unless an earlier boot's record still awaits recovery."""
+    existing = state.records.get(index)
+    if existing is not None and existing.boot != record.boot:
         return state, ()
     records = {**state.records, index: record}
     return replace(state, records=records), (PutRecord(index, record),)
 
 
 def _delete(state: ProtectionState, index: int, boot: str) -> Transition:
-    kept = state.records.get(index)
-    if kept is None or kept.boot != boot:
+    existing = state.records.get(index)
+    if existing is None or existing.boot != boot:
         return state, ()
     records = {each: record for each, record in state.records.items() if each != index}
     return replace(state, records=records), (DeleteRecord(index, boot),)
@@ -147,32 +140,34 @@ def _delete(state: ProtectionState, index: int, boot: str) -> Transition:
 def _on_recovered(
     state: ProtectionState, index: int, record: ProtectionRecord, *, holds_state: bool
 ) -> Transition:
-    kept = state.records.get(index)
+    existing = state.records.get(index)
     if holds_state:
         records = {**state.records, index: record}
         return replace(state, records=records), (PutRecord(index, record),)
-    return _delete(state, index, kept.boot) if kept is not None else (state, ())
+    return _delete(state, index, existing.boot) if existing is not None else (state, ())
 
 
 def _on_released(state: ProtectionState, event: Released) -> Transition:
-    kept = state.records.get(event.index)
-    if kept is None:
-        words = f"{event.operator} released number {event.index}, which nothing protected."
-        return state, (Audit(words),)
-    state, commands = _delete(state, event.index, kept.boot)
-    words = f"{event.operator} released number {event.index}, which {kept.member} may have held."
-    return state, (Audit(words), *commands)
+    existing = state.records.get(event.index)
+    if existing is None:
+        message = f"{event.operator} released number {event.index}, which nothing protected."
+        return state, (Audit(message),)
+    state, commands = _delete(state, event.index, existing.boot)
+    message = (
+        f"{event.operator} released number {event.index}, which {existing.member} may have held."
+    )
+    return state, (Audit(message), *commands)
 
 
 def _detect_losses(state: ProtectionState) -> Transition:
-    """Tell each run once that has a record and does not live."""
+    """Report each boot that has a record but is not alive, once."""
     missing = {
         index: record for index, record in state.records.items() if record.boot not in state.living
     }
-    told = frozenset(each.boot for each in missing.values())
+    reported = frozenset(each.boot for each in missing.values())
     lost = tuple(
         MemberLost(index, record)
         for index, record in sorted(missing.items())
         if record.boot not in state.told
     )
-    return replace(state, told=told), lost
+    return replace(state, told=reported), lost

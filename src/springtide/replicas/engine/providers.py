@@ -1,8 +1,7 @@
-"""What an application's own providers make of a suggestion, one after the other.
+"""Passes a suggestion through the application's providers in turn.
 
-A provider is asked by whoever drives this machine, so its answers are events and can be replayed.
-One that fails or answers nonsense lowers nothing: what was needed to grow stays, and shrinking
-becomes unknown.
+The driver makes the calls, so results are replayable events. A failed or invalid result keeps the
+scale-up count and makes the scale-down count unknown.
 """
 
 from typing import TypeAlias, TypeGuard, assert_never
@@ -14,21 +13,19 @@ from springtide.replicas.engine.suggestions import ReplicaSuggestion
 
 
 class ProviderRef(msgspec.Struct, frozen=True):
-    """One that may change a suggestion; higher priorities are asked first, equal ones by name."""
+    """Providers run by descending priority, then by name."""
 
     name: str
     priority: int = 0
 
 
 class CallProvider(msgspec.Struct, frozen=True):
-    """Ask this provider what it makes of the suggestion."""
-
     name: str
     suggestion: ReplicaSuggestion
 
 
 class ProviderReturned(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """What a provider answered, as it stands: it is judged here."""
+    """A provider's results, not yet validated."""
 
     name: str
     up: object
@@ -37,7 +34,7 @@ class ProviderReturned(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ProviderFailed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A provider raised, or took too long."""
+    """A provider raised an exception or timed out."""
 
     name: str
     why: str
@@ -48,7 +45,7 @@ Event: TypeAlias = ProviderReturned | ProviderFailed
 
 
 class ProviderChain(msgspec.Struct, frozen=True, kw_only=True):
-    """Who is still to be asked, what stands so far, and what went wrong."""
+    """The remaining providers, the suggestion so far, and errors (`complaints`)."""
 
     waiting: tuple[str, ...]
     suggestion: ReplicaSuggestion
@@ -56,21 +53,20 @@ class ProviderChain(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_done(self) -> bool:
-        """Return whether everybody was asked."""
         return not self.waiting
 
 
 def begin(
     providers: tuple[ProviderRef, ...], suggestion: ReplicaSuggestion
 ) -> tuple[ProviderChain, tuple[CallProvider, ...]]:
-    """Return the machine before the first answer, and whom to ask."""
+    """Return the initial state and the first call."""
     ordered = sorted(providers, key=lambda each: (-each.priority, each.name))
-    asking = ProviderChain(waiting=tuple(each.name for each in ordered), suggestion=suggestion)
-    return asking, _next(asking)
+    chain = ProviderChain(waiting=tuple(each.name for each in ordered), suggestion=suggestion)
+    return chain, _next(chain)
 
 
 def step(state: ProviderChain, event: Event) -> tuple[ProviderChain, tuple[CallProvider, ...]]:
-    """Fold one answer into the suggestion; an answer of nobody who was asked changes nothing."""
+    """Apply a result; ignore it unless it is from the awaited provider."""
     if state.is_done or event.name != state.waiting[0]:
         return state, ()
     match event:

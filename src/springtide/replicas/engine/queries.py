@@ -1,8 +1,7 @@
-"""PromQL for one policy: its value, and with it how many members it covers and how old it is.
+"""Builds a policy's PromQL: its value, member coverage and data age.
 
-The three come in one answer, told apart by the label `hpa_q`, so that they are of one moment. A
-row that is absent is none: Prometheus drops the count and the age when the last member dies, while
-the value lives on for as long as the query looks back.
+One query returns all three, distinguished by the `hpa_q` label, so that they are consistent. When
+the last member dies, coverage and age disappear while the value persists for the lookback period.
 """
 
 import re
@@ -40,7 +39,7 @@ _MINUTE_S: Final = 60
 
 
 class QueryConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """What all queries of a workload share."""
+    """Settings shared by all queries of a workload."""
 
     workload: WorkloadIdentity
     selectors: tuple[LabelMatcher, ...] = ()
@@ -52,13 +51,12 @@ class QueryConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def look_back_s(self) -> int:
-        """Return how far back a value may lie that was not exported since."""
         permille = self.look_back_permille if self.look_back_permille > 0 else LOOK_BACK_PERMILLE
         return self.export_interval_s * permille // 1000
 
 
 def with_defaults(policy: MetricPolicy, asking: QueryConfig) -> MetricPolicy:
-    """Return a built-in policy with the sum and the look-back of which it says nothing else."""
+    """Give a built-in policy its default aggregation and lookback."""
     if policy.query:
         return policy
     labels = tuple(each for each in BUILT_IN_LABELS if each in _labels(policy, asking))
@@ -73,7 +71,7 @@ def with_defaults(policy: MetricPolicy, asking: QueryConfig) -> MetricPolicy:
 
 
 def value_query(policy: MetricPolicy, asking: QueryConfig) -> str:
-    """Return the query of a policy's value alone; a query of one's own is taken as it stands."""
+    """Return the query for the value alone. A custom query is used verbatim."""
     if policy.query:
         return policy.query
     wrapped = _apply_functions(_selector(policy, asking), policy.functions)
@@ -81,9 +79,9 @@ def value_query(policy: MetricPolicy, asking: QueryConfig) -> str:
 
 
 def joint_query(policy: MetricPolicy, asking: QueryConfig) -> str:
-    """Return the query of the value with its count and age, as far as they can be told.
+    """Return the combined query for value, coverage and age.
 
-    A query of one's own that says neither stays as it is: only so may it be a scalar.
+    A custom query without coverage or age queries is not wrapped, so it may return a scalar.
     """
     count, age = _checks(policy, asking)
     if not count and not age:
@@ -97,44 +95,44 @@ def joint_query(policy: MetricPolicy, asking: QueryConfig) -> str:
     )
 
 
-def _live_query(policy: MetricPolicy, asking: QueryConfig) -> str:
-    """Return the query of the value without what members left who have ended since.
+def _live_query(policy: MetricPolicy, config: QueryConfig) -> str:
+    """Return the value query, excluding members that have exited.
 
-    Looking back over a range goes past the mark by which Prometheus ends a series, so a pod that is deleted would
-    count for as long. Who has ended is known by its heartbeat: it was there within that time, and is there no more.
+    Range selectors ignore staleness markers, so a deleted pod would count for the whole range. A
+    member has exited if it had a heartbeat within the range but has none now.
     """
     back_s = sum(each.range_s for each in policy.functions)
     if policy.query or not policy.has_heartbeat or back_s <= 0:
-        return value_query(policy, asking)
-    heartbeat = _heartbeat(policy, asking)
-    member = f"on ({label_name(asking.instance_label)})"
+        return value_query(policy, config)
+    heartbeat = _heartbeat(policy, config)
+    member = f"on ({label_name(config.instance_label)})"
     ended = f"(last_over_time({heartbeat}[{_duration(back_s)}]) unless {member} {heartbeat})"
-    wrapped = _apply_functions(_selector(policy, asking), policy.functions)
+    wrapped = _apply_functions(_selector(policy, config), policy.functions)
     return _aggregate(f"{wrapped} unless {member} {ended}", policy)
 
 
-def _fresh_query(policy: MetricPolicy, asking: QueryConfig) -> str:
+def _fresh_query(policy: MetricPolicy, config: QueryConfig) -> str:
     """Return the query of the value over the members with a fresh heartbeat."""
-    wrapped = _apply_functions(_selector(policy, asking), policy.functions)
-    member = label_name(asking.instance_label)
-    return _aggregate(f"{wrapped} and on ({member}) {_alive(policy, asking)}", policy)
+    wrapped = _apply_functions(_selector(policy, config), policy.functions)
+    member = label_name(config.instance_label)
+    return _aggregate(f"{wrapped} and on ({member}) {_alive(policy, config)}", policy)
 
 
-def _checks(policy: MetricPolicy, asking: QueryConfig) -> tuple[str, str]:
+def _checks(policy: MetricPolicy, config: QueryConfig) -> tuple[str, str]:
     if policy.query:
         return policy.coverage_query, policy.age_query
     if policy.has_heartbeat:
-        return _coverage(policy, asking), f"time()-min({_heartbeat(policy, asking)})"
-    raw = _selector(policy, asking)
-    return _count(raw, label_name(asking.instance_label)), f"time()-min(timestamp({raw}))"
+        return _coverage(policy, config), f"time()-min({_heartbeat(policy, config)})"
+    raw = _selector(policy, config)
+    return _count(raw, label_name(config.instance_label)), f"time()-min(timestamp({raw}))"
 
 
-def _coverage(policy: MetricPolicy, asking: QueryConfig) -> str:
+def _coverage(policy: MetricPolicy, config: QueryConfig) -> str:
     """Return the query that counts members with both a fresh heartbeat and a sample."""
-    member, alive = label_name(asking.instance_label), _alive(policy, asking)
+    member, alive = label_name(config.instance_label), _alive(policy, config)
     if policy.validity.is_sparse or policy.validity.is_empty_zero:
         return _count(alive, member)
-    samples = _selector(policy, asking)
+    samples = _selector(policy, config)
     if policy.functions:
         # A range outlives a failed scrape, and a rate needs two samples: require both.
         samples = f"({samples} and {_apply_functions(samples, policy.functions)})"
@@ -152,41 +150,41 @@ def _age_max_s(policy: MetricPolicy) -> str:
     return f"{Decimal(policy.validity.data_age_max_ms) / 1000:f}"
 
 
-def _alive(policy: MetricPolicy, asking: QueryConfig) -> str:
-    return f"{_heartbeat(policy, asking)} > (time()-{_age_max_s(policy)})"
+def _alive(policy: MetricPolicy, config: QueryConfig) -> str:
+    return f"{_heartbeat(policy, config)} > (time()-{_age_max_s(policy)})"
 
 
-def _heartbeat(policy: MetricPolicy, asking: QueryConfig) -> str:
+def _heartbeat(policy: MetricPolicy, config: QueryConfig) -> str:
     """Return the heartbeat selector, without labels that only the policy's metric has."""
-    shared = {NAMESPACE_LABEL, *BUILT_IN_LABELS, *_labels(replace(policy, selectors=()), asking)}
-    return selector(HEARTBEAT, (each for each in _matchers(policy, asking) if each.label in shared))
+    shared = {NAMESPACE_LABEL, *BUILT_IN_LABELS, *_labels(replace(policy, selectors=()), config)}
+    return selector(HEARTBEAT, (each for each in _matchers(policy, config) if each.label in shared))
 
 
-def _selector(policy: MetricPolicy, asking: QueryConfig) -> str:
-    return selector(series_name(policy), _matchers(policy, asking))
+def _selector(policy: MetricPolicy, config: QueryConfig) -> str:
+    return selector(series_name(policy), _matchers(policy, config))
 
 
-def _matchers(policy: MetricPolicy, asking: QueryConfig) -> tuple[LabelMatcher, ...]:
-    shared = asking.selectors
-    if asking.namespace:
+def _matchers(policy: MetricPolicy, config: QueryConfig) -> tuple[LabelMatcher, ...]:
+    shared = config.selectors
+    if config.namespace:
         # The empty alternative keeps series from scrape jobs that add no namespace label.
-        own = f"{re.escape(asking.namespace)}|"
+        own = f"{re.escape(config.namespace)}|"
         shared = (
             LabelMatcher(label=NAMESPACE_LABEL, value=own, operator=MatchOperator.REGEX),
             *shared,
         )
-    without = (*asking.without_selectors, *policy.without_selectors)
+    without = (*config.without_selectors, *policy.without_selectors)
     if policy.has_exact_names:
-        return selectors(asking.workload, added=shared, exact=policy.selectors, without=without)
-    return selectors(asking.workload, added=(*shared, *policy.selectors), without=without)
+        return selectors(config.workload, added=shared, exact=policy.selectors, without=without)
+    return selectors(config.workload, added=(*shared, *policy.selectors), without=without)
 
 
-def _labels(policy: MetricPolicy, asking: QueryConfig) -> set[str]:
-    return {each.label for each in _matchers(policy, asking)}
+def _labels(policy: MetricPolicy, config: QueryConfig) -> set[str]:
+    return {each.label for each in _matchers(policy, config)}
 
 
 def _apply_functions(inner: str, functions: tuple[RangeCall, ...]) -> str:
-    """Return the selector in its functions; what is no selector any more needs a subquery."""
+    """Apply the range functions; all but the first need a subquery."""
     listed = [each for each in functions if each.range_s > 0]
     for index, each in enumerate(listed):
         colon = ":" if index else ""

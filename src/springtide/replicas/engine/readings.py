@@ -1,4 +1,4 @@
-"""What the policies ask for at one evaluation, and which of them nobody can shrink by."""
+"""Builds the policy readings for an evaluation and applies fallbacks."""
 
 from collections.abc import Iterable
 from decimal import Decimal
@@ -12,7 +12,7 @@ from springtide.replicas.model.policy import MetricPolicy
 
 
 class FallbackResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The readings with what stands for those that failed, how often each did in a row, and the words."""
+    """Adjusted readings, consecutive failures per policy, and explanations (`words`)."""
 
     readings: tuple[PolicyReading, ...]
     failures: dict[str, int]
@@ -22,7 +22,10 @@ class FallbackResult(msgspec.Struct, frozen=True, kw_only=True):
 def apply_fallbacks(
     policies: Iterable[MetricPolicy], readings: Iterable[PolicyReading], failures: dict[str, int]
 ) -> FallbackResult:
-    """Count one more evaluation, and put numbers in the place of what failed too often."""
+    """Count failures, and substitute the fallback for policies at their threshold.
+
+    A fallback is a floor. It allows a scale-down only if another metric is valid for one.
+    """
     listed = tuple(readings)
     numbers = {each.name: each.fallback for each in policies if each.fallback.replicas > 0}
     counted = {
@@ -30,7 +33,7 @@ def apply_fallbacks(
         for each in listed
         if each.policy in numbers and _is_failed(each)
     }
-    standing = {
+    active = {
         name: numbers[name].replicas
         for name, count in counted.items()
         if count >= numbers[name].failures
@@ -38,25 +41,25 @@ def apply_fallbacks(
     is_down_known = any(each.down_per_replica and each.down_total is not None for each in listed)
     return FallbackResult(
         readings=tuple(
-            _with_fallback(each, standing, is_down_known=is_down_known) for each in listed
+            _with_fallback(each, active, is_down_known=is_down_known) for each in listed
         ),
         failures=counted,
         words=tuple(
             f"{name} failed {counted[name]} times in a row, so {replicas} replicas stand for it."
-            for name, replicas in standing.items()
+            for name, replicas in active.items()
         ),
     )
 
 
 def _is_failed(reading: PolicyReading) -> bool:
-    """Return whether it says nothing at all; a part of a sum is the least that the load can be."""
+    """A partial total is still a lower bound, so it does not count as a failure."""
     return reading.up_total is None and reading.down_total is None
 
 
 def _with_fallback(
-    reading: PolicyReading, standing: dict[str, int], *, is_down_known: bool
+    reading: PolicyReading, active: dict[str, int], *, is_down_known: bool
 ) -> PolicyReading:
-    replicas = standing.get(reading.policy)
+    replicas = active.get(reading.policy)
     if replicas is None:
         return reading
     number = Decimal(replicas)
@@ -67,12 +70,12 @@ def _with_fallback(
 def policy_readings(
     policies: tuple[MetricPolicy, ...], judged: dict[str, PolicyValues]
 ) -> list[PolicyReading]:
-    """Return what each policy says; one without an answer says nothing, and still stands there."""
+    """Return a reading for every policy, including those without a result."""
     found = []
     for policy in policies:
-        verdicts = judged.get(policy.name)
-        up = verdicts.up if verdicts is not None else None
-        down = verdicts.down if verdicts is not None else None
+        values = judged.get(policy.name)
+        up = values.up if values is not None else None
+        down = values.down if values is not None else None
         found.append(
             PolicyReading(
                 policy=policy.name,
@@ -89,12 +92,12 @@ def policy_readings(
 def describe_unknowns(
     policies: tuple[MetricPolicy, ...], judged: dict[str, PolicyValues]
 ) -> list[str]:
-    """Return which metrics nobody can shrink by, and why."""
-    told = []
+    """Return a message for each policy that is unknown for scale-down."""
+    messages = []
     for policy in policies:
         found = judged.get(policy.name)
         if found is None:
-            told.append(f"{policy.name} has no answer yet.")
+            messages.append(f"{policy.name} has no answer yet.")
         elif isinstance(found.down, UnknownValue):
-            told.append(f"{policy.name} is unknown ({found.down.label}): {found.down.words}")
-    return told
+            messages.append(f"{policy.name} is unknown ({found.down.label}): {found.down.words}")
+    return messages

@@ -1,4 +1,4 @@
-"""What rounds are told, and what they want done."""
+"""Events and commands of the round state machine."""
 
 from typing import TypeAlias
 
@@ -9,10 +9,7 @@ from springtide.replicas.model.status import ScalingStatus
 
 
 class StatusSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """What the store holds; None if it holds nothing.
-
-    A store that began anew, with its revisions from the first, is first shown as None.
-    """
+    """The stored status, or None. A reset store reports None before its new revisions."""
 
     status: ScalingStatus | None
     revision: int
@@ -21,7 +18,7 @@ class StatusSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class StatusUnreadable(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The store holds something in the place of the status that nobody can read; it is written anew."""
+    """The stored status cannot be decoded and must be rewritten."""
 
     why: str
     revision: int
@@ -29,9 +26,9 @@ class StatusUnreadable(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Decided(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """An evaluation is done; `observed` is how many members there are, for the first status.
+    """An evaluation finished. `observed` is the member count for the initial status.
 
-    Where leaving is waited for, `are_victims_drained` ends a round that shrinks.
+    With drain coordination, `are_victims_drained` completes a scale-down round.
     """
 
     replicas: int
@@ -44,7 +41,7 @@ class Decided(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Rescheduled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """An operator wants the running round later."""
+    """An operator postponed the current round."""
 
     wanted: RoundSchedule
     now_ms: int
@@ -52,28 +49,26 @@ class Rescheduled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Written(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The store took the status."""
+    """The status write succeeded."""
 
     revision: int
     cause: str
 
 
 class NotWritten(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Somebody else wrote, or nobody knows what came of it."""
+    """The write conflicted, or its outcome is unknown."""
 
     cause: str
 
 
 class LeadershipStarted(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """This member leads from now on, and has written nothing yet."""
-
     cause: str
 
 
 class PutStatus(msgspec.Struct, frozen=True):
-    """Write this status if the store still holds this revision; `Written` or `NotWritten` answers.
+    """Write the status if `revision` is still current.
 
-    Where the answer is late it is `NotWritten`: nothing else is decided before.
+    No decision is made until `Written` or `NotWritten` arrives; a timeout is `NotWritten`.
     """
 
     status: ScalingStatus
@@ -85,14 +80,12 @@ class ReadStatus(msgspec.Struct, frozen=True):
 
 
 class PrimeWindows(msgspec.Struct, frozen=True):
-    """Begin the windows anew with this number."""
+    """Reset the stabilization windows to this count."""
 
     expect: int
 
 
 class ReportProblem(msgspec.Struct, frozen=True):
-    """Tell an operator."""
-
     words: str
 
 

@@ -1,9 +1,8 @@
-"""Rounds as a machine: decisions become one status at a time, written if nobody else wrote.
+"""State machine that turns decisions into conditional status writes.
 
-Of two writers one loses, reads again and begins its windows anew; it does not push its old
-decision. While a round runs only growing may take its place. A round that shrinks and has not
-started is called off when its inputs stay unknown. A status that is gone is written again from
-what was known.
+After a conflict the writer rereads the status and resets its windows instead of retrying. Only a
+scale-up may preempt a running round. A pending scale-down is cancelled if its inputs stay unknown.
+A deleted status is restored from the last known one.
 """
 
 from typing import Final, TypeAlias, assert_never
@@ -44,13 +43,13 @@ from springtide.replicas.model.status import ScalingStatus
 
 _SECOND_MS: Final = 1000
 ABSENT: Final = 0
-"""The revision of what is not there."""
+"""The revision of a missing status."""
 
 
 class RoundConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """How rounds go, as an operator sets it; zero never calls a round off.
+    """Round settings; `cancel_after_ms` 0 disables cancellation.
 
-    Windows shorter than `silence_ms` do not begin anew where evaluations are that far apart.
+    Gaps between evaluations of up to `silence_ms` never reset the windows.
     """
 
     schedule: RoundSchedule = RoundSchedule()
@@ -61,7 +60,7 @@ class RoundConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RoundState(msgspec.Struct, frozen=True, kw_only=True):
-    """The last good status, its revision in the store, and what is being written."""
+    """The last valid status, its revision, and any write in flight."""
 
     status: ScalingStatus | None = None
     revision: int = ABSENT
@@ -76,7 +75,6 @@ Transition: TypeAlias = tuple[RoundState, tuple[Command, ...]]
 
 
 def step(course: RoundConfig, state: RoundState, event: Event) -> Transition:
-    """Fold one event into the rounds; say what is to be written."""
     match event:
         case StatusSeen() | StatusUnreadable():
             return _on_store_event(course, state, event)
@@ -94,11 +92,11 @@ def step(course: RoundConfig, state: RoundState, event: Event) -> Transition:
 
 
 def _on_store_event(
-    course: RoundConfig, state: RoundState, event: StatusSeen | StatusUnreadable
+    config: RoundConfig, state: RoundState, event: StatusSeen | StatusUnreadable
 ) -> Transition:
     if isinstance(event, StatusUnreadable):
         return _on_unreadable(state, event)
-    return _on_status(course, state, event)
+    return _on_status(config, state, event)
 
 
 def _reschedule(state: RoundState, wanted: RoundSchedule, now_ms: int) -> Transition:
@@ -111,7 +109,7 @@ def _on_written(state: RoundState, status: ScalingStatus | None, revision: int) 
     return replace(state, status=status, revision=revision, writing=None, is_unreadable=False)
 
 
-def _on_status(course: RoundConfig, state: RoundState, event: StatusSeen) -> Transition:
+def _on_status(config: RoundConfig, state: RoundState, event: StatusSeen) -> Transition:
     seen, known = event.status, state.status
     if seen is None:
         primed = (PrimeWindows(known.expect),) if state.is_reading and known is not None else ()
@@ -119,15 +117,15 @@ def _on_status(course: RoundConfig, state: RoundState, event: StatusSeen) -> Tra
         return gone, primed
     if event.revision < state.revision:
         return state, ()
-    wrong = status_problem(seen, limits=course.limits, now_ms=event.now_ms)
+    problem = status_problem(seen, limits=config.limits, now_ms=event.now_ms)
     is_gone = state.revision == ABSENT
-    if not wrong and known is not None and not is_gone and seen.generation < known.generation:
-        wrong = f"Its generation is {seen.generation}, after {known.generation}."
-    if wrong:
-        words = f"The stored status is not followed: {wrong} The last good one still holds."
-        refused = max(state.refused_generation, seen.generation)
+    if not problem and known is not None and not is_gone and seen.generation < known.generation:
+        problem = f"Its generation is {seen.generation}, after {known.generation}."
+    if problem:
+        message = f"The stored status is not followed: {problem} The last good one still holds."
+        rejected = max(state.refused_generation, seen.generation)
         state = replace(state, revision=event.revision, is_reading=False)
-        return replace(state, refused_generation=refused), (ReportProblem(words),)
+        return replace(state, refused_generation=rejected), (ReportProblem(message),)
     was_reading = state.is_reading
     state = replace(
         state, status=seen, revision=event.revision, is_reading=False, is_unreadable=False
@@ -138,15 +136,15 @@ def _on_status(course: RoundConfig, state: RoundState, event: StatusSeen) -> Tra
 def _on_unreadable(state: RoundState, event: StatusUnreadable) -> Transition:
     if event.revision < state.revision:
         return state, ()
-    words = f"The stored status cannot be read: {event.why} The last good one still holds."
+    message = f"The stored status cannot be read: {event.why} The last good one still holds."
     primed: tuple[Command, ...] = ()
     if state.is_reading and state.status is not None:
         primed = (PrimeWindows(state.status.expect),)
     state = replace(state, revision=event.revision, is_reading=False, is_unreadable=True)
-    return state, (ReportProblem(words), *primed)
+    return state, (ReportProblem(message), *primed)
 
 
-def _on_decision(course: RoundConfig, state: RoundState, event: Decided) -> Transition:
+def _on_decision(config: RoundConfig, state: RoundState, event: Decided) -> Transition:
     state = replace(state, unknown_since_ms=_unknown_since(state, event))
     if _is_busy(state):
         return state, ()
@@ -159,12 +157,12 @@ def _on_decision(course: RoundConfig, state: RoundState, event: Decided) -> Tran
             generation = _generation_after(status, event.now_ms)
         again = replace(status, generation=generation, written_ms=event.now_ms)
         return _put(state, again)
-    found = _next(course, state, status, event)
+    found = _next(config, state, status, event)
     return _put(state, found) if found is not None else (state, ())
 
 
 def _seed_status(state: RoundState, event: Decided) -> Transition:
-    """Write the first status: as many as there are, whatever the load says."""
+    """Write the initial status from the member count, regardless of load."""
     observed = max(1, event.observed)
     why = f"There was no status, and {observed} members are there."
     decision = RoundDecision(current=observed, expect=observed, why=why)
@@ -175,23 +173,23 @@ def _seed_status(state: RoundState, event: Decided) -> Transition:
 
 
 def _generation_after(status: ScalingStatus | None, now_ms: int) -> int:
-    """Return a generation that is later than any before, also than those that a lost store held.
+    """Return a generation higher than any before, even if the store lost its data.
 
-    Nobody may remember the last one. The first is the time in seconds, and each change adds one, far less
-    often than once a second: so the time is always ahead.
+    Generations start at the Unix time in seconds and increase far less than once per second, so the
+    clock is always ahead.
     """
     known = status.generation if status is not None else 0
     return max(known + 1, now_ms // _SECOND_MS)
 
 
 def _next(
-    course: RoundConfig, state: RoundState, status: ScalingStatus, event: Decided
+    config: RoundConfig, state: RoundState, status: ScalingStatus, event: Decided
 ) -> ScalingStatus | None:
-    now_ms, knobs = event.now_ms, course.knobs
+    now_ms, knobs = event.now_ms, config.knobs
     at = phase(status, now_ms, knobs=knobs)
     if at is RoundPhase.DONE and event.replicas == status.expect:
         return finish_round(status, now_ms=now_ms) if status.current != status.expect else None
-    if at is not RoundPhase.DONE and _should_cancel(course, state, status, event):
+    if at is not RoundPhase.DONE and _should_cancel(config, state, status, event):
         return cancel_round(status, now_ms=now_ms)
     grows = knobs.preempt_up and event.replicas > status.expect
     if event.are_victims_drained and not grows and is_due(status, now_ms, knobs=knobs):
@@ -201,17 +199,17 @@ def _next(
         return None
     current = current_replicas(status, now_ms, knobs=knobs)
     decision = RoundDecision(current=current, expect=event.replicas, why=event.why)
-    return start_round(status, decision, course.schedule, now_ms=now_ms)
+    return start_round(status, decision, config.schedule, now_ms=now_ms)
 
 
 def _should_cancel(
-    course: RoundConfig, state: RoundState, status: ScalingStatus, event: Decided
+    config: RoundConfig, state: RoundState, status: ScalingStatus, event: Decided
 ) -> bool:
     since_ms = state.unknown_since_ms
-    if since_ms is None or course.cancel_after_ms <= 0 or status.expect >= status.current:
+    if since_ms is None or config.cancel_after_ms <= 0 or status.expect >= status.current:
         return False
-    is_pending = phase(status, event.now_ms, knobs=course.knobs) is RoundPhase.PENDING
-    is_long = event.now_ms - since_ms > course.cancel_after_ms
+    is_pending = phase(status, event.now_ms, knobs=config.knobs) is RoundPhase.PENDING
+    is_long = event.now_ms - since_ms > config.cancel_after_ms
     return is_pending and is_long and event.replicas <= status.expect
 
 
@@ -226,7 +224,7 @@ def _is_busy(state: RoundState) -> bool:
 
 
 def _put(state: RoundState, status: ScalingStatus) -> Transition:
-    """Write a status; over one that is not followed it needs a later generation than that one has."""
+    """Write a status, with a generation above that of any rejected one."""
     if status.generation <= state.refused_generation:
         status = replace(status, generation=state.refused_generation + 1)
     return replace(state, writing=status), (PutStatus(status, state.revision),)

@@ -1,4 +1,4 @@
-"""The rows of one answer told apart: the value, how many members it covers, and the oldest age."""
+"""Splits a query result into value, coverage and age."""
 
 from collections.abc import Callable, Iterable
 from decimal import ROUND_CEILING, Context, Decimal
@@ -11,11 +11,11 @@ from springtide.replicas.model.policy import Reduction
 from springtide.replicas.model.query_result import QuerySucceeded, TimeSeries
 
 _EXACT: Final = Context(prec=1400, rounding=ROUND_CEILING)
-"""Holds the sum of any two numbers that a float can be; a mean that never ends is rounded up."""
+"""Enough precision to add any two floats exactly; repeating means are rounded up."""
 
 
 class QueryRows(msgspec.Struct, frozen=True, kw_only=True):
-    """What an answer says; a count or an age that is absent is None, which is no zero."""
+    """A missing count or age is None, not zero."""
 
     values: tuple[Decimal, ...]
     at_ms: int | None = None
@@ -26,7 +26,7 @@ class QueryRows(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def rows_of(answer: QuerySucceeded, reduction: Reduction) -> QueryRows:
-    """Return the rows of an answer; series without the label that tells them apart are values."""
+    """Split a result by its row label; unlabeled series are values."""
     values = _labelled(answer.series, VALUE_ROW)
     return QueryRows(
         values=tuple(reduce_series(each, reduction) for each in values),
@@ -41,7 +41,6 @@ def rows_of(answer: QuerySucceeded, reduction: Reduction) -> QueryRows:
 
 
 def reduce_series(series: TimeSeries, reduction: Reduction) -> Decimal:
-    """Return the one value that a series with several times stands for."""
     numbers = [each.value for each in series.samples]
     if len(numbers) == 1:
         return numbers[0]
@@ -71,7 +70,7 @@ def _largest(series: list[TimeSeries]) -> Decimal | None:
 
 
 def _last_value(series: TimeSeries) -> Decimal:
-    """Return the last number of a series; what is none stands for endless."""
+    """Return the last value, with NaN mapped to infinity so that it can be compared."""
     last = series.samples[-1].value
     return Decimal("Infinity") if last.is_nan() else last
 

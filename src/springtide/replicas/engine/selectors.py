@@ -1,8 +1,7 @@
-"""Which series belong to one workload: what is matched by itself, then by all, then by one metric.
+"""Label matchers that scope a query to one workload.
 
-A later matcher of a label takes the place of an earlier one. Without the workload's name a query
-would count somebody else's members, so `is_scoped` asks for it. `job` and `instance` are never
-matched by themselves: exporters rewrite them.
+Policy matchers override shared ones, which override automatic ones. `job` and `instance` are never
+matched automatically, because exporters rewrite them.
 """
 
 from collections.abc import Iterable
@@ -45,7 +44,7 @@ def is_scoped(matchers: Iterable[LabelMatcher]) -> bool:
 
 
 def selector(name: str, matchers: Iterable[LabelMatcher]) -> str:
-    """Return an instant selector: the metric's name, and its conditions if there are any."""
+    """Return an instant vector selector."""
     conditions = ",".join(f"{each.label}{each.operator}{quote(each.value)}" for each in matchers)
     return f"{name}{{{conditions}}}" if conditions else name
 
@@ -56,7 +55,7 @@ def quote(text: str) -> str:
 
 
 def _automatic(workload: WorkloadIdentity) -> Iterable[LabelMatcher]:
-    said = {
+    labels = {
         "deployment_environment_name": workload.environment,
         "service_namespace": workload.service_namespace,
         "service_name": workload.service,
@@ -64,4 +63,4 @@ def _automatic(workload: WorkloadIdentity) -> Iterable[LabelMatcher]:
         TARGET_NAME: workload.name,
         "hpa_target_api_version": workload.api_version,
     }
-    return [LabelMatcher(label=label, value=value) for label, value in said.items() if value]
+    return [LabelMatcher(label=label, value=value) for label, value in labels.items() if value]

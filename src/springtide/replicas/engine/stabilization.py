@@ -1,8 +1,7 @@
-"""Calming: a change must have been asked for through a whole window before it happens.
+"""Stabilization windows, as in the Kubernetes HPA.
 
-As Kubernetes does it: of what was asked for within a window, growing takes the least and shrinking
-the most, so that a peak or a dip that passes changes nothing. Times are milliseconds of a clock
-that never runs back. Records older than both windows are dropped.
+Scale-up uses the lowest recommendation within its window and scale-down the highest, so brief
+spikes and dips have no effect. Times are monotonic milliseconds.
 """
 
 from typing import Final
@@ -10,18 +9,16 @@ from typing import Final
 import msgspec
 
 RECORDS_MAX: Final = 4096
-"""An evaluation each second for longer than an hour."""
+"""Enough for more than an hour at one evaluation per second."""
 
 
 class Recommendation(msgspec.Struct, frozen=True, gc=False):
-    """A number that was asked for, and when."""
-
     at_ms: int
     replicas: int
 
 
 class StabilizationWindows(msgspec.Struct, frozen=True, kw_only=True):
-    """How long each direction must be asked for, and what was asked for lately."""
+    """The window lengths and the recent recommendations (`asked`)."""
 
     up_ms: int = 0
     down_ms: int = 0
@@ -29,8 +26,6 @@ class StabilizationWindows(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StabilizationResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The number that the windows let through, and the windows with the new record."""
-
     replicas: int
     windows: StabilizationWindows
 
@@ -38,14 +33,14 @@ class StabilizationResult(msgspec.Struct, frozen=True, kw_only=True):
 def reset_windows(
     windows: StabilizationWindows, *, now_ms: int, expect: int
 ) -> StabilizationWindows:
-    """Return the windows as they begin: nothing moves before one has passed."""
+    """Seed the windows with `expect`, which blocks changes for one full window."""
     return msgspec.structs.replace(windows, asked=(Recommendation(now_ms, expect),))
 
 
 def reset_if_idle(
     windows: StabilizationWindows, *, now_ms: int, expect: int, silence_ms: int = 0
 ) -> StabilizationWindows:
-    """Return the windows, begun anew after a silence longer than them and than is usual."""
+    """Reset the windows after a gap longer than both of them and `silence_ms`."""
     last = windows.asked[-1].at_ms if windows.asked else None
     longest_ms = max(windows.up_ms, windows.down_ms, silence_ms)
     is_silent = last is None or now_ms - last > longest_ms
@@ -55,10 +50,10 @@ def reset_if_idle(
 def stabilize(
     windows: StabilizationWindows, raw: int, *, now_ms: int, expect: int
 ) -> StabilizationResult:
-    """Record what is asked for now; return what has been asked for long enough."""
-    asked = windows.asked
-    least = min([raw, *_within(asked, now_ms - windows.up_ms)])
-    most = max([raw, *_within(asked, now_ms - windows.down_ms)])
+    """Record the recommendation `raw` and return the stabilized count."""
+    history = windows.asked
+    least = min([raw, *_within(history, now_ms - windows.up_ms)])
+    most = max([raw, *_within(history, now_ms - windows.down_ms)])
     replicas = min(max(expect, least), most)
     return StabilizationResult(
         replicas=replicas, windows=_record(windows, Recommendation(now_ms, raw))
@@ -76,10 +71,9 @@ def _record(windows: StabilizationWindows, new: Recommendation) -> Stabilization
 
 
 def _compact(kept: tuple[Recommendation, ...]) -> tuple[Recommendation, ...]:
-    """Return records of which the oldest two are joined where there are too many.
+    """Merge the two oldest records when the history is full.
 
-    What is joined keeps the later time, so that it blocks a change rather longer; of two numbers
-    the larger one stays, because losing state is worse than being slow.
+    The later time and the larger count are kept, because losing state is worse than scaling late.
     """
     if len(kept) < RECORDS_MAX:
         return kept

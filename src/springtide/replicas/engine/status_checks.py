@@ -1,4 +1,4 @@
-"""Whether a status document may be followed: one bad write must not send everybody away."""
+"""Sanity checks on a stored status, so that one bad write cannot drain every member."""
 
 from typing import Final
 
@@ -10,7 +10,7 @@ AHEAD_MS_MAX: Final = 24 * 3600 * 1000
 
 
 def status_problem(status: ScalingStatus, *, limits: ReplicaLimits, now_ms: int) -> str:
-    """Return what is wrong with a status, as a sentence; empty if it may be followed."""
+    """Return why the status is invalid, or an empty string."""
     if not 1 <= status.expect <= 2 * limits.most:
         return f"It expects {status.expect} replicas; from 1 to {2 * limits.most} can be."
     if status.current < 0:

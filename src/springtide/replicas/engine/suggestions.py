@@ -1,8 +1,7 @@
-"""What all metrics together ask for: one number of replicas each way, or none.
+"""Converts metric totals to suggested replica counts.
 
-Growing needs one metric that is known; shrinking needs all that are required to be known. So an
-unknown metric never lowers anything. Demand to grow wins: nobody shrinks below what another metric
-needs.
+A scale-up needs one known metric; a scale-down needs all required ones. An unknown metric thus
+never lowers the count, and no metric can go below what another needs.
 """
 
 from collections.abc import Iterable
@@ -14,7 +13,7 @@ from springtide.replicas.model.limits import REPLICAS_MAX
 
 
 class PolicyReading(msgspec.Struct, frozen=True, kw_only=True):
-    """One metric as an evaluation takes it: a value may be known for one direction alone."""
+    """A policy's totals and thresholds. A total may be valid in one direction only."""
 
     policy: str
     up_total: Decimal | None = None
@@ -25,21 +24,19 @@ class PolicyReading(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PolicySuggestion(msgspec.Struct, frozen=True):
-    """Replicas that one metric asks for."""
-
     policy: str
     replicas: int
 
 
 class ReplicaSuggestion(msgspec.Struct, frozen=True):
-    """At least so many are needed, and so few would do; None where nobody can tell."""
+    """Replica counts by the scale-up and scale-down thresholds; None if unknown."""
 
     up: int | None = None
     down: int | None = None
 
 
 def combine(readings: Iterable[PolicyReading], *, is_truncated: bool = False) -> ReplicaSuggestion:
-    """Return what the metrics ask for together."""
+    """Return the joint suggestion of all policies."""
     listed = tuple(readings)
     up = up_suggestions(listed, is_truncated=is_truncated)
     down = down_suggestions(listed, is_truncated=is_truncated)
@@ -47,14 +44,13 @@ def combine(readings: Iterable[PolicyReading], *, is_truncated: bool = False) ->
 
 
 def max_suggestion(up: Iterable[int], down: Iterable[int]) -> ReplicaSuggestion:
-    """Return the largest each way; none, or zero, is unknown."""
+    """Return the maximum in each direction; empty or zero means unknown."""
     return ReplicaSuggestion(max(up, default=0) or None, max(down, default=0) or None)
 
 
 def up_suggestions(
     readings: Iterable[PolicyReading], *, is_truncated: bool = False
 ) -> tuple[PolicySuggestion, ...]:
-    """Return what each metric that is known to grow by asks for."""
     formula = suggest_truncated if is_truncated else suggest
     return tuple(
         PolicySuggestion(each.policy, formula(each.up_total, each.up_per_replica))
@@ -66,7 +62,7 @@ def up_suggestions(
 def down_suggestions(
     readings: Iterable[PolicyReading], *, is_truncated: bool = False
 ) -> tuple[PolicySuggestion, ...] | None:
-    """Return what each metric asks for that may shrink; None where a required one is unknown."""
+    """Return the scale-down suggestions, or None if a required metric is unknown."""
     listed = tuple(readings)
     return (
         known_down_suggestions(listed, is_truncated=is_truncated)
@@ -76,7 +72,7 @@ def down_suggestions(
 
 
 def may_scale_down(readings: Iterable[PolicyReading]) -> bool:
-    """Return whether every metric is known that has to be for that."""
+    """Return whether all required metrics are known."""
     return all(
         each.down_total is not None
         for each in readings
@@ -87,7 +83,6 @@ def may_scale_down(readings: Iterable[PolicyReading]) -> bool:
 def known_down_suggestions(
     readings: Iterable[PolicyReading], *, is_truncated: bool = False
 ) -> tuple[PolicySuggestion, ...]:
-    """Return what each metric asks for that is known to shrink by."""
     formula = suggest_truncated if is_truncated else suggest
     return tuple(
         PolicySuggestion(each.policy, formula(each.down_total, each.down_per_replica))
@@ -97,7 +92,7 @@ def known_down_suggestions(
 
 
 def clamp_scale_down(suggestion: ReplicaSuggestion) -> ReplicaSuggestion:
-    """Return the suggestion whose way down stops at what is needed to carry the load."""
+    """Raise the scale-down count to at least the scale-up count."""
     up, down = suggestion.up, suggestion.down
     if up is None or down is None:
         return suggestion
@@ -105,7 +100,7 @@ def clamp_scale_down(suggestion: ReplicaSuggestion) -> ReplicaSuggestion:
 
 
 def choose_replicas(suggestion: ReplicaSuggestion, expect: int) -> int:
-    """Return the number asked for: between the two thresholds, and without knowledge, it stays."""
+    """Return the suggested count, or `expect` if load is unknown or between thresholds."""
     if suggestion.up is not None and suggestion.up > expect:
         return suggestion.up
     if suggestion.down is not None and suggestion.down < expect:
@@ -114,7 +109,10 @@ def choose_replicas(suggestion: ReplicaSuggestion, expect: int) -> int:
 
 
 def suggest(total: Decimal, per_replica: float) -> int:
-    """Return the replicas that carry a total of at least zero; never less than one."""
+    """Return `total / per_replica` rounded up, and at least 1.
+
+    The arithmetic is exact, because floats lose precision at the size of memory totals.
+    """
     assert per_replica > 0
     assert total >= 0
     numerator, denominator = total.as_integer_ratio()
@@ -124,7 +122,7 @@ def suggest(total: Decimal, per_replica: float) -> int:
 
 
 def suggest_truncated(total: Decimal, per_replica: float) -> int:
-    """Return the replicas by the formula of older fleets; zero says that it does not know."""
+    """Apply the legacy formula, which truncates toward zero. A result of 0 means unknown."""
     assert per_replica > 0
     if per_replica != int(per_replica):
         return suggest(total, per_replica)  # Truncation is defined for whole thresholds only.

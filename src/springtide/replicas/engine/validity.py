@@ -1,7 +1,7 @@
-"""Whether the answer for a policy may count: its value for each direction, or why it is unknown.
+"""Validates a policy's query result for each scaling direction.
 
-An unknown is never a zero. The first thing that is wrong is the verdict. Growing takes more than
-shrinking does: a sum of which parts are missing is still the least that the load can be.
+The first failed check makes the value unknown, never zero. Scale-up is more lenient than
+scale-down, because a partial sum is still a lower bound on the load.
 """
 
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ from springtide.replicas.model.query_result import (
 
 
 class UnknownReason(StrEnum):
-    """Why a metric may not count, spelt as in the label `reason` of `hpa_policy_unknown_total`."""
+    """Values of the `reason` label of `hpa_policy_unknown_total`."""
 
     TRANSPORT = "transport"
     HTTP = "http"
@@ -43,14 +43,12 @@ class UnknownReason(StrEnum):
 
 
 class ScaleDirection(StrEnum):
-    """Which way a value would move the replicas."""
-
     UP = "up"
     DOWN = "down"
 
 
 class UnknownValue(msgspec.Struct, frozen=True):
-    """A value that may not count; `detail` is the status or the kind of a fault of Prometheus."""
+    """`words` is the message; `detail` is the HTTP status or Prometheus error type."""
 
     reason: UnknownReason
     words: str
@@ -58,7 +56,7 @@ class UnknownValue(msgspec.Struct, frozen=True):
 
     @property
     def label(self) -> str:
-        """Return the reason as metrics carry it."""
+        """The reason as a metric label value."""
         return f"{self.reason}_{self.detail}" if self.detail else str(self.reason)
 
 
@@ -66,14 +64,12 @@ PolicyValue: TypeAlias = Decimal | UnknownValue
 
 
 class PolicyValues(msgspec.Struct, frozen=True, kw_only=True):
-    """What one answer says for growing and for shrinking."""
-
     up: PolicyValue
     down: PolicyValue
 
 
 class ValidityContext(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What is known beside the answer: our clock, how long ago it came, and who should report."""
+    """The local time, the result's age, and the number of members that should report."""
 
     now_ms: int
     members_expected: int
@@ -84,10 +80,9 @@ class ValidityContext(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 def validate_result(
     policy: MetricPolicy, answer: QueryResult, circumstance: ValidityContext
 ) -> PolicyValues:
-    """Return the value for each direction, or why there is none."""
     if not isinstance(answer, QuerySucceeded):
-        fault = _query_failure(answer)
-        return PolicyValues(up=fault, down=fault)
+        error = _query_failure(answer)
+        return PolicyValues(up=error, down=error)
     rows = rows_of(answer, policy.reduction)
     fresh = rows
     if rows.fresh_values:
@@ -100,7 +95,7 @@ def validate_result(
 
 
 def is_retryable(verdict: PolicyValue) -> bool:
-    """Return whether to ask again after the short interval, as the fault may pass by itself."""
+    """Return whether the error is transient and warrants an early retry."""
     if not isinstance(verdict, UnknownValue):
         return False
     if verdict.reason is UnknownReason.API:
@@ -108,8 +103,8 @@ def is_retryable(verdict: PolicyValue) -> bool:
     return verdict.reason in {UnknownReason.TRANSPORT, UnknownReason.HTTP}
 
 
-def _query_failure(answer: QueryRejected | HttpFailed | Unreadable | Unreachable) -> UnknownValue:
-    match answer:
+def _query_failure(result: QueryRejected | HttpFailed | Unreadable | Unreachable) -> UnknownValue:
+    match result:
         case Unreachable(why=why):
             return UnknownValue(UnknownReason.TRANSPORT, f"Prometheus could not be asked: {why}.")
         case HttpFailed(status=status):
@@ -122,7 +117,7 @@ def _query_failure(answer: QueryRejected | HttpFailed | Unreadable | Unreachable
         case Unreadable(why=why):
             return UnknownValue(UnknownReason.PARSE, f"The answer cannot be read: {why}.")
         case _:
-            assert_never(answer)
+            assert_never(result)
 
 
 def _value(policy: MetricPolicy, rows: QueryRows) -> PolicyValue:
@@ -132,26 +127,26 @@ def _value(policy: MetricPolicy, rows: QueryRows) -> PolicyValue:
             return Decimal(0)
         return UnknownValue(UnknownReason.NO_DATA, "No series matches; check the metric's name.")
     if len(values) > 1 and policy.multi is MultiSeriesMode.ERROR:
-        words = f"{len(values)} series match where one total belongs; aggregate them."
-        return UnknownValue(UnknownReason.AMBIGUOUS, words)
+        message = f"{len(values)} series match where one total belongs; aggregate them."
+        return UnknownValue(UnknownReason.AMBIGUOUS, message)
     if not all(each.is_finite() for each in values):
         return UnknownValue(UnknownReason.NAN, "The value is no number.")
     return total(values) if policy.multi is MultiSeriesMode.SUM else max(values)
 
 
 def _validate(
-    policy: MetricPolicy, rows: QueryRows, circumstance: ValidityContext, direction: ScaleDirection
+    policy: MetricPolicy, rows: QueryRows, context: ValidityContext, direction: ScaleDirection
 ) -> PolicyValue:
     value = _value(policy, rows)
     if isinstance(value, UnknownValue):
         return value
-    doubts = (
+    problems = (
         *_check_range(policy.validity, value),
-        *_check_freshness(policy, rows, circumstance),
-        *_check_coverage(policy, rows, circumstance, direction),
+        *_check_freshness(policy, rows, context),
+        *_check_coverage(policy, rows, context, direction),
         *_check_zero(policy.validity, value),
     )
-    return doubts[0] if doubts else value
+    return problems[0] if problems else value
 
 
 def _check_range(validity: Validity, value: Decimal) -> Iterator[UnknownValue]:
@@ -168,23 +163,23 @@ def _check_range(validity: Validity, value: Decimal) -> Iterator[UnknownValue]:
 
 
 def _check_freshness(
-    policy: MetricPolicy, rows: QueryRows, circumstance: ValidityContext
+    policy: MetricPolicy, rows: QueryRows, context: ValidityContext
 ) -> Iterator[UnknownValue]:
     age_s = rows.age_s
     is_missing = age_s is None and rows.count is not None and policy.is_aged
     if is_missing or (age_s is not None and not _is_fresh(age_s, policy.validity)):
-        told = "unknown" if age_s is None else f"{age_s:f} s"
-        words = f"The oldest member's data has an age of {told}; allowed are"
+        age = "unknown" if age_s is None else f"{age_s:f} s"
+        message = f"The oldest member's data has an age of {age}; allowed are"
         yield UnknownValue(
-            UnknownReason.STALE, f"{words} {policy.validity.data_age_max_ms / 1000:g} s."
+            UnknownReason.STALE, f"{message} {policy.validity.data_age_max_ms / 1000:g} s."
         )
-    if circumstance.received_ago_ms > circumstance.received_ago_max_ms:
-        ago_s = circumstance.received_ago_ms / 1000
+    if context.received_ago_ms > context.received_ago_max_ms:
+        ago_s = context.received_ago_ms / 1000
         yield UnknownValue(UnknownReason.STALE, f"The answer came {ago_s:g} s ago.")
-    skew_ms = abs(rows.at_ms - circumstance.now_ms) if rows.at_ms is not None else 0
+    skew_ms = abs(rows.at_ms - context.now_ms) if rows.at_ms is not None else 0
     if skew_ms > policy.validity.clock_skew_max_ms:
-        words = f"Prometheus' clock and ours are {skew_ms / 1000:g} s apart; set them."
-        yield UnknownValue(UnknownReason.CLOCK, words)
+        message = f"Prometheus' clock and ours are {skew_ms / 1000:g} s apart; set them."
+        yield UnknownValue(UnknownReason.CLOCK, message)
 
 
 def _is_fresh(age_s: Decimal, validity: Validity) -> bool:
@@ -192,21 +187,21 @@ def _is_fresh(age_s: Decimal, validity: Validity) -> bool:
 
 
 def _check_coverage(
-    policy: MetricPolicy, rows: QueryRows, circumstance: ValidityContext, direction: ScaleDirection
+    policy: MetricPolicy, rows: QueryRows, context: ValidityContext, direction: ScaleDirection
 ) -> Iterator[UnknownValue]:
     validity, is_up = policy.validity, direction is ScaleDirection.UP
     permille = validity.coverage_up_permille if is_up else validity.coverage_down_permille
-    needed = -(-permille * circumstance.members_expected // 1000)
+    needed = -(-permille * context.members_expected // 1000)
     count = rows.count if rows.count is not None and rows.count.is_finite() else Decimal(0)
-    # Where neither count nor age is there, everybody has died, and the value is what they left.
-    has_nobody = rows.count is None and rows.age_s is None and policy.is_aged
-    if policy.is_counted and (count < needed or has_nobody):
-        words = f"{count} of {circumstance.members_expected} members report; {needed} are needed."
-        yield UnknownValue(UnknownReason.COVERAGE, words)
+    # Without count and age all members are dead, and the value is a leftover.
+    has_no_members = rows.count is None and rows.age_s is None and policy.is_aged
+    if policy.is_counted and (count < needed or has_no_members):
+        message = f"{count} of {context.members_expected} members report; {needed} are needed."
+        yield UnknownValue(UnknownReason.COVERAGE, message)
     do_block = validity.do_warnings_block_up if is_up else validity.do_warnings_block_down
     if rows.warnings and do_block:
-        words = f"Prometheus warns that parts may be missing: {rows.warnings[0]}."
-        yield UnknownValue(UnknownReason.WARNING, words)
+        message = f"Prometheus warns that parts may be missing: {rows.warnings[0]}."
+        yield UnknownValue(UnknownReason.WARNING, message)
 
 
 def _check_zero(validity: Validity, value: Decimal) -> Iterator[UnknownValue]:

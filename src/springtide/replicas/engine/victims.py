@@ -1,9 +1,9 @@
-"""Which members of a Deployment go first, as nothing in their names says it.
+"""Steers which pods of a Deployment are deleted on scale-down.
 
-Its controller picks pods that are not ready, then those of the lowest deletion cost. So the leader
-marks drained members as cheap and serving ones as dear, and replicas go down only once as many have
-drained as are to go, and would be picked before all others. What the controller picked after all is
-verified: after a wrong victim nothing shrinks until an operator says so.
+The ReplicaSet controller prefers unready pods, then the lowest deletion cost. The leader gives
+drained members a low cost and serving ones a high cost, and lowers the count only when enough
+drained pods would be picked first. If a serving pod is deleted anyway, scale-down is frozen until
+an operator resumes it.
 """
 
 from collections.abc import Iterable
@@ -15,11 +15,11 @@ from msgspec.structs import replace
 DRAINED_COST: Final = -1000
 SERVING_COST: Final = 1000
 PATCH_GAP_MS: Final = 60_000
-"""A pod's cost is written at most once in this time."""
+"""Minimum interval between cost updates of one pod."""
 
 
 class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One pod that lives: its place among the members, its labels, and what its controller sees."""
+    """`is_ready` is the member's Ready label; `is_pod_ready` is the pod condition."""
 
     name: str
     index: int
@@ -30,10 +30,7 @@ class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class VictimState(msgspec.Struct, frozen=True, kw_only=True):
-    """Who was there last, whose cost was written when, and what may still be taken away.
-
-    `leaving` is how many pods are to go because the workload was set to fewer.
-    """
+    """`leaving` counts expected deletions; `wrong` names pods deleted while serving."""
 
     pods: tuple[DeploymentPod, ...] = ()
     expect: int = 0
@@ -44,23 +41,23 @@ class VictimState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def are_drained(self) -> bool:
-        """Return whether replicas may go down to what is expected."""
+        """Whether it is safe to scale down to `expect`."""
         return not self.wrong and are_drained(self.pods, self.expect)
 
     @property
     def holds(self) -> tuple[str, ...]:
-        """Return why nothing may shrink; nothing if it may."""
+        """The reasons that block scale-down, if any."""
         if not self.wrong:
             return ()
-        words = f"{', '.join(self.wrong)} was taken away while it served"
-        return (f"{words}: see why, and let the workload shrink again.",)
+        message = f"{', '.join(self.wrong)} was taken away while it served"
+        return (f"{message}: see why, and let the workload shrink again.",)
 
 
 class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Which pods live, without those that are being deleted, and what the workload is set to.
+    """The non-terminating pods and the workload's replica count.
 
-    What it is set to is read last, so that no pod is gone for a number that was not seen. Who leads marks;
-    the others only verify, so that whoever leads next knows of a wrong victim, the leader itself included.
+    The count must be read after the pods, so that it accounts for every deletion. Only the leader
+    sets costs, but all members verify deletions, in case the leader itself is the wrong victim.
     """
 
     pods: tuple[DeploymentPod, ...]
@@ -72,20 +69,18 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Thawed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """An operator knows what became of the wrong victims."""
+    """An operator resumed scale-down."""
 
     cause: str
 
 
 class SetCost(msgspec.Struct, frozen=True, gc=False):
-    """Write this deletion cost on this pod."""
-
     pod: str
     cost: int
 
 
 class WrongVictim(msgspec.Struct, frozen=True):
-    """Count and tell that a member was taken away while it served."""
+    """Report that a serving member was deleted."""
 
     pod: str
     words: str
@@ -97,18 +92,18 @@ Transition: TypeAlias = tuple[VictimState, tuple[Command, ...]]
 
 
 def stateful_count(pods: Iterable[DeploymentPod]) -> int:
-    """Return how many members may hold state: the floor where numbers have no order."""
+    """Return the number of Ready members, which is the floor without ordinals."""
     return sum(1 for each in pods if each.is_ready)
 
 
 def victims(pods: Iterable[DeploymentPod], expect: int) -> tuple[DeploymentPod, ...]:
-    """Return the members without a place, those that go first in front."""
+    """Return the surplus members, highest index first."""
     leaving = [each for each in pods if each.index > expect]
     return tuple(sorted(leaving, key=lambda each: -each.index))
 
 
 def are_drained(pods: Iterable[DeploymentPod], expect: int) -> bool:
-    """Return whether the controller would pick drained members alone on the way to so many."""
+    """Return whether scaling to `expect` would delete only drained members."""
     listed = tuple(pods)
     staying = [each for each in listed if not _is_drained(each, expect)]
     drained = [each for each in listed if _is_drained(each, expect)]
@@ -122,7 +117,6 @@ def are_drained(pods: Iterable[DeploymentPod], expect: int) -> bool:
 
 
 def step(state: VictimState, event: Event) -> Transition:
-    """Fold one event into the coordination; say which costs to write, and what went wrong."""
     match event:
         case PodsSeen():
             state, wrong = _verify_deletions(_thawed_elsewhere(state, event), event)
@@ -141,7 +135,7 @@ def _is_drained(pod: DeploymentPod, expect: int) -> bool:
 
 
 def _thawed_elsewhere(state: VictimState, seen: PodsSeen) -> VictimState:
-    """Forget wrong victims when another member shrinks again: somebody has told it that it may."""
+    """Unfreeze a follower when the leader scales down again, which implies a thaw."""
     is_over = not seen.is_leader and seen.expect < state.expect
     return replace(state, wrong=()) if is_over else state
 
@@ -149,7 +143,7 @@ def _thawed_elsewhere(state: VictimState, seen: PodsSeen) -> VictimState:
 def _verify_deletions(
     state: VictimState, seen: PodsSeen
 ) -> tuple[VictimState, tuple[WrongVictim, ...]]:
-    """Look which pods went for a workload that was set to fewer; drained ones count first."""
+    """Attribute deleted pods to the scale-down, drained ones first."""
     leaving = _leaving(state, seen)
     present = {each.name for each in seen.pods}
     gone = [each for each in state.pods if each.name not in present]

@@ -1,8 +1,7 @@
-"""Starts and stops members outside Kubernetes, or tells somebody how many there are to be.
+"""Back ends that start and stop members.
 
-`port` says what every executor does. By index: `processes` of this machine, and units of `systemd`. By number:
-`commands`, a `webhook`, and the scale of a workload in a cluster (`kube_scale`). `errors` lists what can go
-wrong: above all, whether an order may have had its effect. None of them tries anything twice by itself.
+`processes` and `systemd` manage members by index. `commands`, `webhook` and `kube_scale` set a
+replica count. None of them retries; their errors state whether an action may have taken effect.
 """
 
 from springtide.replicas.executors.commands import CommandExecutor, CommandExecutorConfig

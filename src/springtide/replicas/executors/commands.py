@@ -1,7 +1,7 @@
-"""Numbers as commands: one says which members there are, another has to make it so many.
+"""Executor that runs one command to observe members and another to scale them.
 
-The command finds what is wanted in its environment, and must do the same twice without a second effect. Exit
-codes: 0 it is done or under way, 75 nobody knows, any other it had no effect.
+The scale command reads its input from the environment and must be idempotent. Exit code 0 means
+done or in progress, 75 an unknown outcome, and any other no effect.
 """
 
 import msgspec
@@ -17,12 +17,10 @@ from springtide.replicas.wire.observations import read_observation
 from springtide.wire.errors import MalformedObjectError
 
 EX_TEMPFAIL = 75
-"""What programs of old end with when somebody should try again."""
+"""From sysexits.h."""
 
 
 class CommandExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The two commands, and how long each may take."""
-
     workload: str
     command: tuple[str, ...]
     observe: tuple[str, ...]
@@ -30,27 +28,23 @@ class CommandExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CommandExecutor:
-    """Scales by a command."""
-
     def __init__(self, called: CommandExecutorConfig) -> None:
         self._called = called
 
     async def observe(self) -> MemberObservation:
-        """Return what the one command prints."""
         command = self._called.observe
         try:
             finished = await run(command, environ=self._environ, timeout_s=self._called.timeout_s)
-        except (ActionFailedError, OutcomeUnknownError) as fault:
-            raise ObservationError(str(fault)) from fault
+        except (ActionFailedError, OutcomeUnknownError) as error:
+            raise ObservationError(str(error)) from error
         if finished.code:
             raise ObservationError(f"{command[0]} ended with {finished.code}{finished.words}.")
         try:
             return read_observation(finished.output)
-        except MalformedObjectError as fault:
-            raise ObservationError(f"What {command[0]} prints cannot be read: {fault}") from fault
+        except MalformedObjectError as error:
+            raise ObservationError(f"What {command[0]} prints cannot be read: {error}") from error
 
     async def scale(self, order: ScaleRequest) -> None:
-        """Run the other command."""
         environ = {
             **self._environ,
             "HPA_GENERATION": str(order.generation),

@@ -1,25 +1,19 @@
-"""Faults of executors, sorted by what is known about the effect.
-
-ExecutorFault
-├── Unobservable     it cannot be seen which members there are: order nothing
-├── NotDone          the order had no effect: it may be given again
-└── OutcomeUnknown   the order may have had its effect, or may yet have it: look before anything else
-"""
+"""Executor errors, classified by what is known about the effect."""
 
 from springtide.base.errors import SpringtideError
 
 
 class ExecutorError(SpringtideError):
-    """An executor did not do what was asked of it."""
+    """Base class of executor errors."""
 
 
 class ObservationError(ExecutorError):
-    """Nobody can say which members there are."""
+    """The members cannot be observed; take no action."""
 
 
 class ActionFailedError(ExecutorError):
-    """Nothing came of the order."""
+    """The action had no effect and may be retried."""
 
 
 class OutcomeUnknownError(ExecutorError):
-    """What came of the order is unknown."""
+    """The action may have taken effect, or may still do so; observe before retrying."""

@@ -1,7 +1,7 @@
-"""Numbers as the scale of a workload in a cluster, for clusters whose autoscaler cannot be exact.
+"""Executor that patches the scale subresource, for clusters whose HPA cannot be exact.
 
-The scale is written only as it was read: somebody else who scales meanwhile makes the order fail, and it is
-decided anew. Members are told apart by the replicas that are wanted and those that are there.
+The patch carries the observed resourceVersion, so a concurrent change fails it and causes a new
+decision.
 """
 
 from typing import Final
@@ -28,8 +28,6 @@ _OK: Final = 200
 
 
 class ScaleTargetRef(msgspec.Struct, frozen=True, kw_only=True):
-    """Which workload it is."""
-
     namespace: str
     name: str
     group: str = "apps"
@@ -38,7 +36,7 @@ class ScaleTargetRef(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def path(self) -> str:
-        """Return where its scale is."""
+        """The API path of the scale subresource."""
         space, name = quote(self.namespace, safe=""), quote(self.name, safe="")
         root = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         return f"{root}/namespaces/{space}/{self.resource}/{name}/scale"
@@ -62,36 +60,33 @@ _SCALE: Final = msgspec.json.Decoder(_Scale)
 
 
 class KubeScaleExecutor:
-    """Scales one workload of a cluster."""
-
     def __init__(self, api: ApiTransport, place: ScaleTargetRef) -> None:
         self._api = api
         self._place = place
         self._version = ""
 
     async def observe(self) -> MemberObservation:
-        """Return the pods that are there or wanted."""
+        """Derive the members and their states from `spec.replicas` and `status.replicas`."""
         try:
-            answer = await self._sent(ApiRequest(method="GET", path=self._place.path))
-            scale = _SCALE.decode(answer.body)
-        except ClusterError as fault:
-            raise ObservationError(str(fault)) from fault
-        except msgspec.DecodeError as fault:
+            response = await self._sent(ApiRequest(method="GET", path=self._place.path))
+            scale = _SCALE.decode(response.body)
+        except ClusterError as error:
+            raise ObservationError(str(error)) from error
+        except msgspec.DecodeError as error:
             raise ObservationError(
-                f"The scale of {self._place.name} cannot be read: {fault}."
-            ) from fault
+                f"The scale of {self._place.name} cannot be read: {error}."
+            ) from error
         self._version = scale.metadata.resource_version
-        wanted, there = max(0, scale.spec.replicas), max(0, scale.status.replicas)
+        desired, current = max(0, scale.spec.replicas), max(0, scale.status.replicas)
         nodes = tuple(
             MemberInstance(
-                id=f"{self._place.name}/{index}", index=index, state=_state(index, wanted, there)
+                id=f"{self._place.name}/{index}", index=index, state=_state(index, desired, current)
             )
-            for index in range(1, max(wanted, there) + 1)
+            for index in range(1, max(desired, current) + 1)
         )
         return MemberObservation(replicas=len(nodes), nodes=nodes)
 
     async def scale(self, order: ScaleRequest) -> None:
-        """Write the replicas, if the scale is as it was observed last."""
         body = {
             "metadata": {"resourceVersion": self._version},
             "spec": {"replicas": order.desired},
@@ -101,20 +96,20 @@ class KubeScaleExecutor:
         )
         try:
             await self._sent(request)
-        except (ClusterUnreachableError, ApiServerError) as fault:
-            raise OutcomeUnknownError(str(fault)) from fault
-        except ClusterError as fault:
-            raise ActionFailedError(str(fault)) from fault
+        except (ClusterUnreachableError, ApiServerError) as error:
+            raise OutcomeUnknownError(str(error)) from error
+        except ClusterError as error:
+            raise ActionFailedError(str(error)) from error
 
     async def _sent(self, request: ApiRequest) -> ApiResponse:
-        answer = await self._api.send(request)
-        if answer.status != _OK:
+        response = await self._api.send(request)
+        if response.status != _OK:
             what = f"the scale of {self._place.resource} {self._place.name}"
-            raise object_error(answer, what)
-        return answer
+            raise object_error(response, what)
+        return response
 
 
-def _state(index: int, wanted: int, there: int) -> InstanceState:
-    if index > there:
+def _state(index: int, desired: int, current: int) -> InstanceState:
+    if index > current:
         return InstanceState.STARTING
-    return InstanceState.RUNNING if index <= wanted else InstanceState.STOPPING
+    return InstanceState.RUNNING if index <= desired else InstanceState.STOPPING

@@ -1,8 +1,8 @@
-"""Who was started under a number: a record of the process at its birth, and a lock that lives as long as it.
+"""PID and lock files of member processes.
 
-A process id alone says little, because the system uses it again. With the time of its start and the boot it
-names one process. The lock is inherited by the member, so that it is taken from before the member is there
-until it and all that it started have ended, even if nobody was left to write a record.
+PIDs are reused, so a process is identified by PID, start time and boot ID. The member inherits its
+lock, which is therefore held from before its start until it and all its children have exited, even
+if no PID file was written.
 """
 
 import fcntl
@@ -17,11 +17,11 @@ import msgspec
 BOOT: Final = Path("/proc/sys/kernel/random/boot_id")
 _ENDED: Final = frozenset({"Z", "X"})
 _START_FIELD: Final = 19
-"""Counted from the state, which follows the name in parentheses."""
+"""Position of `starttime` in /proc/PID/stat, counted from the state field."""
 
 
 class ProcessIdentity(msgspec.Struct, frozen=True, kw_only=True):
-    """One process: its id, when it was started by the ticks of a boot, and which boot."""
+    """`started` is in clock ticks since boot."""
 
     pid: int
     started: int
@@ -34,12 +34,11 @@ class _Stat(msgspec.Struct, frozen=True):
 
 
 def boot_id() -> str:
-    """Return what tells this boot from others."""
     return BOOT.read_text("ascii").strip()
 
 
 def read_identity(path: Path) -> ProcessIdentity | None:
-    """Return what a record says; None if there is none that is whole."""
+    """Read a PID file; return None if it is missing or incomplete."""
     try:
         boot, line = path.read_text("utf-8", errors="replace").split("\n", 1)
         return ProcessIdentity(
@@ -50,7 +49,7 @@ def read_identity(path: Path) -> ProcessIdentity | None:
 
 
 def is_running(birth: ProcessIdentity) -> bool:
-    """Return whether it is this process that runs under its id."""
+    """Return whether the PID still belongs to this process and it has not exited."""
     try:
         found = _stat(Path(f"/proc/{birth.pid}/stat").read_text("utf-8", errors="replace"))
     except (OSError, ValueError, IndexError):
@@ -60,7 +59,6 @@ def is_running(birth: ProcessIdentity) -> bool:
 
 
 def is_locked(path: Path) -> bool:
-    """Return whether somebody holds a lock."""
     try:
         lock = os.open(path, os.O_RDWR | os.O_CLOEXEC)
     except FileNotFoundError:
@@ -73,17 +71,16 @@ def is_locked(path: Path) -> bool:
 
 @contextmanager
 def try_lock(path: Path) -> Iterator[int | None]:
-    """Open a lock to be handed to a member; None if somebody holds it."""
+    """Yield a locked descriptor for a member to inherit, or None if the lock is taken."""
     lock = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         yield lock if _try_flock(lock) else None
     finally:
-        # Whoever inherited it goes on holding it.
+        # The child's copy of the descriptor keeps the lock.
         os.close(lock)
 
 
 def remove(*paths: Path) -> None:
-    """Remove records of who has ended."""
     for path in paths:
         with suppress(FileNotFoundError):
             path.unlink()
@@ -98,6 +95,6 @@ def _try_flock(lock: int) -> bool:
 
 
 def _stat(line: str) -> _Stat:
-    """Return what the system says of a process; its name may hold anything, parentheses too."""
+    """Parse /proc/PID/stat. The command name may itself contain parentheses."""
     fields = line[line.rindex(")") + 1 :].split()
     return _Stat(fields[0], int(fields[_START_FIELD]))

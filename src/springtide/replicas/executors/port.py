@@ -1,7 +1,6 @@
-"""What an executor does. There are two kinds, and no kind pretends to be the other.
+"""The two executor interfaces.
 
-`ByIndex` starts and stops each member by its number, so the order in which they go is ours. `ByNumber` is told
-how many there are to be and which must stay; it is trusted to let the highest go.
+`observe` raises ObservationError. Actions raise ActionFailedError or OutcomeUnknownError.
 """
 
 from typing import Protocol, TypeAlias, runtime_checkable
@@ -11,35 +10,29 @@ from springtide.replicas.model.execution import MemberObservation, ScaleRequest
 
 @runtime_checkable
 class IndexExecutor(Protocol):
-    """Starts and stops members by their number from 1 on."""
+    """Starts and stops individual members by index, so the caller controls the order."""
 
-    async def observe(self) -> MemberObservation:
-        """Return which members there are, or raise Unobservable."""
-        ...
+    async def observe(self) -> MemberObservation: ...
 
     async def start(self, index: int) -> None:
-        """Start one, unless it runs already; raises NotDone or OutcomeUnknown."""
+        """Start a member unless it is already running."""
         ...
 
     async def stop(self, index: int) -> None:
-        """Ask one to end, and do not wait for it; raises NotDone or OutcomeUnknown."""
+        """Request a graceful stop without waiting for it."""
         ...
 
-    async def kill(self, index: int) -> None:
-        """End one at once; raises NotDone or OutcomeUnknown."""
-        ...
+    async def kill(self, index: int) -> None: ...
 
 
 @runtime_checkable
 class CountExecutor(Protocol):
-    """Takes how many members there are to be."""
+    """Sets a replica count, and is trusted to remove the highest indexes first."""
 
-    async def observe(self) -> MemberObservation:
-        """Return which members there are, or raise Unobservable."""
-        ...
+    async def observe(self) -> MemberObservation: ...
 
     async def scale(self, order: ScaleRequest) -> None:
-        """Have so many; the same order twice has one effect. Raises NotDone or OutcomeUnknown."""
+        """Scale to the requested count. Must be idempotent."""
         ...
 
 

@@ -1,7 +1,7 @@
-"""Members as processes of this machine, which outlive the executor and are found again by the next one.
+"""Executor that runs members as local processes, which outlive it.
 
-Whether a member runs is read from the system each time and never remembered: by its lock, and by the record
-of its birth. So an executor that was killed at any moment starts nobody twice.
+Member state is read from lock and PID files each time, so an executor that is killed at any point
+never starts a member twice.
 """
 
 import asyncio
@@ -31,9 +31,9 @@ _LOCK: Final = re.compile(r"(\d{1,9})\.lock")
 
 
 class ProcessExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """How members are started and stopped; `{index}` stands for their number.
+    """How to run members; `{index}` is replaced by the member index.
 
-    What they print goes where the executor prints, or is added to the file `log`.
+    Their output is appended to `log`, or goes to the executor's output by default.
     """
 
     command: tuple[str, ...]
@@ -46,26 +46,22 @@ class ProcessExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProcessExecutor:
-    """The members of one workload on this machine."""
-
     def __init__(self, pool: ProcessExecutorConfig) -> None:
         self._pool = pool
 
     async def observe(self) -> MemberObservation:
-        """Return who runs."""
         try:
             self._pool.folder.mkdir(parents=True, exist_ok=True)
             names = [_LOCK.fullmatch(each.name) for each in self._pool.folder.iterdir()]
             indexes = sorted(int(each[1]) for each in names if each is not None)
             found = [self._node(index) for index in indexes]
-        except OSError as fault:
-            why = f"{self._pool.folder} cannot be read: {fault.strerror or fault}."
-            raise ObservationError(f"{why} Give the executor the right to.") from fault
+        except OSError as error:
+            why = f"{self._pool.folder} cannot be read: {error.strerror or error}."
+            raise ObservationError(f"{why} Give the executor the right to.") from error
         nodes = tuple(each for each in found if each is not None)
         return MemberObservation(replicas=len(nodes), nodes=nodes)
 
     async def start(self, index: int) -> None:
-        """Start one, unless it runs."""
         if self._node(index) is not None:
             return
         try:
@@ -73,21 +69,20 @@ class ProcessExecutor:
             with pid_files.try_lock(self._lock(index)) as lock:
                 if lock is not None:
                     await self._launch(index, lock)
-        except OSError as fault:
-            why = f"{fault.filename or self._pool.folder}: {fault.strerror or fault}"
+        except OSError as error:
+            why = f"{error.filename or self._pool.folder}: {error.strerror or error}"
             raise ActionFailedError(
                 f"Member {index} cannot be started: {why}. Correct the path."
-            ) from fault
+            ) from error
 
     async def stop(self, index: int) -> None:
-        """Ask one to end by a signal."""
         with suppress(ProcessLookupError):
             self._signal(index, self._pool.stop_signal)
-            # Written after the signal: a member that bears the mark was asked for sure.
+            # Created after the signal, so that the marker proves it was sent.
             self._stopping(index).touch()
 
     async def kill(self, index: int) -> None:
-        """End one and all of its session's first group."""
+        """Kill the member's process group."""
         with suppress(ProcessLookupError):
             self._signal(index, signal.SIGKILL)
 
@@ -116,15 +111,15 @@ class ProcessExecutor:
             )
 
     async def _ended(self, process: asyncio.subprocess.Process, index: int) -> int:
-        """Return the exit code of a launcher, which ends when its member runs."""
+        """Wait for the launcher, which exits once the member is running."""
         try:
             async with asyncio.timeout(self._pool.timeout_s):
                 return await process.wait()
-        except TimeoutError as fault:
+        except TimeoutError as error:
             took = f"{self._pool.timeout_s:g} s"
             raise OutcomeUnknownError(
                 f"Member {index} did not begin to run within {took}."
-            ) from fault
+            ) from error
         finally:
             if process.returncode is None:
                 process.kill()
@@ -135,30 +130,33 @@ class ProcessExecutor:
         return {**os.environ, **given, "HPA_INDEX": str(index)}
 
     def _node(self, index: int) -> MemberInstance | None:
-        """Return a member that runs; what was written of one that has ended is removed."""
+        """Return the member if it is running; otherwise remove its stale files."""
         record, stopping = self._record(index), self._stopping(index)
-        is_locked, birth = pid_files.is_locked(self._lock(index)), pid_files.read_identity(record)
-        if not is_locked and (birth is None or not pid_files.is_running(birth)):
+        is_locked, identity = (
+            pid_files.is_locked(self._lock(index)),
+            pid_files.read_identity(record),
+        )
+        if not is_locked and (identity is None or not pid_files.is_running(identity)):
             pid_files.remove(record, stopping)
             return None
-        state = InstanceState.RUNNING if birth is not None else InstanceState.STARTING
+        state = InstanceState.RUNNING if identity is not None else InstanceState.STARTING
         if stopping.exists():
             state = InstanceState.STOPPING
-        return MemberInstance(id=f"pid-{birth.pid if birth else 0}", index=index, state=state)
+        return MemberInstance(id=f"pid-{identity.pid if identity else 0}", index=index, state=state)
 
     def _signal(self, index: int, number: signal.Signals) -> None:
-        """Send a signal to the member, to its whole group if that is to end or all that is left."""
-        birth = pid_files.read_identity(self._record(index))
-        if birth is None:
+        """Signal the member, or its process group for SIGKILL or if only children remain."""
+        identity = pid_files.read_identity(self._record(index))
+        if identity is None:
             if pid_files.is_locked(self._lock(index)):
                 raise ActionFailedError(
                     f"Member {index} is only being started. It is stopped when it runs."
                 )
             return
-        if pid_files.is_running(birth) and number is not signal.SIGKILL:
-            _send(birth, number)
-        elif pid_files.is_running(birth) or pid_files.is_locked(self._lock(index)):
-            os.killpg(birth.pid, number)
+        if pid_files.is_running(identity) and number is not signal.SIGKILL:
+            _send(identity, number)
+        elif pid_files.is_running(identity) or pid_files.is_locked(self._lock(index)):
+            os.killpg(identity.pid, number)
 
     def _lock(self, index: int) -> Path:
         return self._pool.folder / f"{index}.lock"
@@ -170,16 +168,16 @@ class ProcessExecutor:
         return self._pool.folder / f"{index}.stopping"
 
 
-def _send(birth: ProcessIdentity, number: signal.Signals) -> None:
-    """Send a signal to this very process, and to no later one of its id."""
+def _send(identity: ProcessIdentity, number: signal.Signals) -> None:
+    """Send a signal, guarding against PID reuse."""
     if not hasattr(os, "pidfd_open"):
         # Some Python builds, such as conda-forge's, lack pidfds.
-        if pid_files.is_running(birth):
-            os.kill(birth.pid, number)
+        if pid_files.is_running(identity):
+            os.kill(identity.pid, number)
         return
-    handle = os.pidfd_open(birth.pid)
+    handle = os.pidfd_open(identity.pid)
     try:
-        if pid_files.is_running(birth):
+        if pid_files.is_running(identity):
             signal.pidfd_send_signal(handle, number)
     finally:
         os.close(handle)
@@ -187,7 +185,7 @@ def _send(birth: ProcessIdentity, number: signal.Signals) -> None:
 
 @contextmanager
 def _open_log(path: str) -> Iterator[int | None]:
-    """Open the file to which a member's words are added; None if they go where ours go."""
+    """Open the log for appending, or yield None to inherit the executor's output."""
     if not path:
         yield None
         return

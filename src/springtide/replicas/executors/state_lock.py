@@ -1,4 +1,4 @@
-"""One executor at a time for a folder: the lock ends with the process, however that ends."""
+"""Exclusive lock on the state directory, released when the process exits for any reason."""
 
 import fcntl
 import os
@@ -10,27 +10,26 @@ from springtide.base.errors import SpringtideError
 
 
 class StateDirectoryError(SpringtideError):
-    """Somebody else has the folder, or it cannot be used."""
+    """The directory is unusable or locked by another executor."""
 
 
 @contextmanager
 def lock_state_directory(folder: Path) -> Iterator[None]:
-    """Have the folder alone while the block is entered, or raise Held."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         lock = os.open(folder / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    except OSError as fault:
-        why = fault.strerror or fault
+    except OSError as error:
+        why = error.strerror or error
         raise StateDirectoryError(
             f"{folder} cannot be used: {why}. Choose another stateDirectory."
-        ) from fault
+        ) from error
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError as fault:
+    except BlockingIOError as error:
         os.close(lock)
         raise StateDirectoryError(
             f"Another executor has {folder}. End it, or give each workload its own stateDirectory."
-        ) from fault
+        ) from error
     try:
         yield
     finally:

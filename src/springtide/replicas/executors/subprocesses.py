@@ -1,7 +1,4 @@
-"""Runs a command within a time and reads what it prints, up to a bound.
-
-A command that takes too long is killed with all that it started. What had come of it by then, nobody knows.
-"""
+"""Runs a command with a timeout and bounded output."""
 
 import asyncio
 import os
@@ -19,7 +16,7 @@ EXCERPT_CHARS_MAX: Final = 300
 
 
 class CompletedCommand(msgspec.Struct, frozen=True, kw_only=True):
-    """How a command ended and what it printed."""
+    """Exit code, standard output and standard error (`complaint`)."""
 
     code: int
     output: bytes = b""
@@ -27,9 +24,9 @@ class CompletedCommand(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def words(self) -> str:
-        """Return its last words."""
-        said = (self.complaint or self.output).decode(errors="replace").strip()
-        return f": {said[-EXCERPT_CHARS_MAX:]}" if said else ""
+        """The end of the output, as a suffix for error messages."""
+        text = (self.complaint or self.output).decode(errors="replace").strip()
+        return f": {text[-EXCERPT_CHARS_MAX:]}" if text else ""
 
 
 async def run(
@@ -39,7 +36,10 @@ async def run(
     environ: Mapping[str, str] | None = None,
     handed: Sequence[int] = (),
 ) -> CompletedCommand:
-    """Return how a command ended; raises NotDone if it cannot be run, OutcomeUnknown if it is late."""
+    """Run a command, or raise ActionFailedError if it cannot start.
+
+    On timeout, kills its process group and raises OutcomeUnknownError.
+    """
     try:
         process = await asyncio.create_subprocess_exec(
             *command,
@@ -50,16 +50,16 @@ async def run(
             pass_fds=tuple(handed),
             start_new_session=True,
         )
-    except (OSError, ValueError) as fault:
-        why = getattr(fault, "strerror", None) or fault
-        raise ActionFailedError(f"{command[0]} cannot be run: {why}. Correct its path.") from fault
+    except (OSError, ValueError) as error:
+        why = getattr(error, "strerror", None) or error
+        raise ActionFailedError(f"{command[0]} cannot be run: {why}. Correct its path.") from error
     try:
         async with asyncio.timeout(timeout_s):
             return await _communicate(process)
-    except TimeoutError as fault:
+    except TimeoutError as error:
         raise OutcomeUnknownError(
             f"{command[0]} did not end within {timeout_s:g} s and was killed."
-        ) from fault
+        ) from error
     finally:
         if process.returncode is None:
             with suppress(ProcessLookupError):
@@ -70,12 +70,12 @@ async def run(
 async def _communicate(process: asyncio.subprocess.Process) -> CompletedCommand:
     assert process.stdout is not None
     assert process.stderr is not None
-    output, complaint = await asyncio.gather(_read(process.stdout), _read(process.stderr))
-    return CompletedCommand(code=await process.wait(), output=output, complaint=complaint)
+    output, stderr = await asyncio.gather(_read(process.stdout), _read(process.stderr))
+    return CompletedCommand(code=await process.wait(), output=output, complaint=stderr)
 
 
 async def _read(stream: asyncio.StreamReader) -> bytes:
-    """Return what is printed; what exceeds the bound is read and forgotten."""
+    """Read to the end, discarding output beyond the limit."""
     kept = bytearray()
     while part := await stream.read(1 << 16):
         kept += part[: OUTPUT_BYTES_MAX - len(kept)]

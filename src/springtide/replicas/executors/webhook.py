@@ -1,8 +1,7 @@
-"""Numbers as calls of a server, which says which members there are and makes it so many.
+"""Executor that observes and scales members through HTTP calls.
 
-An order carries an idempotency key that only its retries share: a server that remembers keys does nothing twice. A
-call whose answer does not come may have had its effect, and so may one that ends with a fault of the server.
-Redirects are not followed, so that no token goes anywhere else.
+A scale request carries an idempotency key that only its retries share. After a timeout or a server
+error the outcome is unknown. Redirects are not followed, so the token cannot leak.
 """
 
 import asyncio
@@ -33,14 +32,14 @@ RESPONSE_BYTES_MAX: Final = 1 << 20
 CONNECTIONS_MAX: Final = 2
 KEY: Final = "Idempotency-Key"
 ACCEPTED_MAX: Final = 6
-"""An order that was accepted this often without taking effect is placed again under a new key."""
+"""A request accepted this many times without effect is sent again with a new key."""
 _SUCCESS: Final = range(200, 300)
 _REJECTED: Final = range(300, 500)
 _AMBIGUOUS: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT})
 
 
 class WebhookExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the server is and how it knows us; the file of the token is read anew for every call."""
+    """`token_file` is reread for every request."""
 
     workload: str
     url: str
@@ -61,7 +60,7 @@ class _Body(msgspec.Struct, frozen=True):
 
 
 class _PendingRequest(msgspec.Struct, kw_only=True):
-    """An order whose effect has not been observed yet; `gap` is how many members it is away."""
+    """A request whose effect is not yet observed; `gap` is the distance to `desired`."""
 
     key: str
     desired: int
@@ -70,8 +69,6 @@ class _PendingRequest(msgspec.Struct, kw_only=True):
 
 
 class WebhookExecutor(HttpClientOwner):
-    """One server, to be closed by leaving its block."""
-
     def __init__(self, hook: WebhookExecutorConfig) -> None:
         self._hook = hook
         self._pending: _PendingRequest | None = None
@@ -84,18 +81,17 @@ class WebhookExecutor(HttpClientOwner):
         )
 
     async def observe(self) -> MemberObservation:
-        """Return what the server says there is."""
         url = self._hook.observe_url
         try:
             status, body = await self._sent("GET", url)
-        except ExecutorError as fault:
-            raise ObservationError(str(fault)) from fault
+        except ExecutorError as error:
+            raise ObservationError(str(error)) from error
         if status not in _SUCCESS:
             raise ObservationError(f"{url} answered with code {status}.")
         try:
             observation = read_observation(body)
-        except MalformedObjectError as fault:
-            raise ObservationError(f"What {url} answers cannot be read: {fault}") from fault
+        except MalformedObjectError as error:
+            raise ObservationError(f"What {url} answers cannot be read: {error}") from error
         self._used_counts.add(len(observation.members))
         if (pending := self._pending) is not None:
             before, pending.gap = pending.gap, abs(pending.desired - len(observation.members))
@@ -104,7 +100,6 @@ class WebhookExecutor(HttpClientOwner):
         return observation
 
     async def scale(self, order: ScaleRequest) -> None:
-        """Tell the server how many there are to be."""
         hook = self._hook
         body = _Body(hook.workload, order.generation, order.desired, order.current, order.keep)
         pending = self._pending = self._order_for(order)
@@ -120,7 +115,7 @@ class WebhookExecutor(HttpClientOwner):
         raise OutcomeUnknownError(what)
 
     def _order_for(self, order: ScaleRequest) -> _PendingRequest:
-        """Return the pending order if this is a retry, or else one with an unused key."""
+        """Return the pending request for a retry, or a new one with an unused key."""
         if self._generation not in {None, order.generation}:
             self._pending, self._used_counts = None, set()
         self._generation = order.generation
@@ -141,22 +136,22 @@ class WebhookExecutor(HttpClientOwner):
     ) -> tuple[int, bytes]:
         try:
             headers = dict(bearer(self._hook.token_file))
-        except http.HttpConfigError as fault:
-            raise ActionFailedError(str(fault)) from fault
+        except http.HttpConfigError as error:
+            raise ActionFailedError(str(error)) from error
         if body is not None:
             headers |= {"Content-Type": "application/json", KEY: key}
         try:
             async with asyncio.timeout(self._hook.timeout_s):
                 return await self._answered(method, url, headers, body)
-        except TimeoutError as fault:
+        except TimeoutError as error:
             took = f"{self._hook.timeout_s:g} s"
-            raise OutcomeUnknownError(f"{url} gave no whole answer within {took}.") from fault
-        except (httpx2.ConnectError, httpx2.InvalidURL, httpx2.UnsupportedProtocol) as fault:
-            raise ActionFailedError(f"{url} cannot be reached: {describe_error(fault)}.") from fault
-        except (httpx2.RequestError, OSError) as fault:
+            raise OutcomeUnknownError(f"{url} gave no whole answer within {took}.") from error
+        except (httpx2.ConnectError, httpx2.InvalidURL, httpx2.UnsupportedProtocol) as error:
+            raise ActionFailedError(f"{url} cannot be reached: {describe_error(error)}.") from error
+        except (httpx2.RequestError, OSError) as error:
             raise OutcomeUnknownError(
-                f"The connection to {url} broke: {describe_error(fault)}."
-            ) from fault
+                f"The connection to {url} broke: {describe_error(error)}."
+            ) from error
 
     async def _answered(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes | None

@@ -1,13 +1,7 @@
-"""What a member exports as Prometheus reads it, from what a process has at hand.
+"""Exposes a member's metrics through prometheus_client.
 
-    load = load_here(clock, settings)
-    shown = registry(
-        settings, identity, snapshot=controller.snapshot, observers=observers, load=load, calendar=calendar
-    )
-    body = page(shown)
-
-A process beside the application has no observers and no load, and says nothing in their place. After a reload
-make a new registry: all that is counted is in the snapshot or with the observers, so nothing is lost.
+Build a new registry after a reload. Counters live in the snapshot and the observers, so none is
+reset.
 """
 
 from collections.abc import Callable, Iterator
@@ -43,7 +37,7 @@ def build_registry(
     load: BuiltInLoad | None = None,
     suffix: str = "",
 ) -> CollectorRegistry:
-    """Return a registry with all that this member exports, and nothing else."""
+    """Return a registry with only this member's metrics."""
     naming = MetricNaming(suffix=suffix, service=identity.service, discovery_labels=identity.labels)
     exported = MemberExporter(
         snapshot, settings, observers=observers, load=load, calendar=calendar, naming=naming
@@ -52,20 +46,17 @@ def build_registry(
 
 
 def registry_of(exported: MemberExporter) -> CollectorRegistry:
-    """Return a registry with nothing but what a member exports."""
-    made = CollectorRegistry()
-    made.register(ReplicaCollector(exported))
-    return made
+    registry = CollectorRegistry()
+    registry.register(ReplicaCollector(exported))
+    return registry
 
 
 def render_metrics(made: CollectorRegistry) -> bytes:
-    """Return what `/metrics` shows, in the text format."""
+    """Render the registry in the Prometheus text format."""
     return generate_latest(made)
 
 
 class ReplicaCollector(Collector):
-    """Shows it to Prometheus."""
-
     def __init__(self, exported: MemberExporter) -> None:
         self._exported = exported
 

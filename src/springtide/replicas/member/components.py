@@ -1,4 +1,4 @@
-"""The parts of one controller, joined."""
+"""Wires together and supervises the components of a controller."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -24,8 +24,6 @@ RESTART_S_MAX: Final = 30.0
 
 
 class ControllerComponents:
-    """What follows the store, keeps the labels, stands for election, pulls and leads."""
-
     def __init__(
         self, context: MemberContext, metrics: Metrics, *, drawn_permille: Callable[[], int]
     ) -> None:
@@ -67,7 +65,6 @@ class ControllerComponents:
         )
 
     async def run(self) -> None:
-        """Go on until cancelled."""
         works = {
             "store": self.following.follow,
             "following": self.following.run,
@@ -82,11 +79,11 @@ class ControllerComponents:
                 group.create_task(self._kept(name, work))
 
     async def _kept(self, name: str, work: Callable[[], Awaitable[Never]]) -> Never:
-        """Keep one part going: a bug in it is told, and what it knew before is known after it."""
+        """Run a component; after an exception, log it and restart with the state intact."""
         delays_s = backoff_delays(RESTART_S_MIN, RESTART_S_MAX)
         while True:
             try:
                 await work()
-            except Exception as bug:  # noqa: BLE001 - the other parts still protect what is held
-                log_exception(self._context.log, name, bug)
+            except Exception as error:  # noqa: BLE001 - the other parts still protect what is held
+                log_exception(self._context.log, name, error)
             await asyncio.sleep(next(delays_s))

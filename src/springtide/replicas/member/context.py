@@ -1,4 +1,4 @@
-"""What all parts of a controller share: who this member is, its settings, its store, and the time."""
+"""State shared by the components of a controller."""
 
 import asyncio
 import uuid
@@ -16,16 +16,16 @@ from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.store import Store
 
 COMPLAINTS_MAX = 20
-"""So many of the latest are kept to be shown."""
+"""Number of recent problems kept for the status."""
 TIMED_OUT = "The store did not respond before the deadline."
 """The reason logged for a TimeoutError, which has no message."""
 
 
 class Identity(msgspec.Struct, frozen=True, kw_only=True):
-    """Who this member is. `index` is the number of a pod; where it is None, the order of all says it.
+    """The identity of this member.
 
-    `address` is where others of the application reach it, and `labels` what the application adds.
-    `namespace` is the pod's Kubernetes namespace; queries exclude series from other namespaces.
+    `index` is a pod's member index; if None, one is derived or allocated. `address` and `labels`
+    are published to peers. Queries exclude series outside the Kubernetes `namespace`.
     """
 
     name: str
@@ -38,27 +38,26 @@ class Identity(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_ordinal(self) -> bool:
-        """Return whether the number is this member's own."""
         return self.index is not None
 
 
 class MemberClocks(msgspec.Struct, frozen=True):
-    """Two clocks: one that never runs back, and one that others read, too."""
+    """A monotonic clock and a wall clock."""
 
     clock: Clock
     calendar: WallClock
 
     def steady_ms(self) -> int:
-        """Return milliseconds that never run back."""
+        """Return monotonic milliseconds."""
         return int(self.clock.monotonic_s() * 1000)
 
     def now_ms(self) -> int:
-        """Return milliseconds since 1970."""
+        """Return Unix milliseconds."""
         return int(self.calendar.unix_s() * 1000)
 
 
 class MemberContext:
-    """Shared by the parts of one controller; only `settings` is ever another one, after a reload."""
+    """A reload replaces only `settings`."""
 
     def __init__(
         self,
@@ -80,40 +79,38 @@ class MemberContext:
         self.listeners = EventDispatcher(log)
         self.complaints: list[ReportedProblem] = []
         self.stirred = asyncio.Event()
-        """Set where something may have changed that a snapshot shows."""
+        """Set when the snapshot may be out of date."""
         self._transitions: Counter[tuple[str, str]] = Counter()
         self._backend_errors: Counter[str] = Counter()
         self._exits: Counter[str] = Counter()
 
     @property
     def is_allocated(self) -> bool:
-        """Return whether this member claims a number and keeps it."""
+        """Whether this member claims a stable index from the store."""
         is_chosen = self.settings.knobs.allocation is IndexAllocation.ALLOCATED
         return is_chosen and not self.identity.has_ordinal
 
     async def complain(self, words: str) -> None:
-        """Tell an operator, and the application."""
+        """Log a problem, add it to the status and emit a `complaint` event."""
         self.log("complaint", is_fault=True, message=words)
-        told = ReportedProblem(self.times.now_ms(), words)
-        self.complaints = [*self.complaints, told][-COMPLAINTS_MAX:]
+        problem = ReportedProblem(self.times.now_ms(), words)
+        self.complaints = [*self.complaints, problem][-COMPLAINTS_MAX:]
         self.stirred.set()
         await self.listeners.tell(Complaint(words))
 
     def count_transition(self, label: str, value: str) -> None:
-        """Count that a label got a value."""
         self._transitions[label, value] += 1
 
     def count_backend_error(self, operation: str, why: str) -> None:
-        """Count and tell that the store did not do something."""
+        """Count and log a failed store operation."""
         self._backend_errors[operation] += 1
         self.log("store_failed", is_fault=True, operation=operation, why=why or TIMED_OUT)
 
     def count_exit(self, kind: str) -> None:
-        """Count how this member ended."""
         self._exits[kind] += 1
 
     def tally(self, *, wrong_victims: int = 0) -> MemberCounters:
-        """Return what was counted."""
+        """Return a copy of the counters."""
         return MemberCounters(
             label_transitions=dict(self._transitions),
             backend_errors=dict(self._backend_errors),

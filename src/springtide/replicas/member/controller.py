@@ -1,9 +1,4 @@
-"""The controller that a service embeds: how many replicas, who takes new state, who keeps serving.
-
-Start it inside a running event loop, tell it when you are ready and whether you hold state, and move your
-state when the Target changes. It never scales anything. Everything that is asked of it is answered from a
-snapshot, from any thread and without waiting.
-"""
+"""The controller that a stateful service embeds."""
 
 import asyncio
 import random
@@ -35,9 +30,9 @@ from springtide.replicas.model.values import CUSTOM
 from springtide.replicas.store import Store, StoreError
 
 ACTIVE_REFRESH_S: Final = 0.2
-"""So often a new snapshot is made while a round goes on or this member leaves."""
+"""Snapshot interval during a round or a drain."""
 IDLE_REFRESH_S: Final = 1.0
-"""So often one is made otherwise, beside each time that something changes."""
+"""Snapshot interval otherwise; changes also trigger a snapshot."""
 LEAVE_S_MAX: Final = 5.0
 PERMILLE: Final = 1000
 
@@ -52,7 +47,11 @@ class _Hooks(msgspec.Struct, frozen=True):
 
 
 class ReplicaController:
-    """One member's controller."""
+    """Maintains one member's labels and takes part in deciding the replica count.
+
+    Register the ready and stateful checks, start it in a running event loop, and migrate state when
+    Target changes. It never scales the workload itself. Getters are thread-safe and do not block.
+    """
 
     def __init__(
         self,
@@ -79,49 +78,47 @@ class ReplicaController:
         self._snapshot = self._parts.showing.snapshot()
         self._parts.labelling.renew = self._renew
 
-    # -- what is known, for any thread
+    # Thread-safe getters
 
     @property
     def identity(self) -> Identity:
-        """Return who this member is."""
         return self._context.identity
 
     def snapshot(self) -> Snapshot:
-        """Return the latest moment."""
+        """Return the latest immutable view of this member."""
         return self._snapshot
 
     def is_ready(self) -> bool:
-        """Return whether this member may serve, as of now: a snapshot may be some moments old."""
+        """Return whether this member may serve. More current than the snapshot."""
         return self._parts.labelling.is_ready
 
     def is_target(self) -> bool:
-        """Return whether new state belongs here, as of now: take none once this is false."""
+        """Return whether this member takes new state. More current than the snapshot."""
         return self._parts.labelling.is_target
 
     def is_leader(self) -> bool:
-        """Return whether this member decides."""
         return self._parts.leading.is_leader
 
     def everybody(self) -> tuple[Member, ...]:
-        """Return the members of all services that the store tells of."""
+        """Return the members of all services visible in the store."""
         return self._parts.following.everybody
 
     def exits(self) -> dict[str, int]:
-        """Return how this member ended, drained or forced; empty while it lives."""
+        """Return exit counts by kind, `drained` or `forced`."""
         return self._context.tally().exits
 
     def select(self, service: str, mode: SelectMode = "ready") -> list[Member]:
-        """Return the members of a service that may serve, or at which state must finally live."""
+        """Return a service's Ready members, or its Target members."""
         found = self.everybody()
         if mode == "target":
             return [each for each in found if each.service == service and each.is_target]
         return [each for each in found if each.service == service and each.is_ready]
 
     def policy(self, name: str) -> PolicyPull:
-        """Return a policy, to subscribe to what Prometheus says of it; KeyError if there is none."""
+        """Return a policy for subscribing to its results; raise KeyError if unknown."""
         return self._parts.pulls.pulls[name]
 
-    # -- what the application says
+    # Application hooks
 
     def set_ready_check(
         self,
@@ -130,7 +127,7 @@ class ReplicaController:
         is_blocking: bool = False,
         timeout_s: float = CALLBACK_S_MAX,
     ) -> None:
-        """Ask this whether the member may serve: resources and data must really be there."""
+        """Set the check for whether the member has the resources and data to serve."""
         self._context.checks.set_ready(_callback(check, is_blocking, timeout_s))
 
     def set_stateful_check(
@@ -140,7 +137,7 @@ class ReplicaController:
         is_blocking: bool = False,
         timeout_s: float = CALLBACK_S_MAX,
     ) -> None:
-        """Ask this whether the member still holds state: objects, requests in flight, connections."""
+        """Set the check for whether the member still has objects, requests or connections."""
         self._context.checks.set_stateful(_callback(check, is_blocking, timeout_s))
 
     def set_available(self, *, is_available: bool) -> None:
@@ -161,13 +158,13 @@ class ReplicaController:
         is_blocking: bool = False,
         timeout_s: float = CALLBACK_S_MAX,
     ) -> Unsubscribe:
-        """Tell a listener all of this kind; the answer ends that."""
+        """Subscribe to events of one kind; return a function that unsubscribes."""
         return self._context.listeners.subscribe(kind, Callback(listener, is_blocking, timeout_s))
 
     def add_provider(
         self, name: str, provider: ReplicaProvider, *, priority: int = 0
     ) -> Unsubscribe:
-        """Ask the application itself how many replicas it needs; higher priorities are asked first."""
+        """Add a provider and return a function that removes it. Higher priorities run first."""
         providers = self._parts.performing.providers
         providers.add(name, provider, priority=priority)
         return lambda: providers.remove(name)
@@ -175,32 +172,31 @@ class ReplicaController:
     def create_discovery(
         self, name: str, setup: DiscoverySetup, *, domain: str = CUSTOM, with_target: bool = True
     ) -> Discovery:
-        """Make a discovery of the application's own; its setup adds policies now and after each reload.
+        """Create a discovery; `setup` adds its policies now and after each reload.
 
-        One of the same name goes on under the path and with the setup that are given now.
+        An existing discovery of this name is kept, with the new path and setup.
         """
         return self._parts.discoveries.create(name, setup, domain=domain, with_target=with_target)
 
     def find_discovery(self, name: str) -> Discovery | None:
-        """Return the discovery that was made by this name."""
         return self._parts.discoveries.find(name)
 
     def remove_discovery(self, name: str) -> bool:
-        """Drop it, and return whether there was one; its values stay in the store."""
+        """Remove a discovery and return whether it existed. Its values stay in the store."""
         return self._parts.discoveries.remove(name)
 
     def on_setup(self, policy: str, function: PolicyHook) -> None:
-        """Call it with every policy of this name, now and after each reload: add observers there."""
+        """Call `function` with the named policy now and after each reload, to add observers."""
         self._hooks.setup.setdefault(policy, []).append(function)
         if policy in self._parts.pulls.pulls:
             function(self, self._parts.pulls.pulls[policy])
 
     def on_cleanup(self, policy: str, function: PolicyHook) -> None:
-        """Call it before a policy of this name goes, at a reload and at the end."""
+        """Call `function` before the named policy is discarded, on reload and on close."""
         self._hooks.cleanup.setdefault(policy, []).append(function)
 
     async def declare_recovered(self, *, holds_state: bool) -> None:
-        """Say what this run recovered of the state of the run before it: none, or that it is here."""
+        """Declare whether this process recovered the state of its previous run."""
         index = self._parts.labelling.state.plan.index
         if index is None:
             return
@@ -212,16 +208,16 @@ class ReplicaController:
         event = Recovered(index=index, record=record, holds_state=holds_state, cause="application")
         await self._parts.labelling.keep(self._parts.labelling.tell_records(event))
 
-    # -- the life of a controller
+    # Lifecycle
 
     async def start(self) -> None:
-        """Register this member and begin; returns at once, and goes on in a task."""
+        """Register this member and start the background task."""
         assert self._running is None, "a controller starts once"
         await self._parts.labelling.register()
         self._running = asyncio.create_task(self._run(), name="springtide-replicas")
 
     async def reload(self, settings: ReplicaSettings) -> None:
-        """Take other settings; what is asked for is calmed anew only where it changed."""
+        """Apply new settings. Windows reset only if they or the thresholds changed."""
         before = self._context.settings
         if _immutable_settings(settings) != _immutable_settings(before):
             raise ValueError(
@@ -231,7 +227,7 @@ class ReplicaController:
         if (settings.knobs.mode is ControllerMode.OBSERVE) != (
             before.knobs.mode is ControllerMode.OBSERVE
         ):
-            # Who observes meets the others elsewhere, and a member that was reloaded would stay there.
+            # Observe mode uses different store keys, which are fixed at start.
             raise ValueError(
                 "Whether members only observe stays as it is; start anew to change it."
             )
@@ -251,9 +247,9 @@ class ReplicaController:
         target_offset_s: float | None = None,
         ready_offset_s: float | None = None,
     ) -> int:
-        """Ask this member to leave; 1 while it still serves or something is still to be done, else 0.
+        """Start draining; return 1 while the drain is in progress and 0 when it is done.
 
-        Call it again until it is 0, or wait for `drained`. Of several calls the earlier times hold.
+        Poll this method or await `drained`. Of several calls, the earliest deadlines apply.
         """
         self._parts.labelling.tell(
             StopRequested(
@@ -269,11 +265,11 @@ class ReplicaController:
         return 0 if self._is_drained() else 1
 
     async def drained(self) -> None:
-        """Wait until a stop is over and the floor of zero was exported once more."""
+        """Wait until the drain is done and the final index has had time to be scraped."""
         await self._drained.wait()
 
     async def close(self) -> None:
-        """End at once, whatever this member holds; after a drain nobody misses it."""
+        """Shut down immediately, without draining."""
         running, self._running = self._running, None
         self._parts.discoveries.close()
         if running is None:
@@ -289,8 +285,6 @@ class ReplicaController:
         await asyncio.wait([running])
         await self._leave()
 
-    # -- inside
-
     def _renew(self) -> Snapshot:
         self._snapshot = self._parts.showing.snapshot()
         return self._snapshot
@@ -301,7 +295,7 @@ class ReplicaController:
             group.create_task(self._watch())
 
     async def _watch(self) -> None:
-        """Make a new snapshot now and then, and tell the phases of rounds."""
+        """Refresh the snapshot and emit round phase changes."""
         seen: tuple[object, ...] = (None, None)
         while True:
             found = self._renew()
@@ -317,14 +311,14 @@ class ReplicaController:
             await self._until_stirred()
 
     async def _until_stirred(self) -> None:
-        """Wait until something may have changed, and at most as long as nobody misses a snapshot."""
+        """Wait for a change or the refresh interval."""
         found = self._snapshot
-        is_calm = found.phase in {None, RoundPhase.DONE} and not found.is_stopping
-        stirred = self._context.stirred
+        is_idle = found.phase in {None, RoundPhase.DONE} and not found.is_stopping
+        changed = self._context.stirred
         with suppress(TimeoutError):
-            async with asyncio.timeout(IDLE_REFRESH_S if is_calm else ACTIVE_REFRESH_S):
-                await stirred.wait()
-        stirred.clear()
+            async with asyncio.timeout(IDLE_REFRESH_S if is_idle else ACTIVE_REFRESH_S):
+                await changed.wait()
+        changed.clear()
 
     def _is_drained(self) -> bool:
         state = self._parts.labelling.state
@@ -337,8 +331,8 @@ class ReplicaController:
             async with asyncio.timeout(LEAVE_S_MAX):
                 await self._parts.electing.close()
                 await self._context.store.leave()
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("leave", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("leave", str(error))
 
     def _call_hooks(self, hooks: dict[str, list[PolicyHook]]) -> None:
         for name, functions in hooks.items():
@@ -349,7 +343,6 @@ class ReplicaController:
 
 
 def _immutable_settings(settings: ReplicaSettings) -> tuple[object, ...]:
-    """Return what no reload can change."""
     return settings.workload, settings.knobs.election, settings.knobs.allocation
 
 

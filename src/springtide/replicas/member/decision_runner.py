@@ -1,4 +1,4 @@
-"""What follows from a decision: providers are asked, the status is read and written; outcomes are events."""
+"""Performs the commands of the decision state machine."""
 
 import asyncio
 from typing import Final, assert_never
@@ -31,15 +31,13 @@ STORE_S_MAX: Final = 10.0
 
 
 class LastEvaluation(msgspec.Struct, frozen=True, kw_only=True):
-    """What the last evaluation came to."""
-
     up: int | None = None
     down: int | None = None
     why: str = ""
 
 
 class DecisionRunner:
-    """Does what the machine wants done; `token` is that of the lock while this member leads."""
+    """`token` is the fencing token while this member is the leader."""
 
     def __init__(self, context: MemberContext) -> None:
         self._context = context
@@ -49,7 +47,7 @@ class DecisionRunner:
         self.shown = LastEvaluation()
 
     async def perform(self, command: Command) -> Event | None:
-        """Do it and return what came of it."""
+        """Perform a command and return the resulting event, if any."""
         match command:
             case CallProvider():
                 return await self.providers.ask(command)
@@ -68,31 +66,31 @@ class DecisionRunner:
                 assert_never(command)
 
     async def read(self) -> Event | None:
-        """Read the status again; where that fails, it is tried at the next turn."""
+        """Read the status; on failure, set `must_read` for a later retry."""
         try:
             async with asyncio.timeout(STORE_S_MAX):
-                told = await self._context.store.read_status()
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("read_status", str(fault))
+                event = await self._context.store.read_status()
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("read_status", str(error))
             self.must_read = True
             return None
         self.must_read = False
-        return self.seen(told)
+        return self.seen(event)
 
     def seen(self, told: StatusRead | StatusDamaged) -> StatusSeen | StatusUnreadable:
-        """Return what a store told as an event."""
+        """Convert a store event to a round event."""
         if isinstance(told, StatusDamaged):
             return StatusUnreadable(why=told.why, revision=told.revision, cause="store")
         now_ms = self._context.times.now_ms()
         return StatusSeen(status=told.status, revision=told.revision, now_ms=now_ms, cause="store")
 
     async def replicas(self) -> int | None:
-        """Return what the workload is set to, None if nobody can tell."""
+        """Return the workload's replica count, or None if it is unknown."""
         try:
             async with asyncio.timeout(STORE_S_MAX):
                 return await self._context.store.replicas()
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("replicas", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("replicas", str(error))
             return None
 
     async def _put(self, command: PutStatus) -> Event:
@@ -104,11 +102,11 @@ class DecisionRunner:
         try:
             async with asyncio.timeout(STORE_S_MAX):
                 revision = await self._context.store.put_status(offer)
-        except StoreConflictError as fault:
-            self._context.log("status_not_written", why=str(fault))
+        except StoreConflictError as error:
+            self._context.log("status_not_written", why=str(error))
             return NotWritten(cause="conflict")
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("put_status", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("put_status", str(error))
             return NotWritten(cause="fault")
         self._context.log(
             "status_written",

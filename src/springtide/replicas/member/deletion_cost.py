@@ -1,4 +1,4 @@
-"""Who goes first where names say nothing: the leader marks the pods of a Deployment, and verifies who went."""
+"""Sets the deletion costs of a Deployment's pods and verifies which were deleted."""
 
 import asyncio
 from typing import Final
@@ -19,12 +19,10 @@ from springtide.replicas.model.member import Member
 from springtide.replicas.store import StoreError
 
 CHECK_INTERVAL_MS: Final = 5_000
-"""So often at most is looked who is there: each look reads what the workload is set to."""
+"""Rate limit, because each check reads the workload's scale."""
 
 
 class DeletionCoordinator:
-    """Looks at the pods of a coordinated workload, and marks them while this member leads."""
-
     def __init__(self, context: MemberContext, performing: DecisionRunner) -> None:
         self._context = context
         self._performing = performing
@@ -34,21 +32,21 @@ class DeletionCoordinator:
 
     @property
     def is_wanted(self) -> bool:
-        """Return whether the workload's members have no order of their own."""
+        """Whether Deployment coordination is enabled."""
         return self._context.settings.is_coordinated
 
     def thaw(self) -> None:
-        """Let the workload shrink again after a wrong victim."""
+        """Resume scale-down after a serving pod was deleted."""
         self.state, _ = victims.step(self.state, Thawed(cause="operator"))
 
     def stateful_count(self, members: tuple[Member, ...]) -> int | None:
-        """Return how many members may hold state; None where numbers say it."""
+        """Return the number of Ready members, or None without coordination."""
         if not self.is_wanted:
             return None
         return stateful_count(deployment_pods(members))
 
     async def look(self, members: tuple[Member, ...], expect: int, *, is_leader: bool) -> None:
-        """Look who is there, mark who goes first, and tell who should not have gone."""
+        """Report wrongly deleted pods and, on the leader, update deletion costs."""
         steady_ms = self._context.times.steady_ms()
         if self._looked_ms is not None and steady_ms - self._looked_ms < CHECK_INTERVAL_MS:
             return
@@ -58,7 +56,7 @@ class DeletionCoordinator:
             expect=expect,
             steady_ms=steady_ms,
             cause="look",
-            # Read after the pods: none of them may be gone for a number that was not seen.
+            # Read after the pods, so that the count accounts for every deletion.
             replicas=await self._performing.replicas(),
             is_leader=is_leader,
         )
@@ -76,14 +74,14 @@ class DeletionCoordinator:
         try:
             async with asyncio.timeout(STORE_S_MAX):
                 await self._context.store.set_cost(pod, cost)
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("set_cost", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("set_cost", str(error))
         else:
             self._context.log("deletion_cost", pod=pod, cost=cost)
 
 
 def deployment_pods(members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
-    """Return the members that are not being deleted, numbered by their order."""
+    """Return the live members, indexed by rank."""
     ordered = sorted(members, key=lambda each: (each.id, each.name))
     return tuple(
         DeploymentPod(

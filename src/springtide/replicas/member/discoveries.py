@@ -1,4 +1,4 @@
-"""All discoveries of one controller: made, found and removed by name, pulled, written and told in one place."""
+"""Registry of a controller's discoveries, and their background tasks."""
 
 import asyncio
 from collections.abc import Callable
@@ -18,8 +18,6 @@ DiscoverySetup: TypeAlias = Callable[[Discovery], None]
 
 
 class DiscoveryRegistry:
-    """Those that the application made."""
-
     def __init__(
         self, context: MemberContext, metrics: Metrics, *, drawn: Callable[[], int]
     ) -> None:
@@ -35,7 +33,7 @@ class DiscoveryRegistry:
     def create(
         self, name: str, setup: DiscoverySetup, *, domain: str = CUSTOM, with_target: bool = True
     ) -> Discovery:
-        """Make a discovery, or give the one of this name another setup and path in one step."""
+        """Create a discovery, or atomically replace the setup and path of an existing one."""
         folder = ValueFolder(name=name, domain=domain, has_target=with_target)
         why = key_problem(ValueKey(folder))
         if why:
@@ -46,12 +44,11 @@ class DiscoveryRegistry:
         return self._new(folder, setup) if known is None else self._moved(known, folder, setup)
 
     def find(self, name: str) -> Discovery | None:
-        """Return the discovery of this name."""
         found = self._made.get(name)
         return None if found is None else found[0]
 
     def remove(self, name: str) -> bool:
-        """Drop a discovery, and return whether there was one; values that were set are still written."""
+        """Remove a discovery and return whether it existed. Queued writes still complete."""
         found = self._made.pop(name, None)
         if found is None:
             return False
@@ -60,38 +57,38 @@ class DiscoveryRegistry:
         return True
 
     async def reload(self) -> None:
-        """Set all up anew; one whose setup fails goes on as it was."""
+        """Rerun every setup. A discovery whose setup fails keeps its configuration."""
         for discovery, setup in list(self._made.values()):
             try:
                 discovery.set_up(setup)
-            except Exception as fault:  # noqa: BLE001 - it is the application's, and the others go on
-                words = f'The setup of discovery "{discovery.name}" failed, so it stays as it was: {fault!r}.'
-                await self._context.complain(words)
+            except Exception as error:  # noqa: BLE001 - it is the application's, and the others go on
+                message = f'The setup of discovery "{discovery.name}" failed, so it stays as it was: {error!r}.'
+                await self._context.complain(message)
         self._wake()
 
     def see(self, values: dict[ValueFolder, dict[str, str]]) -> None:
-        """Take the values that the store told; a folder that was not read yet changes nothing."""
+        """Apply values from the store, skipping folders that have not been read yet."""
         for discovery, _ in self._made.values():
-            told = values.get(discovery.folder)
-            if told is not None and discovery.is_watching:
-                discovery.see(told)
+            stored = values.get(discovery.folder)
+            if stored is not None and discovery.is_watching:
+                discovery.see(stored)
         self._news.set()
 
     def see_members(self, members: tuple[Member, ...]) -> None:
-        """Know who should be seen in metrics."""
+        """Update the members used for coverage checks."""
         self._members = members
         for discovery, _ in self._made.values():
             discovery.pulls.members = members
 
     async def run(self) -> Never:
-        """Write, pull and tell until cancelled."""
+        """Write values, poll policies and notify listeners until cancelled."""
         async with asyncio.TaskGroup() as group:
             for work in (self.writes.run, self._pull, self._tell):
                 group.create_task(work())
         raise AssertionError("none of these ends")
 
     def close(self) -> None:
-        """Let no write wait any more."""
+        """Fail all queued writes."""
         self.writes.close()
 
     def _new(self, folder: ValueFolder, setup: DiscoverySetup) -> Discovery:
@@ -108,7 +105,7 @@ class DiscoveryRegistry:
         return discovery
 
     def _moved(self, discovery: Discovery, folder: ValueFolder, setup: DiscoverySetup) -> Discovery:
-        """Go to another path: what is known stays until the values there are told."""
+        """Change the folder. Cached values stay until the new folder has been read."""
         before, discovery.folder = discovery.folder, folder
         try:
             discovery.set_up(setup)
@@ -128,7 +125,7 @@ class DiscoveryRegistry:
         return pulls
 
     def _wake(self) -> None:
-        """Look at what is to be watched, pulled and told by now."""
+        """Update the watched folders and wake the background tasks."""
         watched = {each.folder for each, _ in self._made.values() if each.is_watching}
         self._context.store.look_at(watched)
         self._news.set()
@@ -162,4 +159,4 @@ class DiscoveryRegistry:
 
 
 def _noop() -> None:
-    """Wake nobody: the discovery was removed."""
+    """Wake-up callback of a removed discovery."""

@@ -1,7 +1,7 @@
-"""A discovery of the application's own: policies and providers with a suggestion of their own, and shared values.
+"""Discovery: an application-defined group of policies, providers and shared values.
 
-What it suggests moves nothing by itself. Its policies are pulled only while somebody wants to know: a callback
-that is active, a listener that waits for readiness, or whoever asked for the suggestion a short while ago.
+Its suggestion is advisory. Its policies are polled only for an active callback, a pending readiness
+listener, or a recent call of `suggestion`.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from springtide.replicas.model.values import ValueFolder, ValueKey
 Unsubscribe: TypeAlias = Callable[[], None]
 
 WANTED_INTERVALS: Final = 2
-"""For so many intervals after a suggestion was asked for are policies pulled without being asked again."""
+"""Polling continues for this many intervals after a call of `suggestion`."""
 PROVIDERS_MAX: Final = 256
 
 WatchMode: TypeAlias = Literal["off", "own", "all"]
@@ -38,18 +38,17 @@ class _Listener:
         self.is_told = False
 
     def is_same(self, subkey: str | None, callback: Callback) -> bool:
-        """Return whether it is one for the same."""
         return self.subkey == subkey and self.callback == callback
 
     def note(self, subkey: str, text: str) -> None:
-        """Know what it is told; what is gone need not be known."""
+        """Record a delivered value."""
         if text:
             self.told[subkey] = text
         else:
             self.told.pop(subkey, None)
 
     def news(self, values: dict[str, str]) -> dict[str, str]:
-        """Return what it is to be told, an empty text for what is gone."""
+        """Return the undelivered changes, with an empty string for deletions."""
         wanted = {each for each in {**self.told, **values} if self.subkey in (None, each)}
         return {
             each: values.get(each, "")
@@ -59,7 +58,7 @@ class _Listener:
 
 
 class ValueListeners:
-    """The listeners of one discovery, and the values that are known."""
+    """Delivers only differences, so an outage or a path change repeats no notification."""
 
     def __init__(self, context: MemberContext) -> None:
         self._context = context
@@ -69,29 +68,26 @@ class ValueListeners:
         self.are_told = False
 
     def add(self, subkey: str | None, callback: Callback) -> Unsubscribe:
-        """Tell this one, too; the answer ends that."""
         return _add_listener(self._listeners, subkey, callback)
 
     def add_ready(self, callback: Callback) -> Unsubscribe:
-        """Tell this one of readiness; the answer ends that."""
         return _add_listener(self._ready, None, callback)
 
     @property
     def awaits_ready(self) -> bool:
-        """Return whether anybody waits for readiness."""
         return any(not each.is_told for each in self._ready)
 
     def see(self, values: dict[str, str]) -> None:
-        """Know these values."""
+        """Replace the cached values."""
         self.values, self.are_told = values, True
 
     def unready(self) -> None:
-        """Have readiness told again."""
+        """Re-arm the readiness listeners."""
         for each in self._ready:
             each.is_told = False
 
     async def tell(self) -> None:
-        """Tell everybody what is new to them."""
+        """Deliver pending changes."""
         for each in list(self._listeners):
             for subkey, text in each.news(self.values).items():
                 each.note(subkey, text)
@@ -99,15 +95,15 @@ class ValueListeners:
                     await self._call(each, subkey, text)
 
     async def tell_ready(self) -> None:
-        """Tell those who wait that it is ready."""
+        """Notify the pending readiness listeners."""
         for each in [each for each in self._ready if not each.is_told]:
             each.is_told = True
             await self._call(each)
 
     async def _call(self, listener: _Listener, *arguments: str) -> None:
-        answer = await listener.callback.call(*arguments)
-        if isinstance(answer, Failed):
-            self._context.log("listener_failed", is_fault=True, kind="discovery", why=answer.why)
+        result = await listener.callback.call(*arguments)
+        if isinstance(result, Failed):
+            self._context.log("listener_failed", is_fault=True, kind="discovery", why=result.why)
 
 
 def _add_listener(
@@ -127,7 +123,7 @@ def _add_listener(
 
 
 class Discovery:
-    """One of them; the controller makes it, and calls its setup again after every reload."""
+    """Created by `ReplicaController.create_discovery`; its setup reruns after each reload."""
 
     def __init__(
         self,
@@ -151,17 +147,16 @@ class Discovery:
 
     @property
     def name(self) -> str:
-        """Return its name."""
         return self.folder.name
 
-    # -- what a setup does
+    # Setup
 
     def reset(self) -> None:
         """Drop all policies with their callbacks, and all providers."""
         self.pulls, self._providers = self._make_pulls(), ProviderRegistry()
 
     def add_policy(self, policy: MetricPolicy) -> PolicyPull:
-        """Take a policy, to subscribe to what Prometheus says of it."""
+        """Add a policy and return it for subscribing to its results."""
         pull = self.pulls.add(policy)
         self.woken()
         return pull
@@ -169,44 +164,44 @@ class Discovery:
     def add_provider(
         self, name: str, provider: ReplicaProvider, *, priority: int = 0
     ) -> Unsubscribe:
-        """Let the application itself change the suggestion; higher priorities are asked first."""
+        """Add a provider and return a function that removes it. Higher priorities run first."""
         self._providers.add(name, provider, priority=priority)
         return lambda: self._providers.remove(name)
 
-    # -- the suggestion
+    # Suggestions
 
     @property
     def is_ready(self) -> bool:
-        """Return whether every policy was answered once, and all values that are watched were told."""
+        """Whether every policy has been polled and the watched values have been read."""
         return self.pulls.is_whole and (self._mode == "off" or self.listeners.are_told)
 
     async def suggestion(self) -> ReplicaSuggestion:
-        """Return how many replicas its policies and providers ask for; None where nobody can tell."""
+        """Return the replica counts that the policies and providers suggest."""
         settings, times = self._context.settings, self._context.times
         self._wanted_until_ms = times.steady_ms() + WANTED_INTERVALS * settings.pull.interval_ms
         await self.pull()
         policies = tuple(each.policy for each in self.pulls.pulls.values())
         is_truncated = settings.knobs.rounding is Rounding.TRUNCATE
-        asked = combine(policy_readings(policies, self.pulls.judged()), is_truncated=is_truncated)
-        return clamp_scale_down(await self._folded(asked))
+        pending = combine(policy_readings(policies, self.pulls.judged()), is_truncated=is_truncated)
+        return clamp_scale_down(await self._folded(pending))
 
     async def pull(self) -> None:
-        """Ask for what is due and wanted, and never for the same twice at a time."""
+        """Poll the policies that are due. Concurrent calls are serialized."""
         async with self._pulling:
             await self.pulls.pull_due(is_leader=self._is_wanted)
 
     def due_ms(self) -> int | None:
-        """Return when somebody has to be asked next, None if nobody wants to know."""
+        """Return the next poll time, or None if polling is idle."""
         return self.pulls.due_ms(is_leader=self._is_wanted)
 
-    # -- values
+    # Values
 
     def set_value(self, text: str, subkey: str = "") -> Write:
-        """Begin to write a value, or to delete it where the text is empty: it is durable when `durable` says so."""
+        """Queue a write, or a deletion if `text` is empty. Await `durable` for the result."""
         return self._writes.start(ValueKey(self.folder, subkey), text)
 
     def watch(self, mode: WatchMode = "all") -> None:
-        """Be told of all values, of its own one alone, or of none."""
+        """Watch all values, only the discovery's own, or none."""
         if mode not in get_args(WatchMode):
             raise ValueError(f'"{mode}" is none of {", ".join(get_args(WatchMode))}.')
         before, self._mode = self._mode, mode
@@ -223,9 +218,9 @@ class Discovery:
         *,
         is_blocking: bool = False,
     ) -> Unsubscribe:
-        """Tell a function subkey and text of what there is and what changes; an empty text is a deletion.
+        """Call `function(subkey, text)` for current values and changes; deletions are empty.
 
-        None stands for all subkeys. The same function is told once, however often it is given.
+        A `subkey` of None matches all. Registering the same function twice has no effect.
         """
         if self._mode == "off":
             self.watch("all")
@@ -234,56 +229,55 @@ class Discovery:
         return end
 
     def on_ready(self, function: Callable[[], Any], *, is_blocking: bool = False) -> Unsubscribe:
-        """Tell a function as soon as it is ready, and again after a reload; until then policies are pulled."""
+        """Call `function` once ready, and again after each reload; poll until then."""
         end = self.listeners.add_ready(Callback(function, is_blocking))
         self.woken()
         return end
 
     @property
     def values(self) -> dict[str, str]:
-        """Return the values that are known, by subkey."""
+        """The cached values by subkey."""
         return dict(self.listeners.values)
 
-    # -- for the controller
+    # Called by the controller
 
     @property
     def is_watching(self) -> bool:
-        """Return whether values are to be told."""
         return self._mode != "off"
 
     def see(self, values: dict[str, str]) -> None:
-        """Take the values of its folder, all at once."""
+        """Replace the cached values."""
         own = {"": values[""]} if "" in values else {}
         self.listeners.see(own if self._mode == "own" else values)
 
     async def tell(self) -> None:
-        """Tell whoever has not heard of the values that there are, and of readiness."""
+        """Deliver pending value and readiness notifications."""
         await self.listeners.tell()
         if self.is_ready:
             await self.listeners.tell_ready()
 
     def set_up(self, setup: Callable[["Discovery"], None]) -> None:
-        """Have policies added anew; if that fails, those before stay."""
-        kept = self.pulls, self._providers
+        """Run the setup, restoring the previous policies and providers if it fails."""
+        previous = self.pulls, self._providers
         try:
             setup(self)
         except BaseException:
-            self.pulls, self._providers = kept
+            self.pulls, self._providers = previous
             raise
-        self.pulls.members = kept[0].members
+        self.pulls.members = previous[0].members
         self.listeners.unready()
 
     @property
     def _is_wanted(self) -> bool:
-        is_asked = self._context.times.steady_ms() < self._wanted_until_ms
-        return is_asked or (self.listeners.awaits_ready and not self.pulls.is_whole)
+        is_requested = self._context.times.steady_ms() < self._wanted_until_ms
+        return is_requested or (self.listeners.awaits_ready and not self.pulls.is_whole)
 
     async def _folded(self, suggestion: ReplicaSuggestion) -> ReplicaSuggestion:
-        asking, asked = providers.begin(self._providers.listed, suggestion)
+        chain, pending = providers.begin(self._providers.listed, suggestion)
         for _ in range(PROVIDERS_MAX):
-            if not asked:
+            if not pending:
                 break
-            asking, asked = providers.step(asking, await self._providers.ask(asked[0]))
-        for words in asking.complaints:
-            await self._context.complain(words)
-        return asking.suggestion
+            chain, pending = providers.step(chain, await self._providers.ask(pending[0]))
+        for message in chain.complaints:
+            await self._context.complain(message)
+        return chain.suggestion

@@ -1,4 +1,4 @@
-"""Who decides: this member's part of the election, with the store's lock or by the order of all."""
+"""Runs leader election, with the store's lock or by member order."""
 
 import asyncio
 from typing import Final, Never, Protocol, assert_never
@@ -27,62 +27,48 @@ from springtide.replicas.store import ABSENT, LockGrant, StoreConflictError, Sto
 
 TICK_S_MAX: Final = 1.0
 RENEWALS: Final = 3
-"""So often within its time is a lock renewed."""
+"""Renewals per TTL."""
 RELEASE_S_MAX: Final = 5.0
 
 
 class LeadershipCallbacks(Protocol):
-    """Told when this member begins and ends to lead; neither waits."""
+    """Called when leadership begins and ends; must not block."""
 
-    def begin(self, token: int) -> None:
-        """Lead from now on."""
-        ...
+    def begin(self, token: int) -> None: ...
 
-    def end(self) -> None:
-        """Lead no more."""
-        ...
+    def end(self) -> None: ...
 
 
 class LeaderLock(Protocol):
-    """What only one member has."""
+    """The lock methods of `Store`."""
 
-    async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Take it if it is free."""
-        ...
+    async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None: ...
 
-    async def renew(self, token: int) -> None:
-        """Keep it, or raise Conflict."""
-        ...
+    async def renew(self, token: int) -> None: ...
 
-    async def release(self, token: int) -> None:
-        """Give it back."""
-        ...
+    async def release(self, token: int) -> None: ...
 
 
 class DeterministicLock:
-    """No lock: whoever is first in the order of all leads, as older fleets do it."""
+    """Legacy election without a lock: the member order determines the leader."""
 
     def __init__(self, *, is_in_use: bool) -> None:
         self.is_in_use = is_in_use
         self.is_ours = False
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Have it, if this member is first."""
         del holder, ttl_ms
         return LockGrant(ABSENT) if self.is_ours else None
 
     async def renew(self, token: int) -> None:
-        """Keep it for as long as this member is first."""
         if not self.is_ours:
             raise StoreConflictError("NotFirst", "Another member is first in the order of all.")
 
     async def release(self, token: int) -> None:
-        """Do nothing: whoever is first next has it."""
+        """There is nothing to release."""
 
 
 class MemberElector:
-    """Follows the lock, takes it when it is this member's turn, and keeps it."""
-
     def __init__(
         self, context: MemberContext, lock: LeaderLock, office: LeadershipCallbacks
     ) -> None:
@@ -96,7 +82,7 @@ class MemberElector:
         self.state = LeadershipState()
 
     def tell(self, event: Event) -> None:
-        """Fold an event; begin and end at once, and do the rest soon."""
+        """Apply an event. Callbacks run immediately; lock operations are queued."""
         self._fold(event)
         self._woken.set()
 
@@ -116,7 +102,7 @@ class MemberElector:
                     assert_never(command)
 
     def see_lock(self, token: int) -> None:
-        """Take note of who holds the lock."""
+        """Record the lock's current token."""
         now_ms = self._context.times.steady_ms()
         self._is_free = token == ABSENT
         if self.state.holds_lock and token not in {ABSENT, self.state.token}:
@@ -124,7 +110,7 @@ class MemberElector:
         self.tell(LockSeen(is_free=self._is_free, now_ms=now_ms, cause="lock"))
 
     async def run(self) -> Never:
-        """Tick, try and renew until cancelled."""
+        """Acquire and renew the lock until cancelled."""
         while True:
             await self._until_due()
             self._tick()
@@ -133,12 +119,12 @@ class MemberElector:
                 await self._renew()
 
     async def close(self) -> None:
-        """Do what is still wanted of the lock: take it, or give it back."""
+        """Perform the queued lock operations."""
         while self._wanted:
             await self._perform(self._wanted.pop(0))
 
     def _tick(self) -> None:
-        """Tell the time, and a free lock again: an attempt on it may have failed."""
+        """Advance the clock, and retry a free lock after a failed attempt."""
         now_ms = self._context.times.steady_ms()
         self._fold(Tick(now_ms=now_ms, cause="clock"))
         if self._is_free and self.state.stage is LeadershipStage.FOLLOWER:
@@ -172,39 +158,39 @@ class MemberElector:
                 pass
 
     async def _try(self) -> None:
-        times, found = self._context.times, leadership_timing(self._context.settings)
-        asked_ms = times.steady_ms()
-        held = None
+        times, timing = self._context.times, leadership_timing(self._context.settings)
+        sent_ms = times.steady_ms()
+        grant = None
         try:
-            async with asyncio.timeout(found.renewed_ms_max / 1000):
-                held = await self._lock.acquire(self._context.identity.name, ttl_ms=found.ttl_ms)
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("acquire", str(fault))
-        if held is None:
+            async with asyncio.timeout(timing.renewed_ms_max / 1000):
+                grant = await self._lock.acquire(self._context.identity.name, ttl_ms=timing.ttl_ms)
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("acquire", str(error))
+        if grant is None:
             self._fold(NotWon(cause="lock"))
             return
-        self._next_renewal_ms = asked_ms + found.ttl_ms // RENEWALS
-        won = Won(token=held.token, asked_ms=asked_ms, now_ms=times.steady_ms(), cause="lock")
+        self._next_renewal_ms = sent_ms + timing.ttl_ms // RENEWALS
+        won = Won(token=grant.token, asked_ms=sent_ms, now_ms=times.steady_ms(), cause="lock")
         self._fold(won)
 
     async def _renew(self) -> None:
-        times, found = self._context.times, leadership_timing(self._context.settings)
-        asked_ms, token = times.steady_ms(), self.state.token
-        self._next_renewal_ms = asked_ms + found.ttl_ms // RENEWALS
+        times, timing = self._context.times, leadership_timing(self._context.settings)
+        sent_ms, token = times.steady_ms(), self.state.token
+        self._next_renewal_ms = sent_ms + timing.ttl_ms // RENEWALS
         try:
-            async with asyncio.timeout(found.ttl_ms / RENEWALS / 1000):
+            async with asyncio.timeout(timing.ttl_ms / RENEWALS / 1000):
                 await self._lock.renew(token)
-        except StoreConflictError as fault:
-            self._context.log("lock_lost", why=str(fault))
+        except StoreConflictError as error:
+            self._context.log("lock_lost", why=str(error))
             self._fold(Deposed(token=token, cause="lock"))
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("renew", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("renew", str(error))
         else:
-            self._fold(Renewed(asked_ms=asked_ms, cause="lock"))
+            self._fold(Renewed(asked_ms=sent_ms, cause="lock"))
 
     async def _release(self, token: int) -> None:
         try:
             async with asyncio.timeout(RELEASE_S_MAX):
                 await self._lock.release(token)
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("release", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("release", str(error))

@@ -1,4 +1,4 @@
-"""What an evaluation is made of: what every policy says, what must stay, and what keeps it from shrinking."""
+"""Collects the inputs of an evaluation: policy values, the floor and holds."""
 
 from typing import Final
 
@@ -28,14 +28,12 @@ OUTAGE_CAUSE: Final = "outage"
 
 
 class OutageTracker:
-    """Notes outages, and compares after them."""
-
     def __init__(self, context: MemberContext) -> None:
         self._context = context
         self.state = RecoveryState()
 
     def note(self, source: OutageSource, *, is_away: bool) -> None:
-        """Take note that a source answers, or does not."""
+        """Record whether a source is available."""
         steady_ms = self._context.times.steady_ms()
         kind = SourceUnavailable if is_away else SourceAvailable
         self._step(kind(source=source, steady_ms=steady_ms, cause=OUTAGE_CAUSE))
@@ -49,7 +47,7 @@ class OutageTracker:
         replicas: int | None,
         floor: int,
     ) -> None:
-        """Compare what is there with the status; what differs is told."""
+        """Compare the workload with the status and report mismatches."""
         times = self._context.times
         living = [each for each in members if each.is_alive and each.name in numbers]
         event = DistributionSeen(
@@ -62,9 +60,9 @@ class OutageTracker:
             replicas=replicas,
             floor=floor,
         )
-        for told in self._step(event):
-            self._context.log("distribution_mismatch", is_fault=True, message=told.words)
-            await self._context.complain(told.words)
+        for mismatch in self._step(event):
+            self._context.log("distribution_mismatch", is_fault=True, message=mismatch.words)
+            await self._context.complain(mismatch.words)
 
     def _step(self, event: recovery.Event) -> tuple[recovery.DistributionMismatch, ...]:
         self.state, commands = recovery.step(
@@ -74,8 +72,6 @@ class OutageTracker:
 
 
 class EvaluationInputs:
-    """Gathers what the leader decides by."""
-
     def __init__(
         self,
         context: MemberContext,
@@ -92,7 +88,7 @@ class EvaluationInputs:
         self.coordinating = DeletionCoordinator(context, performing)
 
     async def due(self, status: ScalingStatus | None) -> EvaluationDue:
-        """Return the evaluation that is due now."""
+        """Build the event for an evaluation now."""
         members = self._pulls.members
         needs_replicas = status is None or self.recovering.state.is_due
         replicas = await self._performing.replicas() if needs_replicas else None
@@ -117,14 +113,14 @@ class EvaluationInputs:
         )
 
     def note_metrics(self) -> None:
-        """Take note of whether anybody answers for metrics at all."""
-        came = [each.came for each in self._pulls.pulls.values() if each.came is not None]
-        if came:
-            is_away = not any(isinstance(each.answer, QuerySucceeded) for each in came)
-            self.recovering.note(OutageSource.METRICS, is_away=is_away)
+        """Record a metrics outage if every query failed."""
+        results = [each.came for each in self._pulls.pulls.values() if each.came is not None]
+        if results:
+            is_unavailable = not any(isinstance(each.answer, QuerySucceeded) for each in results)
+            self.recovering.note(OutageSource.METRICS, is_away=is_unavailable)
 
     async def coordinate(self, status: ScalingStatus | None, *, is_leader: bool) -> None:
-        """Look who went, where names say nothing; who leads marks who goes first."""
+        """Run Deployment coordination, if it is enabled."""
         if status is not None and self.coordinating.is_wanted:
             members = self._pulls.members
             await self.coordinating.look(members, status.expect, is_leader=is_leader)
@@ -132,21 +128,21 @@ class EvaluationInputs:
     def _holds(self, members: tuple[Member, ...]) -> tuple[str, ...]:
         offset_ms = self._pulls.clock_offset_ms
         living = [each.index for each in members if each.index is not None and each.is_alive]
-        has_numbers = self._context.identity.has_ordinal or self._context.is_allocated
+        has_stable_indexes = self._context.identity.has_ordinal or self._context.is_allocated
         return (
             *self.recovering.state.holds,
             *self.coordinating.state.holds,
-            *(gap_holds(living) if has_numbers else ()),
+            *(gap_holds(living) if has_stable_indexes else ()),
             *(clock_holds(offset_ms) if offset_ms is not None else ()),
         )
 
     def _floor(self) -> int:
-        """Return what must stay whatever the load: the leader itself, where numbers are its own rank."""
+        """With legacy rank slack, the floor is the leader's own rank; otherwise 0."""
         if self._context.identity.has_ordinal or self._context.settings.knobs.rank_slack == 0:
             return 0
         return self._labelling.state.plan.index or 0
 
 
 def observed_replicas(members: tuple[Member, ...]) -> int:
-    """Return how many replicas can be seen: members that live, and the highest number of one."""
+    """Return the member count or the highest index, whichever is larger."""
     return max([len(members), *(each.index for each in members if each.index is not None)])

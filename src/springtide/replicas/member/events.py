@@ -1,8 +1,7 @@
-"""What an application is told, and how it is told.
+"""Events delivered to the application.
 
-Listeners are called in the order in which they subscribed, one after the other, on the controller's event
-loop, each within its time. What takes longer belongs into a task of the application's own. A listener that
-fails is told of and stops nobody else.
+Listeners run sequentially on the controller's event loop, in subscription order and with a timeout;
+longer work needs its own task. A failing listener is logged and does not affect the others.
 """
 
 from collections.abc import Callable
@@ -20,32 +19,32 @@ LISTENERS_MAX: Final = 256
 
 
 class TargetChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """Whether new state belongs here has changed: move what you hold, or take what comes."""
+    """The Target label changed: start accepting state, or migrate it away."""
 
     is_target: bool
 
 
 class ReadyChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """Whether this member may serve has changed."""
+    """The Ready label changed: the member may serve, or may no longer."""
 
     is_ready: bool
 
 
 class RoundChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """A round began, or came to its next phase."""
+    """A round started or entered its next phase."""
 
     phase: RoundPhase
     status: ScalingStatus
 
 
 class LeaderChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """This member leads, or leads no more."""
+    """This member gained or lost leadership."""
 
     is_leader: bool
 
 
 class InputUnknown(msgspec.Struct, frozen=True, kw_only=True):
-    """A policy's value may not count, and why."""
+    """A policy's value is unusable; `reason` is a code and `words` the message."""
 
     policy: str
     reason: str
@@ -53,20 +52,20 @@ class InputUnknown(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MembersChanged(msgspec.Struct, frozen=True):
-    """Who is there has changed, or what they say of themselves."""
+    """A member joined, left or changed."""
 
     members: tuple[Member, ...]
 
 
 class MemberLost(msgspec.Struct, frozen=True, kw_only=True):
-    """A member is gone that may hold state: it crashed or is cut off, and did not drain."""
+    """A member that may hold state crashed or was partitioned without draining."""
 
     index: int
     record: ProtectionRecord
 
 
 class Complaint(msgspec.Struct, frozen=True):
-    """Something that an operator should know."""
+    """A problem that needs an operator's attention; `words` is the message."""
 
     words: str
 
@@ -105,38 +104,36 @@ _KINDS: Final[dict[type, Kind]] = {
 
 
 def kind_of(occurrence: MemberEvent) -> Kind:
-    """Return by which name one subscribes to it."""
+    """Return the name used to subscribe to this event."""
     return _KINDS[type(occurrence)]
 
 
 class EventDispatcher:
-    """Who wants to be told what."""
-
     def __init__(self, log: Log) -> None:
         self._log = log
         self._listening: dict[Kind, list[Callback]] = {}
 
     def subscribe(self, kind: Kind, callback: Callback) -> Callable[[], None]:
-        """Tell it all of this kind from now on; the answer ends that."""
+        """Add a listener; return a function that removes it."""
         if kind not in KINDS:
             known = ", ".join(KINDS)
             raise ValueError(f'Nothing is called "{kind}"; write one of: {known}.')
-        listening = self._listening.setdefault(kind, [])
-        if len(listening) >= LISTENERS_MAX:
+        listeners = self._listening.setdefault(kind, [])
+        if len(listeners) >= LISTENERS_MAX:
             raise ValueError(f"{LISTENERS_MAX} listen to {kind} already; end some first.")
-        listening.append(callback)
+        listeners.append(callback)
 
         def end() -> None:
-            if callback in listening:
-                listening.remove(callback)
+            if callback in listeners:
+                listeners.remove(callback)
 
         return end
 
     async def tell(self, occurrence: MemberEvent) -> None:
-        """Tell everybody, one after the other."""
+        """Call the event's listeners in order."""
         kind = kind_of(occurrence)
         for each in list(self._listening.get(kind, ())):
-            answer = await each.call(occurrence)
-            if isinstance(answer, Failed):
+            result = await each.call(occurrence)
+            if isinstance(result, Failed):
                 name: Any = getattr(each.function, "__qualname__", repr(each.function))
-                self._log("listener_failed", is_fault=True, kind=kind, name=name, why=answer.why)
+                self._log("listener_failed", is_fault=True, kind=kind, name=name, why=result.why)

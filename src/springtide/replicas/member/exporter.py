@@ -1,7 +1,6 @@
-"""What a member exports, whoever reads it: all from the latest snapshot, when somebody collects.
+"""Collects a member's metrics from its latest snapshot, without blocking, in any thread.
 
-`registering` shows it to Prometheus, `telemetry` to OpenTelemetry. A collection is one pass over a table; it waits
-for nobody and may happen in any thread.
+`collector` exposes them to Prometheus and `telemetry` to OpenTelemetry.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -35,16 +34,17 @@ class BuiltInLoad(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def built_in_load(clock: Clock, settings: ReplicaSettings) -> BuiltInLoad:
-    """Return the load of this process; call it in the thread of the event loop."""
+    """Create the observers of this process. Call it in the event loop's thread."""
     interval_s = settings.pull.export_interval_ms / 1000
     process = ProcessLoad(MachineUsage(), clock, export_interval_s=interval_s)
     return BuiltInLoad(process=process, tasks=RecentTasks(clock, period_s=interval_s))
 
 
 class MetricNaming(msgspec.Struct, frozen=True, kw_only=True):
-    """How other fleets name and label: `_count` behind replicas and index, labels for these alone.
+    """Naming options for compatibility with other fleets.
 
-    `service` is what the service is called where its workload does not say.
+    `suffix` (such as `_count`) and `discovery_labels` apply only to the replica and index metrics.
+    `service` is the default service name.
     """
 
     suffix: str = ""
@@ -53,8 +53,6 @@ class MetricNaming(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CollectedMetric(msgspec.Struct, frozen=True, kw_only=True):
-    """A metric with all its samples of one collection."""
-
     name: str
     text: str
     kind: MetricKind
@@ -62,10 +60,7 @@ class CollectedMetric(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberExporter:
-    """The metrics of one member, whoever exports them.
-
-    Without a load nothing is said of the process: a process beside the application is not what is to be scaled.
-    """
+    """A sidecar passes no `load`, because its own process is not what is being scaled."""
 
     def __init__(
         self,
@@ -85,7 +80,7 @@ class MemberExporter:
         self.reload(settings)
 
     def reload(self, settings: ReplicaSettings) -> None:
-        """Take other settings: labels, policies and the export interval."""
+        """Apply new labels, policies and export interval."""
         self._settings = settings
         self.policies = _by_metric(policies(settings))
         if self.load is not None:
@@ -93,7 +88,7 @@ class MemberExporter:
             self.load.process.export_interval_s = self.load.tasks.period_s = interval_s
 
     def collect(self) -> Iterator[CollectedMetric]:
-        """Yield every metric that has samples now."""
+        """Yield all metrics, including those without samples."""
         moment, labels = self.moment(), self.labels()
         for figure in MEMBER_METRICS:
             yield self._series(figure, moment, labels)
@@ -105,19 +100,19 @@ class MemberExporter:
                 yield custom
 
     def figure(self, figure: MemberMetric) -> CollectedMetric:
-        """Return one metric of the table alone."""
+        """Collect one of `MEMBER_METRICS`."""
         return self._series(figure, self.moment(), self.labels())
 
     def built_in(self, name: str) -> CollectedMetric:
-        """Return one metric of the process alone."""
+        """Collect one process metric."""
         return self._built_in(name, BUILT_IN[name], self.labels())
 
     def custom(self, name: str) -> CollectedMetric | None:
-        """Return one metric of the application alone, None if it is none of its own."""
+        """Collect one application metric, or return None if there is no such metric."""
         return self._custom(name, self.labels())
 
     def moment(self) -> CollectionInput:
-        """Return what is known now."""
+        """Capture the input of a collection."""
         return CollectionInput(
             snapshot=self._snapshot(),
             now_s=self._calendar.unix_s(),
@@ -126,9 +121,9 @@ class MemberExporter:
         )
 
     def labels(self) -> dict[str, str]:
-        """Return what tells this member from others; job and instance are the scraper's own."""
+        """Return the member's labels. `job` and `instance` are left to the scraper."""
         workload = self._settings.workload
-        said = {
+        defaults = {
             "deployment_environment_name": workload.environment,
             "service_namespace": workload.service_namespace,
             "service_name": workload.service or self.naming.service or UNKNOWN_SERVICE,
@@ -138,10 +133,9 @@ class MemberExporter:
             "hpa_target_api_version": workload.api_version,
         }
         added = {label_name(name): value for name, value in self._settings.pull.labels.items()}
-        return {name: value for name, value in {**said, **added}.items() if value}
+        return {name: value for name, value in {**defaults, **added}.items() if value}
 
     def name(self, figure: MemberMetric) -> str:
-        """Return what a metric is called here."""
         return figure.name + (self.naming.suffix if figure.has_suffix else "")
 
     def _series(
@@ -160,7 +154,7 @@ class MemberExporter:
         )
 
     def _built_in(self, name: str, text: str, labels: Mapping[str, str]) -> CollectedMetric:
-        """Return what the process says, or the application in its place."""
+        """Read a process metric; an application observer overrides it."""
         observed = self._observed(self.policies.get(name))
         if observed is not None:
             samples = _labelled(observed, labels)
@@ -185,7 +179,7 @@ class MemberExporter:
         return CollectedMetric(name=name, text=text, kind=policy.kind, samples=samples)
 
     def _observed(self, policy: MetricPolicy | None) -> list[tuple[Labels, float]] | None:
-        """Return what the application says for a policy, None where nobody observes it."""
+        """Return a policy's samples, or None if it has no observer."""
         observers = self.observers
         if policy is None or observers is None or not observers.has(policy.name):
             return None
@@ -207,7 +201,7 @@ _READ: Final[dict[str, Callable[[BuiltInLoad], int | None]]] = {
 
 
 def _by_metric(listed: Iterable[MetricPolicy]) -> dict[str, MetricPolicy]:
-    """Return policies by what their metrics are called; of two for one metric the first observes."""
+    """Index policies by series name; the first of duplicates wins."""
     found: dict[str, MetricPolicy] = {}
     for each in listed:
         found.setdefault(series_name(each), each)
@@ -217,5 +211,5 @@ def _by_metric(listed: Iterable[MetricPolicy]) -> dict[str, MetricPolicy]:
 def _labelled(
     samples: Iterable[tuple[Labels, float]], labels: Mapping[str, str]
 ) -> list[tuple[dict[str, str], float]]:
-    """Return samples with the labels of this member, which an observer cannot take away."""
+    """Add the member's labels, which override the observer's."""
     return [({**dict(own), **labels}, value) for own, value in samples]

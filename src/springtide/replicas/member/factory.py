@@ -1,7 +1,4 @@
-"""A controller from a ReplicasConfiguration: its store, its Prometheus and its name, opened and closed together.
-
-For processes that are configured by a file, and for services that embed the library and want the same file.
-"""
+"""Builds a controller, its store and its Prometheus client from a configuration file."""
 
 import asyncio
 import socket
@@ -37,7 +34,7 @@ NO_ORDINAL: Final = (
 
 
 class PodEnvironment(msgspec.Struct, frozen=True, kw_only=True):
-    """What a process is told of its place: by the pod that it runs in, or by whoever starts it."""
+    """Identity from the downward API or the command line."""
 
     name: str = ""
     namespace: str = ""
@@ -48,8 +45,6 @@ class PodEnvironment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SystemServices(msgspec.Struct, frozen=True, kw_only=True):
-    """What tells the time and draws, and where is logged."""
-
     clock: Clock
     calendar: WallClock
     rng: Rng
@@ -57,7 +52,7 @@ class SystemServices(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def resolve_identity(document: ReplicasDocument, here: PodEnvironment, *, log: Log) -> Identity:
-    """Return who this member is; a name without an ordinal is told of and numbered otherwise."""
+    """Build the identity. A StatefulSet member without an ordinal logs a warning."""
     name = here.name or socket.gethostname()
     index = None
     if document.workload.kind == STATEFUL_SET:
@@ -85,17 +80,17 @@ async def open_controller(
     machine: SystemServices,
     origin: Origin,
 ) -> AsyncIterator[ReplicaController]:
-    """Give a controller that has not started yet; raises InvalidDocument, or what a store raises at first."""
+    """Yield a controller that is not yet started; raises `InvalidDocument` or StoreError."""
     async with AsyncExitStack() as stack:
         store, here = await _store(stack, document, settings, here, machine=machine, origin=origin)
-        who = resolve_identity(document, here, log=machine.log)
+        identity = resolve_identity(document, here, log=machine.log)
         metrics = None
         if document.prometheus is not None:
             access = prometheus_config(document.prometheus, origin=origin)
             metrics = await stack.enter_async_context(PrometheusClient(access))
         yield ReplicaController(
             settings,
-            who,
+            identity,
             store=store,
             clock=machine.clock,
             calendar=machine.calendar,
@@ -114,7 +109,7 @@ async def _store(
     machine: SystemServices,
     origin: Origin,
 ) -> tuple[Store, PodEnvironment]:
-    """Return the store, and this place with what only the store could tell of it."""
+    """Open the store, and complete the pod environment from it."""
     entry = document.store
     assert entry is not None, "the document was checked"
     if entry.etcd is not None:
@@ -135,7 +130,7 @@ async def _kubernetes(
     *,
     machine: SystemServices,
 ) -> tuple[Store, PodEnvironment]:
-    # Loading the client takes a second: only a store in a cluster needs it.
+    # Importing the Kubernetes client takes a second.
     from springtide.edge import kube  # noqa: PLC0415
     from springtide.replicas.store.kubernetes import (  # noqa: PLC0415
         KubernetesStore,
@@ -161,18 +156,18 @@ async def _kubernetes(
     pace = KubernetesStoreTiming(clock=machine.clock, calendar=machine.calendar, rng=machine.rng)
     waiting = kube.InformerTiming(clock=machine.clock, rng=machine.rng)
     cluster = kube.KubeCluster(connection, waiting=waiting)
-    found = KubernetesStore(cluster, access, pace=pace)
-    start = await _wait_for_ordinals_start(found.ordinals_start, machine)
-    return found, replace(here, ordinals_start=start, namespace=access.namespace)
+    store = KubernetesStore(cluster, access, pace=pace)
+    start = await _wait_for_ordinals_start(store.ordinals_start, machine)
+    return store, replace(here, ordinals_start=start, namespace=access.namespace)
 
 
 async def _wait_for_ordinals_start(
-    ask: Callable[[], Awaitable[int]], machine: SystemServices
+    read: Callable[[], Awaitable[int]], machine: SystemServices
 ) -> int:
-    """Return where ordinals start; a member that does not know it would take the place of another."""
+    """Retry until the start ordinal is known; a guess could take another member's index."""
     while True:
         try:
-            return await ask()
-        except StoreUnreachableError as fault:
-            machine.log("ordinals_unknown", is_fault=True, why=str(fault))
+            return await read()
+        except StoreUnreachableError as error:
+            machine.log("ordinals_unknown", is_fault=True, why=str(error))
         await asyncio.sleep(RETRY_S)

@@ -1,7 +1,7 @@
-"""Where a request belongs that reached this member: here, at its object's owner, or nowhere just now.
+"""Routes a request to the member that owns its object.
 
-Two members may see the Target set at different times and send a request to and fro. Each one that forwards
-counts a hop in HOPS_HEADER, and after a few the caller is asked to try again: by then both see the same.
+Members may briefly disagree on the Target set and forward in a loop. HOPS_HEADER counts the hops;
+at the limit the client gets a retryable error.
 """
 
 from collections.abc import Iterable, Sequence
@@ -18,18 +18,18 @@ RETRY_AFTER_S: Final = 1
 
 
 class Serve(msgspec.Struct, frozen=True):
-    """The object is here: answer."""
+    """Handle the request locally."""
 
 
 class Forward(msgspec.Struct, frozen=True):
-    """Send it to this member, with so many hops in the header."""
+    """Forward the request to `member`, with `hops` in HOPS_HEADER."""
 
     member: Member
     hops: int
 
 
 class Unavailable(msgspec.Struct, frozen=True):
-    """Answer 503 with this Retry-After: the object is on its way, or its owner is not there."""
+    """Respond with 503 and Retry-After: the object is migrating or its owner is down."""
 
     retry_after_s: int
     why: str
@@ -39,7 +39,7 @@ RoutingDecision: TypeAlias = Serve | Forward | Unavailable
 
 
 class Forwarding(msgspec.Struct, frozen=True, kw_only=True):
-    """How one member forwards."""
+    """Request routing for the member `name`."""
 
     name: str
     hops_max: int = HOPS_MAX
@@ -55,9 +55,10 @@ class Forwarding(msgspec.Struct, frozen=True, kw_only=True):
         members: Sequence[Member],
         given_to: str = "",
     ) -> RoutingDecision:
-        """Return what to do with a request.
+        """Route a request for `key`.
 
-        `count` is how many are the Target, and `given_to` the member that this one gave the object to.
+        `holds` is whether the object is local, `count` the number of Target members, and `given_to`
+        the member it was transferred to, if any.
         """
         if holds:
             return Serve()
@@ -87,14 +88,14 @@ class Forwarding(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def hops_of(header: str | None) -> int:
-    """Return how often a request was forwarded; a header that makes no sense counts as HOPS_MAX."""
+    """Parse HOPS_HEADER; an invalid value counts as HOPS_MAX."""
     if not header:
         return 0
     return int(header) if header.isascii() and header.isdecimal() and len(header) < 4 else HOPS_MAX  # noqa: PLR2004
 
 
 def members_by_index(members: Iterable[Member]) -> dict[int, Member]:
-    """Return the living members by their numbers: their own, or their places in the order of all."""
+    """Return the live members by their own index, or else by rank."""
     ordered = sorted((each for each in members), key=lambda each: (each.id, each.name))
     return {
         place if each.index is None else each.index: each

@@ -1,7 +1,7 @@
-"""The number of a member that has no ordinal: its place in the order of all, or one that it claims and keeps.
+"""Assigns an index to a member without an ordinal: its rank, or a claimed index.
 
-A claimed number hangs on the member's lease in the store. Who is cut off keeps it for itself until the store is
-heard again; if another one has it by then, the next that is free is claimed.
+A claim is attached to the member's lease. A partitioned member keeps its index until it reconnects,
+and claims a free one if the old one was taken.
 """
 
 import asyncio
@@ -18,14 +18,12 @@ from springtide.replicas.store import StoreError
 
 CLAIM_S_MAX: Final = 10.0
 CLAIMS_MAX: Final = 64
-"""So many numbers are tried before it is waited for what the store tells."""
+"""Maximum number of indexes tried before backing off."""
 RETRY_S_MIN: Final = 0.2
 RETRY_S_MAX: Final = 5.0
 
 
 class IndexAllocator:
-    """Knows the number of this member."""
-
     def __init__(self, context: MemberContext, labelling: LabelPublisher) -> None:
         self._context = context
         self._labelling = labelling
@@ -34,23 +32,23 @@ class IndexAllocator:
         self._woken = asyncio.Event()
 
     def see_members(self, members: tuple[Member, ...]) -> None:
-        """Take the place among all, where that is the number."""
+        """Update the index, if it is the member's rank."""
         identity = self._context.identity
         if not (identity.has_ordinal or self._context.is_allocated):
             self._know(rank(members, identity.id, identity.name))
 
     def see_numbers(self, holders: dict[int, str]) -> None:
-        """Take note of who holds which number."""
+        """Record the current holder of each index."""
         self._holders = holders
         self._is_claimed = self._is_claimed and self._context.identity.name in holders.values()
         self._woken.set()
 
     def confirm(self) -> None:
-        """Know that the store is heard, so that a number can be claimed."""
+        """Wake the loop, because the store is reachable."""
         self._woken.set()
 
     async def run(self) -> Never:
-        """Claim a number whenever this member has none, until cancelled."""
+        """Claim an index whenever this member has none, until cancelled."""
         while True:
             await self._woken.wait()
             self._woken.clear()
@@ -60,9 +58,9 @@ class IndexAllocator:
                 await asyncio.sleep(delay_s)
 
     async def _is_settled(self) -> bool:
-        """Return whether this member has a number, after it has tried to get one.
+        """Claim an index if necessary; return whether one is held.
 
-        What the run before it held is claimed, too: it hangs on a lease that runs out.
+        An index held by the previous boot must be claimed again, because that lease will expire.
         """
         if self._is_claimed:
             return True
@@ -82,12 +80,12 @@ class IndexAllocator:
                     if await self._context.store.claim_index(index):
                         return index
                     taken[index] = _OTHER_HOLDER
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("claim_index", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("claim_index", str(error))
         return None
 
     def _know(self, index: int | None) -> bool:
-        """Take a number, and return whether it is another one than before."""
+        """Set the index; return whether it changed."""
         if index == self._labelling.state.plan.index:
             return False
         self._context.log("number", index=index, allocation=self._allocation)
@@ -100,4 +98,4 @@ class IndexAllocator:
 
 
 _OTHER_HOLDER: Final = ""
-"""Stands for whoever took a number since it was told who holds which."""
+"""Placeholder for a holder that the watch has not reported yet."""

@@ -1,8 +1,7 @@
-"""The labels of this member: looked at every second and at every event, published, and then told.
+"""Runs the label state machine every second and on each event.
 
-What the machine wants done is done in its order: who may serve is written down before it is shown, and
-shown before the application is told. Where the store is away a member gains no label; it may lose one, and
-others see that as soon as the store is back.
+The protection record is written first, then the labels, and then the application is notified. While
+the store is unavailable a member can lose labels but not gain them.
 """
 
 import asyncio
@@ -38,7 +37,7 @@ POLL_STOPPING_S: Final = 0.1
 RETRY_S_MIN: Final = 0.2
 RETRY_S_MAX: Final = 5.0
 LEAVING_S_MAX: Final = 10.0
-"""So much later, at most, is the application told of a label that it lost if the store takes it not."""
+"""How long a store outage may delay notifying the application of a lost label."""
 LABELS_AT_ONCE: Final = 8
 UNPROTECTED: Final = (
     "No stateful check is set, so this member stops serving without anybody knowing what it holds. "
@@ -51,8 +50,6 @@ UNPUBLISHED: Final = (
 
 
 class LabelPublisher:
-    """Looks, publishes and tells."""
-
     def __init__(self, context: MemberContext) -> None:
         self._context = context
         self.state = LabelState(
@@ -66,22 +63,22 @@ class LabelPublisher:
         self._has_ready = False
         self._unready_ms = context.times.steady_ms()
         self.renew: Callable[[], object] = _noop
-        """Called when a label has changed, before the application is told."""
+        """Called after a label changes and before the application is notified."""
         self.is_idle = True
-        """Whether nothing of what was decided is still to be done."""
+        """Whether no commands are pending."""
 
     @property
     def is_target(self) -> bool:
-        """Return whether new state belongs here: a gain counts once it is shown, a loss at once."""
+        """Becomes true once published, and false immediately."""
         return self.state.is_target and self._has_target
 
     @property
     def is_ready(self) -> bool:
-        """Return whether this member may serve: a gain counts once it is written down and shown."""
+        """Becomes true once recorded and published, and false immediately."""
         return self.state.is_ready and self._has_ready
 
     def tell(self, event: Event) -> None:
-        """Fold an event, and look soon."""
+        """Apply an event and wake the loop."""
         rules = label_rules(self._context.settings, has_ordinals=self._context.identity.has_ordinal)
         before = self.state
         self.state, commands = labels.step(rules, self.state, event)
@@ -94,13 +91,13 @@ class LabelPublisher:
         self._woken.set()
 
     def unready_ms(self) -> int | None:
-        """Return for how long this member has not served; None while it does."""
+        """Return how long this member has not been Ready, or None if it is."""
         if self.state.is_ready:
             return None
         return self._context.times.steady_ms() - self._unready_ms
 
     def tell_records(self, event: protection.Event) -> tuple[protection.Command, ...]:
-        """Fold what the store shows of records and members; return who was lost."""
+        """Apply a protection event and return its commands."""
         self.protection, commands = protection.step(self.protection, event)
         index = self.state.protected
         if isinstance(event, protection.RecordsSeen) and index is not None:
@@ -108,14 +105,14 @@ class LabelPublisher:
         return commands
 
     def _protect_again(self, index: int) -> None:
-        """Write down anew what a store has lost."""
+        """Rewrite this member's record if the store lost it."""
         if index not in self.protection.records and Protect(index) not in self._todo:
             self._todo.append(Protect(index))
             self.is_idle = False
             self._woken.set()
 
     def member(self) -> Member:
-        """Return this member as others are to see it."""
+        """Return the registration to publish."""
         context, identity = self._context, self._context.identity
         return Member(
             id=identity.id,
@@ -134,7 +131,6 @@ class LabelPublisher:
         )
 
     async def run(self) -> Never:
-        """Look until cancelled."""
         while True:
             await self._until_due()
             for _ in range(LABELS_AT_ONCE):
@@ -153,7 +149,7 @@ class LabelPublisher:
         self._woken.clear()
 
     def _wait_s(self) -> float:
-        """Return how long to wait: to the next time of the round, if that is sooner than a look."""
+        """Return the delay until the next poll or round deadline."""
         status = self.state.plan.status
         if status is None:
             return POLL_S
@@ -162,7 +158,7 @@ class LabelPublisher:
         return min([POLL_S, *((each - now_ms) / 1000 for each in times if each > now_ms)])
 
     async def _look(self) -> bool:
-        """Look once, asking what is needed for it; return whether anything is to be done."""
+        """Run the relevant checks; return whether commands are pending."""
         checks, state = self._context.checks, self.state
         ready = (
             CheckResult.ABSENT if state.is_ready or not checks.has_ready else await checks.ready()
@@ -183,7 +179,7 @@ class LabelPublisher:
             self._todo.popleft()
 
     async def _perform(self, command: Command) -> None:
-        tell = self._context.listeners.tell
+        notify = self._context.listeners.tell
         match command:
             case Protect(index=index):
                 await self._protect(index)
@@ -195,12 +191,12 @@ class LabelPublisher:
                 self._has_target = is_target
                 self._count(TARGET_LABEL, is_on=is_target)
                 self.renew()
-                await tell(events.TargetChanged(is_target=is_target))
+                await notify(events.TargetChanged(is_target=is_target))
             case NotifyReady(is_ready=is_ready):
                 self._has_ready = is_ready
                 self._count(READY_LABEL, is_on=is_ready)
                 self.renew()
-                await tell(events.ReadyChanged(is_ready=is_ready))
+                await notify(events.ReadyChanged(is_ready=is_ready))
             case WarnUnprotected():
                 await self._context.complain(UNPROTECTED)
             case _:
@@ -212,7 +208,7 @@ class LabelPublisher:
         self._context.log("label", label=label, value=value)
 
     async def _publish(self, wanted: PublishLabels) -> None:
-        """Show both labels; a gain is shown before it counts, a loss within a while."""
+        """Publish both labels. A gain is retried indefinitely, a loss for a limited time."""
         was_target, was_ready = self._shown
         self._shown = (wanted.is_target, wanted.is_ready)
         is_loss = was_target > wanted.is_target or was_ready > wanted.is_ready
@@ -224,22 +220,22 @@ class LabelPublisher:
     async def _until_done(
         self, operation: str, do: Callable[[], Awaitable[None]], *, is_patient: bool = True
     ) -> None:
-        """Try until the store has done it; who is impatient, or stops, goes on after a while."""
+        """Retry a store operation; give up after LEAVING_S_MAX if stopping or not patient."""
         clock = self._context.times.clock
-        begun_s = clock.monotonic_s()
+        started_s = clock.monotonic_s()
         delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
         while True:
             try:
                 return await do()
-            except StoreError as fault:
-                self._context.count_backend_error(operation, str(fault))
-            may_go_on = not is_patient or self.state.plan.is_stopping
-            if may_go_on and clock.monotonic_s() - begun_s > LEAVING_S_MAX:
+            except StoreError as error:
+                self._context.count_backend_error(operation, str(error))
+            may_give_up = not is_patient or self.state.plan.is_stopping
+            if may_give_up and clock.monotonic_s() - started_s > LEAVING_S_MAX:
                 return await self._context.complain(UNPUBLISHED)
             await asyncio.sleep(next(delays_s))
 
     async def _protect(self, index: int) -> None:
-        """Write down that this number serves here; a restarted member takes its own record over."""
+        """Write the protection record. A restarted member takes over its previous one."""
         if self.state.protected != index:
             return
         record = ProtectionRecord(
@@ -247,9 +243,9 @@ class LabelPublisher:
             boot=self._context.boot,
             at_ms=self._context.times.now_ms(),
         )
-        kept = self.protection.records.get(index)
+        existing = self.protection.records.get(index)
         event: protection.Event = protection.BecameReady(index=index, record=record, cause="ready")
-        if kept is not None and kept.member == record.member:
+        if existing is not None and existing.member == record.member:
             event = protection.Recovered(
                 index=index, record=record, holds_state=True, cause="ready"
             )
@@ -261,15 +257,15 @@ class LabelPublisher:
         self._context.count_exit("drained")
 
     async def register(self) -> None:
-        """Show this member as it is; where the store is away, it does so when it is back."""
+        """Publish the registration. After a failure, the store retries when it recovers."""
         try:
             async with asyncio.timeout(LEAVING_S_MAX):
                 await self._join()
-        except (StoreError, TimeoutError) as fault:
-            self._context.count_backend_error("join", str(fault))
+        except (StoreError, TimeoutError) as error:
+            self._context.count_backend_error("join", str(error))
 
     async def keep(self, commands: tuple[protection.Command, ...]) -> None:
-        """Do what was decided of records."""
+        """Perform record writes and deletions."""
         store = self._context.store
         for command in commands:
             match command:

@@ -1,7 +1,6 @@
-"""What a leader does: it has all metrics pulled, evaluates them at every interval, and writes the status.
+"""The leader's loop: poll metrics, evaluate, and write the status.
 
-Everybody else keeps the same machine, so that each member judges by itself whether a status may be
-followed; only a leader's decisions are evaluated and written.
+Followers run the same state machine to validate each status, but never evaluate or write.
 """
 
 import asyncio
@@ -32,12 +31,10 @@ from springtide.replicas.store import StatusDamaged, StatusRead
 WAIT_S_MAX: Final = 1.0
 OVERRIDE_LOST: Final = "The order of {ordered} replicas ended here with the lead of this member. Ask who leads for it again."
 COMMANDS_MAX: Final = 1024
-"""So many steps at most follow from one evaluation: providers, writes and reads."""
+"""Maximum number of steps that one event may cause."""
 
 
 class LeaderLoop:
-    """The decision of this member, whether it leads or follows."""
-
     def __init__(
         self,
         context: MemberContext,
@@ -60,16 +57,15 @@ class LeaderLoop:
 
     @property
     def is_leader(self) -> bool:
-        """Return whether this member leads."""
         return self._performing.token is not None
 
     @property
     def status(self) -> ScalingStatus | None:
-        """Return the last good status."""
+        """The last valid status."""
         return self.state.rounds.status
 
     def begin(self, token: int) -> None:
-        """Lead from now on."""
+        """Start leading."""
         now_ms = self._context.times.steady_ms()
         self._performing.token, self._has_begun, self.has_led = token, False, True
         self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
@@ -77,12 +73,11 @@ class LeaderLoop:
         self._woken.set()
 
     def end(self) -> None:
-        """Lead no more: what was being decided is dropped."""
+        """Stop leading and abandon any decision in progress."""
         self._performing.token, self.next_evaluation_ms = None, None
         self._woken.set()
 
     def reload(self, before: ReplicaSettings) -> None:
-        """Take other settings."""
         expect = self.status.expect if self.status is not None else 1
         windows = windows_after_reload(
             self.state.windows,
@@ -96,18 +91,17 @@ class LeaderLoop:
         self._woken.set()
 
     async def see(self, told: StatusRead | StatusDamaged) -> None:
-        """Take note of what the store holds in the place of the status."""
+        """Apply a status read from the store."""
         await self._fold(self._performing.seen(told))
 
     async def order(self, event: OverrideSet | round_messages.Rescheduled) -> None:
-        """Do what an operator orders: a number at the next evaluation, which comes at once."""
+        """Apply a manual override. A replica override triggers an evaluation immediately."""
         await self._fold(event)
         if self.is_leader and isinstance(event, OverrideSet):
             self.next_evaluation_ms = self._context.times.steady_ms()
             self._woken.set()
 
     async def run(self) -> Never:
-        """Lead whenever this member is elected, until cancelled."""
         was_leader = False
         while True:
             if self.is_leader != was_leader:
@@ -121,7 +115,7 @@ class LeaderLoop:
             await self._until_due()
 
     async def _drop_order(self) -> None:
-        """Forget what an operator ordered here, and say so: whoever leads next knows nothing of it."""
+        """Clear the override and report that, because the next leader does not inherit it."""
         ordered = self.state.ordered
         if ordered is not None:
             await self._fold(OverrideSet(replicas=None, cause="deposed"))
@@ -166,7 +160,7 @@ class LeaderLoop:
         self._woken.clear()
 
     async def _fold(self, event: Event) -> None:
-        """Fold an event and do what follows from it; each outcome is an event again."""
+        """Apply an event, perform its commands, and feed their results back."""
         self._context.stirred.set()
         events: list[Event] = [event]
         for _ in range(COMMANDS_MAX):

@@ -1,4 +1,4 @@
-"""What each policy says: asked of Prometheus when it is due, judged, and told to whoever wants to know."""
+"""Polls Prometheus for each policy, validates the results and notifies subscribers."""
 
 import asyncio
 from collections import Counter
@@ -33,31 +33,29 @@ from springtide.replicas.model.query_result import (
 from springtide.replicas.model.settings import ReplicaSettings
 
 CONCURRENCY_MAX: Final = 16
-"""So many policies are asked for at a time."""
 MARGIN_MS: Final = 1_000
 
 PollEvent: TypeAlias = Literal["instant", "range", "error", "warning", "ready"]
 
 
 class Metrics(Protocol):
-    """Answers queries; it never raises."""
+    """A source of query results."""
 
     async def answer(self, text: str) -> QueryResult:
-        """Return what a query comes to now."""
+        """Run an instant query. Errors are returned, not raised."""
         ...
 
 
 class NoMetrics:
-    """There is no Prometheus: every metric is unknown."""
+    """Used without Prometheus: every metric is unknown."""
 
     async def answer(self, text: str) -> QueryResult:
-        """Return that nobody can be asked."""
         del text
         return Unreachable("no address of Prometheus is configured")
 
 
 class PollResult(msgspec.Struct, frozen=True, kw_only=True):
-    """An answer, and when it came by both clocks."""
+    """A query result and its arrival in Unix (`at_ms`) and monotonic (`steady_ms`) time."""
 
     answer: QueryResult
     at_ms: int
@@ -66,7 +64,7 @@ class PollResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PolicySubscription(msgspec.Struct, frozen=True):
-    """A callback of the application on a policy; an active one has it pulled even without leading."""
+    """An active subscription makes followers poll the policy too."""
 
     moment: PollEvent
     callback: Callback
@@ -74,7 +72,7 @@ class PolicySubscription(msgspec.Struct, frozen=True):
 
 
 class PolicyPull:
-    """One policy, its last answer, and when it is asked for next."""
+    """A policy with its last result (`came`), validated values (`judged`) and next poll."""
 
     def __init__(self, policy: MetricPolicy, query: str) -> None:
         self.policy = policy
@@ -90,13 +88,13 @@ class PolicyPull:
 
     @property
     def is_active(self) -> bool:
-        """Return whether the application wants it pulled whoever leads."""
+        """Whether a subscription requires polling on followers too."""
         return any(each.is_active for each in self.subscribed)
 
     def on(
         self, moment: PollEvent, callback: Callback, *, is_active: bool = False
     ) -> Callable[[], None]:
-        """Tell a callback of this moment from now on; the answer ends that."""
+        """Subscribe to a poll event; return a function that unsubscribes."""
         if moment not in get_args(PollEvent):
             raise ValueError(f'"{moment}" is none of {", ".join(get_args(PollEvent))}.')
         one = PolicySubscription(moment, callback, is_active)
@@ -109,22 +107,22 @@ class PolicyPull:
         return end
 
     def shown(self) -> PolicySnapshot:
-        """Return what is known of it; made anew only after another answer or verdict."""
+        """Return a snapshot, cached until the result or its validity changes."""
         known = (self.came, self.judged)
         if self._shown is None or any(a is not b for a, b in zip(self._known, known, strict=True)):
             self._known, self._shown = known, self._made()
         return self._shown
 
     def _made(self) -> PolicySnapshot:
-        came, judged, policy = self.came, self.judged, self.policy
-        values = () if came is None else _values(came.answer, policy)
+        polled, judged, policy = self.came, self.judged, self.policy
+        values = () if polled is None else _values(polled.answer, policy)
         up = judged.up if judged is not None else None
         down = judged.down if judged is not None else None
         return PolicySnapshot(
             name=policy.name,
             query=self.query,
             value=values[0] if values else None,
-            pulled_ms=came.at_ms if came is not None else None,
+            pulled_ms=polled.at_ms if polled is not None else None,
             up_unknown=up.label if isinstance(up, UnknownValue) else "",
             down_unknown=down.label if isinstance(down, UnknownValue) else "",
             words=down.words if isinstance(down, UnknownValue) else "",
@@ -142,8 +140,6 @@ def _values(answer: QueryResult, policy: MetricPolicy) -> tuple[float, ...]:
 
 
 class MetricPoller:
-    """All policies of a workload."""
-
     def __init__(
         self,
         context: MemberContext,
@@ -162,7 +158,7 @@ class MetricPoller:
         self.reload()
 
     def reload(self) -> None:
-        """Take the policies of the settings; what the application subscribed to by name stays."""
+        """Rebuild the policies from the settings, keeping subscriptions by name."""
         before, self.pulls = self.pulls, {}
         for policy in self._policies_of(self._context.settings):
             pull = self.add(policy)
@@ -171,7 +167,7 @@ class MetricPoller:
                 pull.subscribed, pull.unknown = known.subscribed, known.unknown
 
     def add(self, policy: MetricPolicy) -> PolicyPull:
-        """Take one policy more, in the place of one of the same name."""
+        """Add a policy, replacing any of the same name."""
         namespace = self._context.identity.namespace
         shared = msgspec.structs.replace(query_config(self._context.settings), namespace=namespace)
         pull = PolicyPull(policy, joint_query(policy, shared))
@@ -179,35 +175,35 @@ class MetricPoller:
         return pull
 
     def begin(self) -> None:
-        """Ask for everything anew: this member leads."""
+        """Discard all results, so that a new leader polls everything."""
         for pull in self.pulls.values():
             pull.came, pull.judged, pull.is_ready, pull.due_ms = None, None, False, 0
 
     @property
     def is_whole(self) -> bool:
-        """Return whether every policy was answered since the beginning, whatever the answer was."""
+        """Whether every policy has been polled, successfully or not."""
         return all(each.came is not None for each in self.pulls.values())
 
     def due_ms(self, *, is_leader: bool) -> int | None:
-        """Return when somebody has to be asked next."""
+        """Return the next poll time, if any."""
         wanted = [each.due_ms for each in self.pulls.values() if is_leader or each.is_active]
         return min(wanted, default=None)
 
     async def pull_due(self, *, is_leader: bool) -> None:
-        """Ask for what is due, some at a time."""
+        """Poll the policies that are due, with bounded concurrency."""
         now_ms = self._context.times.steady_ms()
         due = [
             each
             for each in self.pulls.values()
             if each.due_ms <= now_ms and (is_leader or each.is_active)
         ]
-        turns = asyncio.Semaphore(CONCURRENCY_MAX)
+        slots = asyncio.Semaphore(CONCURRENCY_MAX)
         async with asyncio.TaskGroup() as group:
             for each in due:
-                group.create_task(self._pull(each, turns))
+                group.create_task(self._pull(each, slots))
 
     def judged(self) -> dict[str, PolicyValues]:
-        """Return what every answered policy says now: an answer grows old."""
+        """Revalidate the results, which expire over time, and return them by policy."""
         now_ms = self._context.times.steady_ms()
         found = {}
         for name, pull in self.pulls.items():
@@ -216,29 +212,29 @@ class MetricPoller:
                 found[name] = pull.judged
         return found
 
-    async def _pull(self, pull: PolicyPull, turns: asyncio.Semaphore) -> None:
+    async def _pull(self, pull: PolicyPull, slots: asyncio.Semaphore) -> None:
         settings, times = self._context.settings.pull, self._context.times
-        async with turns:
-            asked_ms = times.steady_ms()
-            pull.due_ms = asked_ms + settings.interval_ms
+        async with slots:
+            sent_ms = times.steady_ms()
+            pull.due_ms = sent_ms + settings.interval_ms
             try:
                 async with asyncio.timeout((settings.timeout_ms + MARGIN_MS) / 1000):
-                    answer = await self._metrics.answer(pull.query)
+                    result = await self._metrics.answer(pull.query)
             except TimeoutError:
-                answer = Unreachable(f"no answer within {settings.timeout_ms / 1000:g} s")
+                result = Unreachable(f"no answer within {settings.timeout_ms / 1000:g} s")
         now_ms = times.steady_ms()
-        came = PollResult(
-            answer=answer,
+        polled = PollResult(
+            answer=result,
             at_ms=times.now_ms(),
             steady_ms=now_ms,
             members_expected=self._members_expected(),
         )
-        pull.came, pull.judged = came, self._judge(pull, came, now_ms)
+        pull.came, pull.judged = polled, self._judge(pull, polled, now_ms)
         pull.due_ms = next_pull_ms(
-            settings, pull.judged, now_ms=asked_ms, drawn_permille=self._drawn()
+            settings, pull.judged, now_ms=sent_ms, drawn_permille=self._drawn()
         )
-        self._note_clock(came)
-        await self._tell(pull, came)
+        self._note_clock(polled)
+        await self._tell(pull, polled)
 
     def _members_expected(self) -> int:
         warmup_ms = self._context.settings.labels.init_wait_ms
@@ -246,22 +242,22 @@ class MetricPoller:
             self.members, now_ms=self._context.times.now_ms(), warmup_ms=warmup_ms
         )
 
-    def _judge(self, pull: PolicyPull, came: PollResult, now_ms: int) -> PolicyValues:
-        circumstance = ValidityContext(
-            now_ms=came.at_ms,
-            members_expected=came.members_expected,
-            received_ago_ms=now_ms - came.steady_ms,
+    def _judge(self, pull: PolicyPull, polled: PollResult, now_ms: int) -> PolicyValues:
+        context = ValidityContext(
+            now_ms=polled.at_ms,
+            members_expected=polled.members_expected,
+            received_ago_ms=now_ms - polled.steady_ms,
             received_ago_max_ms=received_ago_ms_max(self._context.settings.pull),
         )
-        return validate_result(pull.policy, came.answer, circumstance)
+        return validate_result(pull.policy, polled.answer, context)
 
-    def _note_clock(self, came: PollResult) -> None:
-        if isinstance(came.answer, QuerySucceeded):
-            times = [each.samples[-1].at_ms for each in came.answer.series]
+    def _note_clock(self, polled: PollResult) -> None:
+        if isinstance(polled.answer, QuerySucceeded):
+            times = [each.samples[-1].at_ms for each in polled.answer.series]
             if times:
-                self.clock_offset_ms = max(times) - came.at_ms
+                self.clock_offset_ms = max(times) - polled.at_ms
 
-    async def _tell(self, pull: PolicyPull, came: PollResult) -> None:
+    async def _tell(self, pull: PolicyPull, polled: PollResult) -> None:
         judged = pull.judged
         if judged is not None and isinstance(judged.down, UnknownValue):
             pull.unknown[judged.down.label] += 1
@@ -270,9 +266,9 @@ class MetricPoller:
             await self._context.listeners.tell(
                 InputUnknown(policy=pull.policy.name, reason=unknown.label, words=unknown.words)
             )
-        for moment, argument in _poll_events(came.answer, pull.policy):
+        for moment, argument in _poll_events(polled.answer, pull.policy):
             await self._call(pull, moment, argument)
-        if isinstance(came.answer, QuerySucceeded) and not pull.is_ready:
+        if isinstance(polled.answer, QuerySucceeded) and not pull.is_ready:
             pull.is_ready = True
             await self._call(pull, "ready", None)
 
@@ -284,16 +280,14 @@ class MetricPoller:
 
 
 def _poll_events(answer: QueryResult, policy: MetricPolicy) -> list[tuple[PollEvent, object]]:
-    """Return what an application is told of an answer: warnings, numbers, series; or what is wrong."""
     if not isinstance(answer, QuerySucceeded):
         why = answer.message if isinstance(answer, QueryRejected) else str(answer)
         return [("error", why)]
-    told: list[tuple[PollEvent, object]] = [("warning", each) for each in answer.warnings]
-    told.append(("instant", rows_of(answer, policy.reduction).values))
-    told.append(("range", answer.series))
-    return told
+    events: list[tuple[PollEvent, object]] = [("warning", each) for each in answer.warnings]
+    events.append(("instant", rows_of(answer, policy.reduction).values))
+    events.append(("range", answer.series))
+    return events
 
 
 def policy_snapshots(pulls: MetricPoller) -> tuple[PolicySnapshot, ...]:
-    """Return what is known of every policy."""
     return tuple(each.shown() for each in pulls.pulls.values())

@@ -1,7 +1,4 @@
-"""Every metric that a member exports: one table for all who export.
-
-Names are final. Whoever exports adds the labels that tell members apart.
-"""
+"""Definitions of the metrics that a member exports. Exporters add the member's labels."""
 
 from typing import Final
 
@@ -16,7 +13,7 @@ from springtide.replicas.model.policy import MetricKind
 
 
 class MemberMetric(msgspec.Struct, frozen=True, kw_only=True):
-    """One metric: its final name, what it means, and its rows."""
+    """A metric's exported name, help `text` and sample function."""
 
     name: str
     text: str

@@ -1,7 +1,7 @@
-"""What an application needs to move its state without an interruption, each small and without I/O.
+"""Helpers for migrating state, without I/O.
 
-Labels say only that state is to move. That nothing is lost or doubled on its way takes a version of every
-object, that nobody leaves with something in its hands takes counting, and both are here.
+Object versions prevent lost or duplicated transfers. Counters keep a member from exiting with work
+in flight.
 """
 
 from collections.abc import Callable, Mapping
@@ -13,11 +13,11 @@ import msgspec
 from springtide.base.errors import SpringtideError
 
 UNKNOWN: Final = 0
-"""The version of an object that was never here."""
+"""The version of an object that this member has never seen."""
 
 
 class OutdatedVersionError(SpringtideError):
-    """Somebody wrote or moved the object meanwhile: read it again, decide again."""
+    """The object was changed or moved concurrently; reread it and retry."""
 
     def __init__(self, key: str, *, known: int, offered: int) -> None:
         super().__init__(
@@ -28,10 +28,10 @@ class OutdatedVersionError(SpringtideError):
 
 
 class Versions:
-    """The last known version of every object that is or was here.
+    """The last known version of each object that this member holds or held.
 
-    Keep the version of what was given away: it tells a late copy of an old transfer from a new one. Raise it
-    by one with each transfer, so that what comes back unchanged is newer all the same.
+    Keep the version after transferring an object, to recognize delayed duplicates. Increment it on
+    every transfer, so that an object that returns unchanged is still newer.
     """
 
     def __init__(self, known: Mapping[str, int] | None = None) -> None:
@@ -42,29 +42,29 @@ class Versions:
         return self._known.get(key, UNKNOWN)
 
     def accepts(self, key: str, version: int) -> bool:
-        """Return whether a transfer of this version is newer than all that is known."""
+        """Return whether `version` is newer than the known one."""
         return version > self.of(key)
 
     def take(self, key: str, version: int) -> None:
-        """Know this version from now on; one that is not newer is Outdated."""
+        """Record an incoming version; raise OutdatedVersionError unless it is newer."""
         if not self.accepts(key, version):
             raise OutdatedVersionError(key, known=self.of(key), offered=version)
         self._known[key] = version
 
     def write(self, key: str, seen: int) -> int:
-        """Return the version of a change that was made to the version `seen`, if that is the last one."""
+        """Increment and return the version; raise OutdatedVersionError if `seen` is stale."""
         if seen != self.of(key):
             raise OutdatedVersionError(key, known=self.of(key), offered=seen)
         self._known[key] = seen + 1
         return seen + 1
 
     def forget(self, key: str) -> None:
-        """Know nothing of an object any more; only once no transfer of it can be under way."""
+        """Drop an object's version. Safe only when no transfer of it can be in flight."""
         self._known.pop(key, None)
 
 
 class InFlight:
-    """Counts what has begun and not ended, such as requests or sessions: `with requests: ...`."""
+    """A context manager that counts active requests or sessions."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -95,15 +95,12 @@ class InFlight:
 
 
 class RemainingState(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What a member still holds."""
-
     owned: int
     in_flight: int
     sessions: int
 
     @property
     def is_any(self) -> bool:
-        """Return whether anything is left."""
         return self.owned + self.in_flight + self.sessions > 0
 
     def __str__(self) -> str:
@@ -113,9 +110,9 @@ class RemainingState(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Draining:
-    """Answers the stateful check: objects, requests in flight, and open sessions, all of them gone or not.
+    """Implements the stateful check from owned objects, requests and sessions.
 
-    Count as owned also what others have been promised to take: whoever leaves with a promise out loses it.
+    `owned` must include objects that this member has promised to accept.
     """
 
     def __init__(
@@ -130,11 +127,11 @@ class Draining:
         self._sessions = sessions or InFlight()
 
     def left(self) -> RemainingState:
-        """Return what is still here."""
+        """Return the counts that remain."""
         return RemainingState(
             owned=self._owned(), in_flight=self._in_flight.count, sessions=self._sessions.count
         )
 
     def holds_state(self) -> bool:
-        """Return whether anything is still here; `controller.set_stateful_check(draining.holds_state)`."""
+        """Return whether anything remains. Pass this to `set_stateful_check`."""
         return self.left().is_any

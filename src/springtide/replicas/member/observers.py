@@ -1,9 +1,8 @@
-"""What an application says of its load, policy by policy, each time that somebody collects.
+"""Application callbacks that report load on each metric collection.
 
-An observer is a plain function that reads and returns: a number, or several with labels of their own. It is
-called in the thread that collects and must not wait; one that has to belongs to `is_blocking=True`, which lets
-it run in a thread and shows what it said last. What is no number, fails or takes too long is skipped and
-counted, and makes nobody else wait.
+An observer is a plain function that returns a number or several labeled values. It runs in the
+collecting thread and must not block; with `is_blocking=True` it runs in its own thread and its last
+result is used. Invalid, failed and slow samples are skipped and counted.
 """
 
 import inspect
@@ -20,22 +19,21 @@ from springtide.base.clock import Clock
 from springtide.replicas.engine.metric_names import label_name
 
 OBSERVERS_MAX: Final = 256
-"""So many observers there may be."""
 SERIES_MAX: Final = 100
-"""So many sets of labels one policy may ever have in one process; Prometheus keeps each of them."""
+"""Limit on distinct label sets per policy over the life of the process."""
 LABELS_MAX: Final = 8
 OBSERVE_S_MAX: Final = 1.0
-"""An observer that takes longer has its sample skipped."""
+"""Samples of slower observers are skipped."""
 STALE_S_MAX: Final = 60.0
-"""So old may be what a blocking observer said last."""
+"""Maximum age of a blocking observer's last result."""
 _NO_INTEGER: Final = -(2**63)
-"""How others write that there is no number."""
+"""Sentinel for "no value" in other implementations."""
 
 Labels: TypeAlias = tuple[tuple[str, str], ...]
 
 
 class Observed(msgspec.Struct, frozen=True):
-    """One value with labels of its own."""
+    """A labeled sample."""
 
     value: int | float
     labels: Mapping[str, str] = {}
@@ -47,12 +45,12 @@ Spawn: TypeAlias = Callable[[Callable[[], None]], None]
 
 
 def in_thread(work: Callable[[], None]) -> None:
-    """Do it in a thread that holds up no end of the process."""
+    """Run `work` in a daemon thread."""
     threading.Thread(target=work, name="springtide-observer", daemon=True).start()
 
 
 class _SkippedSampleError(Exception):
-    """There is no sample to show, and why."""
+    """The message is the `reason` label of the skip counter."""
 
 
 class _Observer(msgspec.Struct, eq=False):
@@ -64,7 +62,7 @@ class _Observer(msgspec.Struct, eq=False):
 
 
 class Observers:
-    """The observers of one process; safe in any thread."""
+    """A thread-safe registry of observers."""
 
     def __init__(self, clock: Clock, *, spawn: Spawn = in_thread) -> None:
         self._clock = clock
@@ -82,10 +80,10 @@ class Observers:
         labels: Mapping[str, str] | None = None,
         is_blocking: bool = False,
     ) -> Callable[[], None]:
-        """Show what it says as this policy's metric; the answer ends that.
+        """Add an observer for a policy's metric; return a function that removes it.
 
-        One policy has one observer for the same labels: a later one takes the place of an earlier one, so that it may
-        be added anew after each reload.
+        It replaces any observer with the same policy and labels, so it can be added again after a
+        reload.
         """
         if inspect.iscoroutinefunction(function):
             raise ValueError(
@@ -110,24 +108,23 @@ class Observers:
         return end
 
     def has(self, policy: str) -> bool:
-        """Return whether somebody observes this policy."""
         return bool(self._observers.get(policy))
 
     def skipped(self) -> dict[tuple[str, str], int]:
-        """Return how many samples were skipped, by policy and why."""
+        """Return the counts of skipped samples by policy and reason."""
         with self._lock:
             return dict(self._skipped)
 
     def samples(self, policy: str) -> list[tuple[Labels, float]]:
-        """Return what is observed of a policy now, each set of labels once."""
+        """Run a policy's observers and return one sample per label set."""
         found: dict[Labels, float] = {}
         for each in list(self._observers.get(policy, {}).values()):
             try:
-                said = self._last(policy, each) if each.is_blocking else self._ask(policy, each)
+                result = self._last(policy, each) if each.is_blocking else self._ask(policy, each)
             except _SkippedSampleError as skip:
                 self._skip(policy, str(skip))
                 continue
-            for labels, value in said:
+            for labels, value in result:
                 if labels not in found and self._may_show(policy, labels):
                     found[labels] = value
                 else:
@@ -135,24 +132,24 @@ class Observers:
         return list(found.items())
 
     def _ask(self, policy: str, observer: _Observer) -> list[tuple[Labels, float]]:
-        began_s = self._clock.monotonic_s()
+        started_s = self._clock.monotonic_s()
         try:
-            said = _read(observer, policy)
-        except Exception as fault:
-            raise _SkippedSampleError("failed") from fault
-        if self._clock.monotonic_s() - began_s > OBSERVE_S_MAX:
+            result = _read(observer, policy)
+        except Exception as error:
+            raise _SkippedSampleError("failed") from error
+        if self._clock.monotonic_s() - started_s > OBSERVE_S_MAX:
             raise _SkippedSampleError("slow")
-        return said
+        return result
 
     def _last(self, policy: str, observer: _Observer) -> list[tuple[Labels, float]]:
-        """Return what it said last, and let it speak again."""
+        """Return a blocking observer's last result and start a refresh."""
         with self._lock:
             is_first, observer.is_running = not observer.is_running, True
         if is_first:
             self._spawn(lambda: self._work(policy, observer))
-        said = observer.said
-        if said is not None and self._clock.monotonic_s() - said[0] <= STALE_S_MAX:
-            return said[1]
+        result = observer.said
+        if result is not None and self._clock.monotonic_s() - result[0] <= STALE_S_MAX:
+            return result[1]
         if is_first:
             return []
         raise _SkippedSampleError("slow")
@@ -182,19 +179,19 @@ class Observers:
 
 
 def _read(observer: _Observer, policy: str) -> list[tuple[Labels, float]]:
-    """Return what it says, without what is no number; raises what it raises."""
-    said = observer.function()
-    if said is None:
+    """Call the observer and drop NaN and sentinel values. Exceptions propagate."""
+    result = observer.function()
+    if result is None:
         return []
-    if inspect.iscoroutine(said):
-        said.close()
+    if inspect.iscoroutine(result):
+        result.close()
         raise TypeError(f"The observer of {policy} has to return a number, and not wait.")
-    if isinstance(said, int | float):
-        said = (Observed(said),)
-    # One more than may be is enough to see that there are too many.
+    if isinstance(result, int | float):
+        result = (Observed(result),)
+    # One extra sample is enough to detect that the limit is exceeded.
     return [
         (_labels({**dict(observer.labels), **each.labels}, policy), float(each.value))
-        for each in islice(said, SERIES_MAX + 1)
+        for each in islice(result, SERIES_MAX + 1)
         if _is_number(each.value)
     ]
 

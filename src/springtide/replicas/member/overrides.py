@@ -1,4 +1,4 @@
-"""What an operator orders of a member, over what it would do by itself; each is logged by whoever takes it."""
+"""Manual overrides by an operator."""
 
 from springtide.replicas.engine.decision import OverrideSet
 from springtide.replicas.engine.label_messages import ShutdownPlanned
@@ -12,7 +12,7 @@ CAUSE = "operator"
 
 
 class NotLeaderError(Exception):
-    """Only the member that leads does this; `leader` is its name, empty if nobody leads."""
+    """The operation needs the leader; `leader` is its name, or empty if there is none."""
 
     def __init__(self, leader: str) -> None:
         super().__init__(
@@ -22,38 +22,39 @@ class NotLeaderError(Exception):
 
 
 class ManualOverrides:
-    """Takes orders; those about all members are for the one that leads, others raise NotLeading."""
+    """Overrides that affect the whole workload raise NotLeaderError on a follower."""
 
     def __init__(self, context: MemberContext, parts: ControllerComponents) -> None:
         self._context = context
         self._parts = parts
 
     async def replicas(self, replicas: int | None, *, is_forced: bool = False) -> None:
-        """Expect so many replicas from now on, within the bounds; None takes the order back."""
+        """Override the desired count, within the bounds; None clears the override."""
         self._must_lead()
         ordered = OverrideSet(replicas=replicas, is_forced=is_forced, cause=CAUSE)
         await self._parts.leading.order(ordered)
 
     async def reschedule(self, schedule: RoundSchedule) -> None:
-        """Let the running round come later."""
+        """Postpone the current round."""
         self._must_lead()
         now_ms = self._context.times.now_ms()
         await self._parts.leading.order(Rescheduled(wanted=schedule, now_ms=now_ms, cause=CAUSE))
 
     def thaw(self) -> None:
-        """Let a workload shrink again that lost a member which served: somebody has seen why."""
+        """Resume scale-down after a serving pod was deleted."""
         self._must_lead()
         self._parts.evaluating.coordinating.thaw()
 
     def shutdown(self, in_s: float) -> None:
-        """Let this member leave in so many seconds, as if it had no place any more."""
+        """Start draining this member in `in_s` seconds."""
         at_ms = self._context.times.now_ms() + int(in_s * 1000)
         self._parts.labelling.tell(ShutdownPlanned(at_ms=at_ms, cause=CAUSE))
 
     async def release(self, index: int, *, operator: str) -> str:
-        """Give up the record of a number whose state is lost or elsewhere; return what was said of it.
+        """Delete an index's protection record and return the audit message.
 
-        Raises ValueError while the member is running and Ready, because it would restore the record.
+        Raises ValueError while the member is running and Ready, because it would restore the
+        record.
         """
         record = self._parts.labelling.protection.records.get(index)
         if record is not None and any(
@@ -66,11 +67,11 @@ class ManualOverrides:
             )
         event = Released(index=index, operator=operator, cause=CAUSE)
         commands = self._parts.labelling.tell_records(event)
-        words = " ".join(each.words for each in commands if isinstance(each, Audit))
-        self._context.log("protection_released", index=index, operator=operator, message=words)
+        message = " ".join(each.words for each in commands if isinstance(each, Audit))
+        self._context.log("protection_released", index=index, operator=operator, message=message)
         deletions = tuple(each for each in commands if isinstance(each, DeleteRecord))
         await self._parts.labelling.keep(deletions)
-        return words
+        return message
 
     def _must_lead(self) -> None:
         if not self._parts.leading.is_leader:

@@ -1,7 +1,7 @@
-"""Which of the members 1 to `count` owns a key: the same answer in every process, and few keys that move.
+"""Maps keys to members with jump consistent hashing (Lamping and Veach).
 
-The hash is "jump" (Lamping and Veach): growing by one moves one key in `count + 1`, and all of them to the
-new member; shrinking by one moves only those of the last. It takes some steps even for thousands of members.
+Adding a member moves one key in `count + 1`, all to the new member. Removing the last member moves
+only its keys. A lookup takes logarithmic time.
 """
 
 import hashlib
@@ -10,16 +10,16 @@ from itertools import chain
 from typing import Final
 
 REHASHES_MAX: Final = 64
-"""So often another member is drawn where the first ones are absent, before the next in order is taken."""
+"""Rehashes for an absent owner, before falling back to linear probing."""
 _WORD: Final = (1 << 64) - 1
 _MULTIPLIER: Final = 2_862_933_555_777_941_757
 _EMPTY: Final = frozenset[int]()
 
 
 def owner_of(key: str, count: int, *, absent: Set[int] = _EMPTY) -> int:
-    """Return the number, 1 to `count`, of the member that owns a key.
+    """Return the index, from 1 to `count`, of the key's owner.
 
-    A key whose owner is absent has a stand-in that is there; no other key moves for it.
+    Keys of `absent` members go to present ones; no other key moves.
     """
     if count < 1:
         raise ValueError(f"A key needs at least 1 member to own it, and there are {count}.")
@@ -39,14 +39,14 @@ def _hash_to_index(key: str, count: int, draw: int) -> int:
 
 
 def _seed(key: str, draw: int) -> int:
-    """Return 64 bits that any version of Python, and any other language, makes of a key."""
+    """Return a 64-bit hash that is stable across Python versions and languages."""
     salt = draw.to_bytes(2, "big")
     digest = hashlib.blake2b(key.encode("utf-8", "surrogatepass"), digest_size=8, salt=salt)
     return int.from_bytes(digest.digest(), "big")
 
 
 def _jump(seed: int, count: int) -> int:
-    """Return the bucket, 0 to `count - 1`, to which the last of all jumps leads."""
+    """Return a bucket from 0 to `count - 1`."""
     bucket, following = 0, 0
     while following < count:
         bucket = following

@@ -1,7 +1,7 @@
-"""What the built-in observers of a process say: its processor, its loop, its memory, and its tasks.
+"""Built-in load observers: CPU, event loop CPU, memory and tasks.
 
-Shares are thousandths of one core. They are worked out anew when an export interval has passed, give or take a
-second, so that several who collect see the same; before that there is none.
+CPU usage is in millicores. It is recomputed once per export interval, so that several scrapers see
+the same value, and is unknown during the first interval.
 """
 
 from collections.abc import Iterator
@@ -13,16 +13,16 @@ from springtide.base.clock import Clock
 from springtide.edge.usage import ProcessUsage
 
 EARLY_S: Final = 1.0
-"""Whoever collects may be early by so much."""
+"""Tolerance for an early scrape."""
 FAKE_S: Final = 600.0
 FAKE_S_MAX: Final = 3600.0
-"""So long may be shown what is not so: whoever forgets it is not scaled by it for good."""
+"""Limit on simulated load, so that a forgotten drill ends by itself."""
 FAKE_PERMILLE_MAX: Final = 1_000_000
 _PERMILLE: Final = 1000
 
 
 class ProcessLoad:
-    """Processor and memory of this process, from any thread."""
+    """CPU and memory usage of this process. Thread-safe."""
 
     def __init__(self, usage: ProcessUsage, clock: Clock, *, export_interval_s: float) -> None:
         self._usage = usage
@@ -36,7 +36,7 @@ class ProcessLoad:
         self._fake: tuple[int, float] = (0, self._at_s)
 
     def cpu_permillage(self) -> int | None:
-        """Return the share of the whole process; with several threads it may be more than 1000."""
+        """Return the process's CPU usage, which may exceed 1000 with several threads."""
         measured = self._fresh()[0][0]
         added, until_s = self._fake
         if self._clock.monotonic_s() >= until_s:
@@ -44,10 +44,7 @@ class ProcessLoad:
         return max(0, (measured or 0) + added)
 
     def fake_cpu(self, permillage: int, *, for_s: float = FAKE_S) -> None:
-        """Show so much more of the processor than is used, or less, for a while; 0 s ends it.
-
-        For drills: what scales by the processor is seen to scale, without a real load.
-        """
+        """Offset the reported CPU usage for a scaling drill; `for_s=0` ends it."""
         if abs(permillage) > FAKE_PERMILLE_MAX:
             raise ValueError(
                 f"permillage: {permillage} cannot be; write at most {FAKE_PERMILLE_MAX}, 1000 a core."
@@ -57,11 +54,11 @@ class ProcessLoad:
         self._fake = (permillage, self._clock.monotonic_s() + for_s)
 
     def main_thread_permillage(self) -> int | None:
-        """Return the share of the loop's thread."""
+        """Return the CPU usage of the event loop's thread."""
         return self._fresh()[0][1]
 
     def memory_bytes(self) -> int | None:
-        """Return the memory that is held."""
+        """Return the resident memory."""
         return self._fresh()[1]
 
     def _fresh(self) -> tuple[tuple[int | None, int | None], int | None]:
@@ -81,9 +78,9 @@ class ProcessLoad:
 
 
 class RecentTasks:
-    """The most tasks that were under way at once, lately: for one export interval at least, for two at most.
+    """Peak concurrent tasks over the last one to two export intervals.
 
-    Nothing is said before the application counts for the first time: zero would be a claim.
+    The value is unknown, not zero, until the application first reports a count.
     """
 
     def __init__(self, clock: Clock, *, period_s: float) -> None:
@@ -97,7 +94,7 @@ class RecentTasks:
 
     @contextmanager
     def counted(self) -> Iterator[None]:
-        """Count one task for as long as the block."""
+        """Count a task for the duration of the block."""
         self._add(1)
         try:
             yield
@@ -105,13 +102,12 @@ class RecentTasks:
             self._add(-1)
 
     def seen(self, count: int) -> None:
-        """Say how many are under way, for an application that counts them itself."""
+        """Set the current count, for applications that track it themselves."""
         with self._lock:
             self._turn()
             self._set(count)
 
     def recent_max(self) -> int | None:
-        """Return the most of lately."""
         with self._lock:
             self._turn()
             return max(self._most) if self._is_counted else None
@@ -128,7 +124,7 @@ class RecentTasks:
         self._most = (before, max(lately, count))
 
     def _turn(self) -> None:
-        """Forget what is longer ago; what is still under way counts from the beginning."""
+        """Rotate the period; running tasks carry over."""
         passed_s = self._clock.monotonic_s() - self._since_s
         if passed_s < self.period_s:
             return

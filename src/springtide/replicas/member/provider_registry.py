@@ -1,4 +1,4 @@
-"""The application's own say in how many replicas are needed: who was added, and what they answer."""
+"""Providers: application hooks that adjust the suggested replica count."""
 
 from collections.abc import Awaitable
 from typing import Protocol
@@ -15,54 +15,47 @@ from springtide.replicas.member.callbacks import Callback, Failed
 
 
 class ReplicaProvider(Protocol):
-    """The application's own say; each method takes and returns a number, or None for unknown."""
+    """Each method receives the suggestion so far and returns a count, or None if unknown."""
 
     def up(self, replicas: int | None) -> int | Awaitable[int | None] | None:
-        """Return how many are needed at least."""
+        """Return the minimum count that the load requires."""
         ...
 
     def down(self, replicas: int | None) -> int | Awaitable[int | None] | None:
-        """Return how few would do."""
+        """Return the count to which scaling down is safe."""
         ...
 
 
 class RegisteredProvider(msgspec.Struct, frozen=True, kw_only=True):
-    """A provider as the application gave it."""
-
     up: Callback
     down: Callback
     priority: int
 
 
 class ProviderRegistry:
-    """All providers of one suggestion."""
-
     def __init__(self) -> None:
         self._given: dict[str, RegisteredProvider] = {}
 
     def add(self, name: str, provider: ReplicaProvider, *, priority: int) -> None:
-        """Ask this provider, too, from the next time on."""
         self._given[name] = RegisteredProvider(
             up=Callback(provider.up), down=Callback(provider.down), priority=priority
         )
 
     def remove(self, name: str) -> None:
-        """Ask it no more."""
         self._given.pop(name, None)
 
     @property
     def listed(self) -> tuple[ProviderRef, ...]:
-        """Return whom to ask."""
         return tuple(ProviderRef(name, each.priority) for name, each in self._given.items())
 
     async def ask(self, command: CallProvider) -> ProviderReturned | ProviderFailed:
-        """Return what a provider makes of a suggestion."""
-        given = self._given.get(command.name)
-        if given is None:
+        """Call a provider for both directions."""
+        provider = self._given.get(command.name)
+        if provider is None:
             return ProviderFailed(name=command.name, why="it was removed", cause="provider")
-        up = await given.up.call(command.suggestion.up)
-        down = await given.down.call(command.suggestion.down)
-        for answer in (up, down):
-            if isinstance(answer, Failed):
-                return ProviderFailed(name=command.name, why=answer.why, cause="provider")
+        up = await provider.up.call(command.suggestion.up)
+        down = await provider.down.call(command.suggestion.down)
+        for result in (up, down):
+            if isinstance(result, Failed):
+                return ProviderFailed(name=command.name, why=result.why, cause="provider")
         return ProviderReturned(name=command.name, up=up, down=down, cause="provider")

@@ -1,8 +1,7 @@
-"""The end of a member: before it is stopped, and when it is told to.
+"""Graceful shutdown of a member.
 
-A hook that runs before a stop asks the member to leave and waits until it holds nothing; SIGTERM asks the
-same, and of both the earlier times hold. Who is out of patience ends all the same, and that is counted as
-forced.
+The preStop hook and SIGTERM both start a drain, and the earlier deadlines apply. Closing before it
+completes counts as a forced exit.
 """
 
 import asyncio
@@ -17,7 +16,7 @@ DRAIN_S_MAX: Final = 24 * 3600.0
 async def drain(
     controller: ReplicaController, *, timeout_s: float | None = None, prestop: bool = True
 ) -> bool:
-    """Ask the member to leave, and return whether it holds nothing within the time."""
+    """Drain the member; return whether it finished within the timeout."""
     await controller.stop(prestop=prestop)
     try:
         async with asyncio.timeout(DRAIN_S_MAX if timeout_s is None else timeout_s):
@@ -33,28 +32,28 @@ async def run_until_stopped(
     grace_s: float | None = None,
     stop: asyncio.Event | None = None,
 ) -> bool:
-    """Wait until this process is told to stop, drain, and close; return whether it ended drained.
+    """Wait for SIGTERM or SIGINT, then drain and close; return whether it drained.
 
-    A second signal ends at once. `stop` is for those who handle signals themselves.
+    A second signal closes immediately. Pass `stop` to handle signals yourself.
     """
-    told = stop if stop is not None else asyncio.Event()
-    again = asyncio.Event()
+    first_signal = stop if stop is not None else asyncio.Event()
+    second_signal = asyncio.Event()
     if stop is None:
-        _install_signal_handlers(told, again)
-    await told.wait()
+        _install_signal_handlers(first_signal, second_signal)
+    await first_signal.wait()
     draining = asyncio.create_task(drain(controller, timeout_s=grace_s))
-    hurried = asyncio.create_task(again.wait())
-    await asyncio.wait([draining, hurried], return_when=asyncio.FIRST_COMPLETED)
+    interrupted = asyncio.create_task(second_signal.wait())
+    await asyncio.wait([draining, interrupted], return_when=asyncio.FIRST_COMPLETED)
     was_drained = draining.done() and draining.result()
-    for each in (draining, hurried):
+    for each in (draining, interrupted):
         each.cancel()
     await controller.close()
     return was_drained
 
 
-def _install_signal_handlers(told: asyncio.Event, again: asyncio.Event) -> None:
+def _install_signal_handlers(first_signal: asyncio.Event, second_signal: asyncio.Event) -> None:
     def tell() -> None:
-        (again if told.is_set() else told).set()
+        (second_signal if first_signal.is_set() else first_signal).set()
 
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, tell)

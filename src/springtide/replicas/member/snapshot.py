@@ -1,8 +1,4 @@
-"""What one member knows at one moment: a whole that never changes, safe to read from any thread.
-
-The controller makes a new one after every change. Metrics, the admin pages and the application's own
-questions read it and never wait for anybody.
-"""
+"""Immutable, thread-safe views of a member, rebuilt after every change."""
 
 import msgspec
 
@@ -13,9 +9,10 @@ from springtide.replicas.model.status import ScalingStatus
 
 
 class PolicySnapshot(msgspec.Struct, frozen=True, kw_only=True):
-    """A policy's last answer: its value, and for each direction why it does not count, if it does not.
+    """A policy's last result.
 
-    `pulled_ms` is when it came, counted since 1970; None before the first answer.
+    `up_unknown` and `down_unknown` are reason codes, empty for a valid value; `words` is the
+    message. `pulled_ms` is the Unix time of the result, or None before the first.
     """
 
     name: str
@@ -32,10 +29,10 @@ class PolicySnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemberCounters(msgspec.Struct, frozen=True, kw_only=True):
-    """What has happened so often since the start of this member."""
+    """Counts since the member started."""
 
     label_transitions: dict[tuple[str, str], int] = {}
-    """By label and the value it got."""
+    """By label and new value."""
     backend_errors: dict[str, int] = {}
     """By operation."""
     exits: dict[str, int] = {}
@@ -44,14 +41,12 @@ class MemberCounters(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReportedProblem(msgspec.Struct, frozen=True):
-    """What an operator was told, and when."""
-
     at_ms: int
     words: str
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
-    """One moment of one member; times are milliseconds since 1970."""
+    """A member's state. Times are Unix milliseconds; `ordered` is the manual override."""
 
     name: str
     boot: str = ""
@@ -69,12 +64,12 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     status: ScalingStatus | None = None
     status_confirmed_ms: int | None = None
     store_fault: str = ""
-    """Why the store does not answer; empty while it does."""
+    """Why the store is unavailable, or empty."""
     phase: RoundPhase | None = None
     expected: int | None = None
-    """The replicas that others are to scale to; None where this member may not say."""
+    """The exported desired count, or None if this member exports none."""
     stateful_index: int | None = 0
-    """The floor that this member exports; None when it exports none any more."""
+    """The exported floor, or None if this member exports none."""
     mask: int = 0
     overdue_ms: int = 0
     clock_offset_ms: int | None = None
@@ -91,7 +86,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     tally: MemberCounters = MemberCounters()
 
     def status_age_s(self, now_ms: int) -> float | None:
-        """Return how long ago the store last said that the status is what it is."""
+        """Return the time since the store last confirmed the status."""
         if self.status_confirmed_ms is None:
             return None
         return max(0, now_ms - self.status_confirmed_ms) / 1000

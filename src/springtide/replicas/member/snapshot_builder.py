@@ -1,4 +1,4 @@
-"""The moment of a member, made of all its parts."""
+"""Builds snapshots from the controller's components, without blocking."""
 
 from typing import Final
 
@@ -22,12 +22,10 @@ from springtide.replicas.member.snapshot import Snapshot
 from springtide.replicas.member.store_watcher import StoreWatcher
 
 NEVER_MS: Final = 1 << 62
-"""The age of a status that no store ever confirmed."""
+"""The age of a status that was never confirmed."""
 
 
 class SnapshotBuilder:
-    """Makes snapshots; none of it waits."""
-
     def __init__(
         self,
         context: MemberContext,
@@ -48,7 +46,6 @@ class SnapshotBuilder:
         self._coordinating = coordinating
 
     def snapshot(self) -> Snapshot:
-        """Return what this member knows now."""
         context, labelling, leading = self._context, self._labelling, self._leading
         settings, now_ms = context.settings, context.times.now_ms()
         state, status, following = labelling.state, leading.status, self._following
@@ -93,11 +90,10 @@ class SnapshotBuilder:
         )
 
     def has_lingered(self) -> bool:
-        """Return whether everybody has seen that this stopping member serves no more."""
+        """Return whether a stopping member has exported zero long enough to be scraped."""
         return has_lingered(export_rules(self._context.settings), self._seat())
 
     def _seat(self) -> ExportInput:
-        """Return what this member knows of itself, as exports go by it."""
         times, following = self._context.times, self._following
         now_ms = times.now_ms()
         confirmed_ms = following.confirmed_ms
@@ -114,9 +110,10 @@ class SnapshotBuilder:
         )
 
     def _stateful_index(self, exported: ExportedValues, *, recorded: int) -> int | None:
-        """Return the floor: this member's own, and that of all records as far as they are known.
+        """Return the higher of this member's index and the highest protection record.
 
-        Every member says it, so that it outlives a leader that is lost together with the highest.
+        Every member exports it, so the floor survives losing the leader and the highest member
+        together.
         """
         own, pull = exported.stateful_index, self._context.settings.pull
         is_known = exported.status_age_ms <= pull.status_max_age_ms

@@ -1,4 +1,4 @@
-"""What the store tells, brought to the parts of this member in its order."""
+"""Dispatches store events to the controller's components, in order."""
 
 import asyncio
 from typing import Final, Never, assert_never
@@ -34,13 +34,11 @@ from springtide.replicas.store import (
 )
 
 EVENTS_MAX: Final = 100_000
-"""So much may be told and not yet taken; a store tells some tens a second at most."""
+"""Queue limit; a store emits at most a few dozen events per second."""
 LOSS_POLL_S: Final = 0.25
 
 
 class StoreWatcher:
-    """Takes what the store tells, one after the other."""
-
     def __init__(
         self,
         context: MemberContext,
@@ -72,32 +70,32 @@ class StoreWatcher:
         self.away_why = ""
 
     async def follow(self) -> Never:
-        """Have the store tell, until cancelled."""
+        """Queue store events until cancelled."""
         await self._context.store.follow(self._told.put_nowait)
 
     async def run(self) -> Never:
-        """Take what was told, until cancelled."""
+        """Process queued events until cancelled."""
         while True:
             try:
                 async with asyncio.timeout(LOSS_POLL_S if self._losses.has_suspects else None):
-                    told = await self._told.get()
+                    update = await self._told.get()
             except TimeoutError:
                 pass
             else:
-                await self._take(told)
+                await self._take(update)
                 self._context.stirred.set()
             if self._told.empty() and not self.away_why:
                 await self._report_losses()
 
     def stand(self) -> None:
-        """Tell the election whether this member may lead, and its place."""
+        """Update this member's eligibility and rank in the election."""
         plan, status = self._labelling.state.plan, self._leading.status
-        has_place = status is None or plan.index is None or plan.index <= status.expect
+        is_desired = status is None or plan.index is None or plan.index <= status.expect
         is_eligible = (
             self._context.settings.is_enabled
             and not plan.is_stopping
             and not self._was_sent_away()
-            and (has_place or not self._context.settings.labels.is_led)
+            and (is_desired or not self._context.settings.labels.is_led)
         )
         now_ms = self._context.times.steady_ms()
         self._electing.tell(
@@ -107,9 +105,9 @@ class StoreWatcher:
         )
 
     def _was_sent_away(self) -> bool:
-        """Return whether an operator has sent this member away, and others may lead in its place.
+        """Return whether an operator shut this member down and another can lead instead.
 
-        Whoever is first in the order of all leads though it was sent away: older members see it so, too.
+        Deterministic election ignores shutdowns, to agree with legacy members.
         """
         labels = self._labelling.state
         if self._order.is_in_use or labels.plan.shutdown_ms is None or labels.is_target:
@@ -118,8 +116,8 @@ class StoreWatcher:
         candidates = (each for each in self.members if each.is_alive and not each.is_stopping)
         return any(each.is_target and each.name != own for each in candidates)
 
-    async def _take(self, told: StoreEvent) -> None:
-        match told:
+    async def _take(self, update: StoreEvent) -> None:
+        match update:
             case StoreUnavailable(why=why):
                 self.away_why = why
                 self._context.count_backend_error("follow", why)
@@ -129,7 +127,7 @@ class StoreWatcher:
                 self._confirmed()
                 self._numbering.confirm()
             case StatusRead() | StatusDamaged():
-                await self._take_status(told)
+                await self._take_status(update)
             case MembersRead(members=members):
                 await self._take_members(members)
             case RecordsRead(records=records):
@@ -143,7 +141,7 @@ class StoreWatcher:
             case ValuesRead(values=values):
                 self._discoveries.see(values)
             case _:
-                assert_never(told)
+                assert_never(update)
 
     def _confirmed(self) -> None:
         if self.away_why:
@@ -152,12 +150,12 @@ class StoreWatcher:
         self.confirmed_ms = self._context.times.now_ms()
         self._recovering.note(OutageSource.STORE, is_away=False)
 
-    async def _take_status(self, told: StatusRead | StatusDamaged) -> None:
+    async def _take_status(self, update: StatusRead | StatusDamaged) -> None:
         self._confirmed()
         had_status = self._leading.status is not None
-        await self._leading.see(told)
+        await self._leading.see(update)
         status = self._leading.status
-        if isinstance(told, StatusRead) and told.status is None:
+        if isinstance(update, StatusRead) and update.status is None:
             self._labelling.tell(StatusLost(cause="deleted"))
             if had_status:
                 self._pause_losses()
@@ -165,11 +163,11 @@ class StoreWatcher:
             self._labelling.tell(StatusKnown(status=status, cause="store"))
         self.stand()
 
-    async def _take_members(self, everybody: tuple[Member, ...]) -> None:
+    async def _take_members(self, all_members: tuple[Member, ...]) -> None:
         context, identity = self._context, self._context.identity
         target = context.settings.workload.name
-        self.everybody = everybody
-        self.members = tuple(each for each in everybody if each.target == target)
+        self.everybody = all_members
+        self.members = tuple(each for each in all_members if each.target == target)
         self._pulls.members = self.members
         self._discoveries.see_members(self.members)
         self._numbering.see_members(self.members)
@@ -184,7 +182,7 @@ class StoreWatcher:
             self._pause_losses()
         self._suspect(self._labelling.tell_records(seen))
         self.stand()
-        await context.listeners.tell(events.MembersChanged(everybody))
+        await context.listeners.tell(events.MembersChanged(all_members))
 
     def _suspect(self, commands: tuple[object, ...]) -> None:
         for command in commands:
@@ -206,7 +204,7 @@ class StoreWatcher:
             await context.listeners.tell(events.MemberLost(index=loss.index, record=loss.record))
 
     def _place(self) -> int:
-        """Return how many living members are to lead before this one."""
+        """Return the number of live members preferred as leader over this one."""
 
         def order(member: Member) -> tuple[int, int, str]:
             return (member.index or 0, member.id, member.name)
@@ -217,4 +215,4 @@ class StoreWatcher:
 
 
 OTHER_LEADER_TOKEN: Final = -1
-"""Stands for the lock of whoever is first in the order of all, where there is none."""
+"""Placeholder token for another member's leadership in deterministic election."""

@@ -1,7 +1,7 @@
-"""The same metrics through OpenTelemetry, on a meter that the application gives: `springtide[otel]`.
+"""Exposes a member's metrics through OpenTelemetry; requires `springtide[otel]`.
 
-Names are final and without units, so that exporters add nothing to them. Instruments cannot be taken back: what a
-reload drops has no samples any more, and for what it adds call `instrument` again.
+Instruments have no unit, so that exporters keep their names. They cannot be removed: a metric
+dropped by a reload stops producing samples. Call `instrument` again for added ones.
 """
 
 from collections.abc import Callable, Iterable
@@ -23,33 +23,31 @@ Read: TypeAlias = "Callable[[], CollectedMetric | None]"
 
 
 class TelemetryUnavailableError(Exception):
-    """The extra is not installed."""
+    """The `otel` extra is not installed."""
 
 
 class Telemetry:
-    """The instruments of one member on one meter."""
-
     def __init__(self, exported: MemberExporter, meter: "Meter") -> None:
         try:
             from opentelemetry.metrics import Observation  # noqa: PLC0415 - an extra
-        except ImportError as fault:
-            raise TelemetryUnavailableError(MISSING) from fault
+        except ImportError as error:
+            raise TelemetryUnavailableError(MISSING) from error
         self._observation = Observation
         self._exported = exported
         self._meter = meter
         self._known: set[str] = set()
 
     def instrument(self) -> None:
-        """Make an instrument for every metric that has none yet."""
-        shown = self._exported
+        """Create the instruments that do not exist yet."""
+        exporter = self._exported
         for figure in MEMBER_METRICS:
-            read: Read = partial(shown.figure, figure)
-            self._make(shown.name(figure), figure.text, figure.kind, read)
+            read: Read = partial(exporter.figure, figure)
+            self._make(exporter.name(figure), figure.text, figure.kind, read)
         for name, text in BUILT_IN.items():
-            self._make(name, text, MetricKind.GAUGE, partial(shown.built_in, name))
-        for name, policy in shown.policies.items():
+            self._make(name, text, MetricKind.GAUGE, partial(exporter.built_in, name))
+        for name, policy in exporter.policies.items():
             text = f"What the application says for the policy {policy.name}."
-            self._make(name, text, policy.kind, partial(shown.custom, name))
+            self._make(name, text, policy.kind, partial(exporter.custom, name))
 
     def _make(self, name: str, text: str, kind: MetricKind, read: Read) -> None:
         if name in self._known:

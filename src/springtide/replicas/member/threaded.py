@@ -1,7 +1,6 @@
-"""A controller for programs without an event loop: it runs on a loop of its own, in one thread.
+"""Runs a controller in a background thread, for programs without an event loop.
 
-What is known is read from the snapshot, in any thread and without waiting. Callbacks are called on the
-controller's thread; those that block belong to `is_blocking=True`, which gives each call a thread.
+Callbacks run on the controller's thread; register blocking ones with `is_blocking=True`.
 """
 
 import asyncio
@@ -22,11 +21,11 @@ START_S_MAX: Final = 60.0
 T = TypeVar("T")
 
 ControllerFactory: TypeAlias = Callable[[], AbstractAsyncContextManager[ReplicaController]]
-"""Makes the controller, with its store and all else that belongs to its loop, inside that loop."""
+"""Opens the controller and its store inside the background event loop."""
 
 
 class ThreadedController:
-    """Runs a controller while its block is entered; leaving it closes at once, `drain` comes before."""
+    """A context manager that runs a controller. Call `drain` before leaving the block."""
 
     def __init__(self, open_controller: ControllerFactory) -> None:
         self._open = open_controller
@@ -49,29 +48,28 @@ class ThreadedController:
 
     @property
     def controller(self) -> ReplicaController:
-        """Return the controller: what it knows may be asked from any thread, all else through `call`."""
+        """The controller. Its getters are thread-safe; use `call` for everything else."""
         return self._ready.result(0)[1]
 
     def snapshot(self) -> Snapshot:
-        """Return the latest moment."""
         return self.controller.snapshot()
 
     def call(self, work: Coroutine[Any, Any, T], *, timeout_s: float = CALL_S_MAX) -> T:
-        """Do work of the controller on its loop and return what comes of it, or raise TimeoutError."""
+        """Run a coroutine on the controller's loop; return its result or raise TimeoutError."""
         loop, _ = self._ready.result(0)
         return asyncio.run_coroutine_threadsafe(work, loop).result(timeout_s)
 
     def stop(self, *, prestop: bool = False) -> int:
-        """Ask the member to leave; 1 while it still serves, else 0."""
+        """Start draining; return 1 while the drain is in progress and 0 when it is done."""
         return self.call(self.controller.stop(prestop=prestop))
 
     def drain(self, *, timeout_s: float) -> bool:
-        """Ask the member to leave, and return whether it holds nothing within the time."""
+        """Drain the member; return whether it finished within the timeout."""
         draining = drain(self.controller, timeout_s=timeout_s)
         return self.call(draining, timeout_s=timeout_s + CALL_S_MAX)
 
     def close(self) -> None:
-        """End at once, and wait for the thread."""
+        """Close without draining, and join the thread."""
         if not self._ready.done() or self._ready.exception() is not None:
             return
         loop, _ = self._ready.result(0)
@@ -82,9 +80,9 @@ class ThreadedController:
     def _work(self) -> None:
         try:
             asyncio.run(self._run())
-        except BaseException as fault:
+        except BaseException as error:
             if not self._ready.done():
-                self._ready.set_exception(fault)
+                self._ready.set_exception(error)
             else:
                 raise
 

@@ -1,7 +1,7 @@
-"""Values on their way to the store: started at once, written one after the other, and durable later.
+"""Queue of value writes to the store.
 
-A newer value takes the place of one that still waits under the same key. What has begun is never recalled, so
-values of one key are written in the order in which they were set. Each is tried once.
+Writes run sequentially and are not retried. A newer value replaces a queued one for the same key,
+but never one in flight, so the order per key is preserved.
 """
 
 import asyncio
@@ -18,13 +18,12 @@ from springtide.replicas.store import (
 
 WRITE_S_MAX: Final = 10.0
 WAITING_MAX: Final = 256
-"""So many values may wait to be written."""
 REPLACED: Final = "Replaced"
-"""The reason of a Conflict: a newer value took the place of one that still waited."""
+"""Conflict reason of a queued write that a newer value replaced."""
 
 
 class Write:
-    """One value: it is being written from when this is there."""
+    """A handle to an asynchronous write."""
 
     def __init__(self, key: ValueKey, text: str) -> None:
         self.key = key
@@ -33,28 +32,25 @@ class Write:
 
     @property
     def is_done(self) -> bool:
-        """Return whether it is known what became of it."""
         return self._done.done()
 
     async def durable(self) -> int:
-        """Wait until the store has it, and return the revision; or raise a StoreFault that says why not."""
+        """Wait for the write and return its revision, or raise StoreError."""
         return await asyncio.shield(self._done)
 
     def end(self, revision: int) -> None:
-        """Know that the store has it."""
+        """Mark the write as successful."""
         if not self._done.done():
             self._done.set_result(revision)
 
     def fail(self, fault: StoreError) -> None:
-        """Know that it was not written, or that nobody knows; who does not ask is not bothered."""
+        """Mark the write as failed or unknown, without a warning if it is never awaited."""
         if not self._done.done():
             self._done.set_exception(fault)
             self._done.exception()
 
 
 class ValueWriteQueue:
-    """What waits to be written."""
-
     def __init__(self, context: MemberContext) -> None:
         self._context = context
         self._waiting: dict[ValueKey, Write] = {}
@@ -62,7 +58,7 @@ class ValueWriteQueue:
         self._is_closed = False
 
     def start(self, key: ValueKey, text: str) -> Write:
-        """Have a value written, or raise Oversized where it never could be."""
+        """Queue a write, or raise StoreLimitError if it is invalid or the queue is full."""
         why = key_problem(key) or size_problem(key, text)
         if not why and key not in self._waiting and len(self._waiting) >= WAITING_MAX:
             why = f"{WAITING_MAX} values wait to be written; wait for one of them before the next."
@@ -74,8 +70,8 @@ class ValueWriteQueue:
             return write
         replaced, self._waiting[key] = self._waiting.pop(key, None), write
         if replaced is not None:
-            words = f'A newer value of "{key.folder.name}/{key.subkey}" took its place.'
-            replaced.fail(StoreConflictError(REPLACED, words))
+            message = f'A newer value of "{key.folder.name}/{key.subkey}" took its place.'
+            replaced.fail(StoreConflictError(REPLACED, message))
         self._woken.set()
         return write
 
@@ -88,7 +84,7 @@ class ValueWriteQueue:
                 await self._write(self._waiting.pop(next(iter(self._waiting))))
 
     def close(self) -> None:
-        """Let nothing wait any more."""
+        """Fail all queued and future writes."""
         self._is_closed = True
         while self._waiting:
             key, write = self._waiting.popitem()
@@ -98,19 +94,19 @@ class ValueWriteQueue:
         try:
             async with asyncio.timeout(WRITE_S_MAX):
                 write.end(await self._context.store.put_value(write.key, write.text))
-        except StoreError as fault:
-            self._failed(write, fault)
+        except StoreError as error:
+            self._failed(write, error)
         except TimeoutError:
             self._failed(
                 write, StoreUnreachableError(f"The store did not answer in {WRITE_S_MAX:g} s.")
             )
         finally:
-            # Only who was cancelled on the way has not said what became of it.
+            # This has an effect only after cancellation.
             write.fail(_closed_error(write.key))
 
-    def _failed(self, write: Write, fault: StoreError) -> None:
-        self._context.count_backend_error("put_value", str(fault))
-        write.fail(fault)
+    def _failed(self, write: Write, error: StoreError) -> None:
+        self._context.count_backend_error("put_value", str(error))
+        write.fail(error)
 
 
 def _closed_error(key: ValueKey) -> StoreUnreachableError:

@@ -1,1 +1,1 @@
-"""Nouns of stateful replicas: metrics that ask for them, limits, knobs, answers and statuses."""
+"""Data types of stateful replicas: members, policies, settings and status."""

@@ -1,7 +1,7 @@
-"""What may be chosen about how replicas are decided, and the two bundles of choices.
+"""Behavior switches and their two profiles.
 
-`SAFE` is what a new fleet takes. `LEGACY` moves as older fleets do where that can be seen and harms
-nobody. Each choice can be made alone.
+`SAFE` is the default. `LEGACY` reproduces the harmless, observable behavior of legacy fleets. Each
+switch can be overridden separately.
 """
 
 from enum import StrEnum
@@ -11,35 +11,35 @@ import msgspec
 
 
 class WindowMode(StrEnum):
-    """How demand is calmed."""
+    """The stabilization algorithm."""
 
     KUBERNETES = "kubernetes"
     GROW = "grow"
 
 
 class Rounding(StrEnum):
-    """How a total over a threshold becomes replicas."""
+    """How total / threshold is rounded to replicas."""
 
     CEIL = "ceil"
     TRUNCATE = "truncate"
 
 
 class Publication(StrEnum):
-    """When others see that more replicas are wanted; fewer are never shown early."""
+    """When a scale-up is exported. A scale-down is never exported early."""
 
     AFTER_SCHEDULE = "after_schedule"
     EARLY = "early"
 
 
 class ElectionMode(StrEnum):
-    """Who leads: the holder of a lease, or whoever is first in the order of all."""
+    """Leader election by lease or by member order."""
 
     LEASE = "lease"
     DETERMINISTIC = "deterministic"
 
 
 class ControllerMode(StrEnum):
-    """Whether decisions move anything, are only shown, or every member is to leave."""
+    """Whether decisions are applied or only reported, or all members drain."""
 
     ACTIVE = "active"
     OBSERVE = "observe"
@@ -47,14 +47,14 @@ class ControllerMode(StrEnum):
 
 
 class IndexAllocation(StrEnum):
-    """Which number a member without an ordinal has: its place among all, or one that it keeps."""
+    """Whether a member without an ordinal uses its rank or claims a stable index."""
 
     SORTED = "sorted"
     ALLOCATED = "allocated"
 
 
 class ScalingBehavior(msgspec.Struct, frozen=True, kw_only=True):
-    """One choice of each kind; where `waits_for_drain`, fewer are shown only once they drained."""
+    """With `waits_for_drain`, a scale-down is exported only after the members drain."""
 
     window_mode: WindowMode = WindowMode.KUBERNETES
     rounding: Rounding = Rounding.CEIL

@@ -1,8 +1,4 @@
-"""Members outside Kubernetes as an executor sees them, and what it may be asked to do.
-
-Some executors start and stop one member by its number, others are told how many there are to be. An order
-carries the words that explain it.
-"""
+"""Members as an executor observes them, and scale requests."""
 
 from enum import StrEnum
 
@@ -10,7 +6,7 @@ import msgspec
 
 
 class InstanceState(StrEnum):
-    """How far a member is; one that has ended is none."""
+    """Members that have exited are omitted and have no state."""
 
     STARTING = "Starting"
     RUNNING = "Running"
@@ -18,7 +14,7 @@ class InstanceState(StrEnum):
 
 
 class MemberInstance(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One member, by its number from 1 on."""
+    """`index` starts at 1."""
 
     id: str
     index: int
@@ -26,14 +22,14 @@ class MemberInstance(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class MemberObservation(msgspec.Struct, frozen=True, kw_only=True):
-    """How many members there are, and which; numbers without nodes are taken to be 1 to `replicas`."""
+    """If `nodes` is empty, the indexes are assumed to be 1 to `replicas`."""
 
     replicas: int
     nodes: tuple[MemberInstance, ...] = ()
 
     @property
     def members(self) -> tuple[MemberInstance, ...]:
-        """Return the members by number."""
+        """The members, sorted by index."""
         if self.nodes:
             return tuple(sorted(self.nodes, key=lambda node: node.index))
         return tuple(
@@ -42,7 +38,7 @@ class MemberObservation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """There are to be `desired` members, from `current`; none of `keep` may be stopped for it."""
+    """Scale from `current` to `desired` without stopping any index in `keep`."""
 
     generation: int
     desired: int

@@ -1,15 +1,15 @@
-"""How far and how fast the number of replicas may move, as an operator sets it."""
+"""Replica bounds, step limits and the round schedule."""
 
 from typing import Final
 
 import msgspec
 
 REPLICAS_MAX: Final = 2**31 - 1
-"""What Kubernetes can hold in `spec.replicas`."""
+"""The maximum of `spec.replicas`."""
 
 
 class ReplicaLimits(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Steps of zero and a largest number of zero do not limit."""
+    """A step limit or maximum of 0 means unlimited."""
 
     step_up_max: int = 0
     step_down_max: int = 0
@@ -19,17 +19,17 @@ class ReplicaLimits(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     @property
     def least(self) -> int:
-        """Return the fewest replicas; only older fleets go below one."""
+        """The effective minimum; only the legacy profile allows 0."""
         return max(0 if self.allows_zero else 1, self.replicas_min)
 
     @property
     def most(self) -> int:
-        """Return the most replicas."""
+        """The effective maximum."""
         return self.replicas_max if self.replicas_max > 0 else REPLICAS_MAX
 
 
 class RoundSchedule(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How long after each other the three times of a round are, from its decision on."""
+    """Delays from decision to start, from start to end, and from end to scaling."""
 
     start_delay_ms: int = 0
     period_ms: int = 0

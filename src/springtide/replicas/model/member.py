@@ -1,4 +1,4 @@
-"""One member of a workload as others see it, and the record of who may hold state."""
+"""Members and their protection records."""
 
 from typing import Final
 
@@ -6,16 +6,17 @@ import msgspec
 
 TARGET_LABEL: Final = "hpa_scaling_target"
 READY_LABEL: Final = "hpa_scaling_ready"
-"""What others see of a member's two labels, `1` or `0`."""
+"""Both labels have the value `1` or `0`."""
 
 
 class Member(msgspec.Struct, frozen=True, kw_only=True):
-    """One run of one member; members are ordered by id and name.
+    """A member as its peers see it. Members are ordered by ID and name.
 
-    `boot` is one run: a restarted member has another one. `index` is the number that a member knows by
-    itself, as a pod does; elsewhere it follows from the order of all. `target` is the name of the workload,
-    `address` where others of the application reach it, and `labels` what the application adds. Of pods, their
-    readiness and their deletion cost are known, too.
+    - `boot`: identifies one run of the process, and changes on restart.
+    - `index`: the member's own index; if None, its rank is used.
+    - `target`: the workload's name.
+    - `address`, `labels`: supplied by the application.
+    - `is_pod_ready`, `deletion_cost`: known only for pods.
     """
 
     id: int
@@ -37,7 +38,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProtectionRecord(msgspec.Struct, frozen=True, kw_only=True):
-    """Who may hold state under a number; `boot` is one run of the member."""
+    """Durable evidence that one boot of a member may hold state."""
 
     member: str
     boot: str

@@ -1,4 +1,4 @@
-"""What the objects are called in which the members of a workload meet in Kubernetes."""
+"""Names of the Kubernetes store's objects."""
 
 from typing import Final
 
@@ -8,7 +8,7 @@ OBSERVE_SUFFIX: Final = "-observe"
 
 
 class StoreObjectNames(msgspec.Struct, frozen=True, kw_only=True):
-    """Two ConfigMaps and a Lease, and a third ConfigMap where an application has values of its own."""
+    """`lock` is a Lease; the others are ConfigMaps."""
 
     status: str
     records: str
@@ -17,7 +17,7 @@ class StoreObjectNames(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def store_object_names(workload: str, *, is_observing: bool = False) -> StoreObjectNames:
-    """Return the names; a fleet that only observes has a status and a lock of its own."""
+    """Return the default names. Observe mode has its own status and lock."""
     own = OBSERVE_SUFFIX if is_observing else ""
     return StoreObjectNames(
         status=f"{workload}-hpa-status{own}",

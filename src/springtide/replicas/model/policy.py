@@ -1,4 +1,4 @@
-"""A policy: one metric of a workload, how it is asked for, and when its value may count."""
+"""Scaling policies: a metric with its query, thresholds and validity rules."""
 
 from enum import StrEnum
 
@@ -6,8 +6,6 @@ import msgspec
 
 
 class MatchOperator(StrEnum):
-    """How a label's value is compared, as PromQL writes it."""
-
     EQUAL = "="
     NOT_EQUAL = "!="
     REGEX = "=~"
@@ -15,7 +13,7 @@ class MatchOperator(StrEnum):
 
 
 class LabelMatcher(msgspec.Struct, frozen=True, kw_only=True):
-    """A label whose value must be, or must not be, like this."""
+    """A PromQL label matcher."""
 
     label: str
     value: str
@@ -23,14 +21,12 @@ class LabelMatcher(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MetricKind(StrEnum):
-    """Whether a metric only ever grows."""
-
     GAUGE = "gauge"
     COUNTER = "counter"
 
 
 class AggregationOperator(StrEnum):
-    """What joins the series of all members into one, as PromQL calls it."""
+    """PromQL aggregation operators."""
 
     NONE = "none"
     SUM = "sum"
@@ -44,8 +40,6 @@ class AggregationOperator(StrEnum):
 
 
 class Aggregation(msgspec.Struct, frozen=True, kw_only=True):
-    """An operator with what it needs: labels to keep or drop, a number, or a label's name."""
-
     operator: AggregationOperator = AggregationOperator.NONE
     by: tuple[str, ...] = ()
     without: tuple[str, ...] = ()
@@ -54,7 +48,7 @@ class Aggregation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RangeFunction(StrEnum):
-    """What looks back over a range, as PromQL calls it."""
+    """PromQL range functions."""
 
     RATE = "rate"
     IRATE = "irate"
@@ -68,14 +62,12 @@ class RangeFunction(StrEnum):
 
 
 class RangeCall(msgspec.Struct, frozen=True, gc=False):
-    """A function over the last so many seconds."""
-
     function: RangeFunction
     range_s: int
 
 
 class MultiSeriesMode(StrEnum):
-    """What several series for one value mean."""
+    """How to handle a result with several series."""
 
     ERROR = "error"
     MAX = "max"
@@ -83,7 +75,7 @@ class MultiSeriesMode(StrEnum):
 
 
 class Reduction(StrEnum):
-    """What becomes of a series with several times."""
+    """How to reduce a series with several samples."""
 
     LAST = "last"
     FIRST = "first"
@@ -94,14 +86,14 @@ class Reduction(StrEnum):
 
 
 class Semantics(StrEnum):
-    """What one value of the query stands for."""
+    """The declared meaning of the query's value."""
 
     UNSAID = ""
     TOTAL = "total"
 
 
 class Validity(msgspec.Struct, frozen=True, kw_only=True):
-    """When a value may count; coverage is in thousandths of the members that should report."""
+    """Conditions for using a value. Coverage is in permille of the expected members."""
 
     data_age_max_ms: int = 60_000
     clock_skew_max_ms: int = 30_000
@@ -117,14 +109,14 @@ class Validity(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PolicyFallback(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """So many replicas stand for a metric that failed so often in a row; zero replicas are none."""
+    """The count to use after `failures` consecutive failures; 0 disables it."""
 
     replicas: int = 0
     failures: int = 3
 
 
 class MetricPolicy(msgspec.Struct, frozen=True, kw_only=True):
-    """One metric, its thresholds, and how far it alone may ask; zero is unused and no limit."""
+    """A metric to scale by. Zero disables a threshold, step limit or window."""
 
     name: str
     unit: str = ""
@@ -153,15 +145,15 @@ class MetricPolicy(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_counted(self) -> bool:
-        """Return whether it can be told how many members report; one's own query must say how."""
+        """Whether coverage can be checked; a custom query needs `coverage_query`."""
         return not self.query or bool(self.coverage_query)
 
     @property
     def is_aged(self) -> bool:
-        """Return whether it can be told how old the data is; one's own query must say how."""
+        """Whether data age can be checked; a custom query needs `age_query`."""
         return not self.query or bool(self.age_query)
 
     @property
     def is_checked(self) -> bool:
-        """Return whether both can be told."""
+        """Whether both coverage and age can be checked."""
         return self.is_counted and self.is_aged

@@ -1,4 +1,4 @@
-"""How the replicas of one workload are decided, as an operator sets it."""
+"""Validated scaling settings of a workload."""
 
 import msgspec
 
@@ -9,7 +9,7 @@ from springtide.replicas.model.workload import WorkloadIdentity
 
 
 class PullSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """How metrics are asked for, and what all queries share."""
+    """Polling intervals and the settings shared by all queries."""
 
     interval_ms: int = 180_000
     retry_ms: int = 30_000
@@ -25,14 +25,14 @@ class PullSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WindowSettings(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How long a change must have been asked for."""
+    """Stabilization window lengths."""
 
     up_ms: int = 0
     down_ms: int = 0
 
 
 class LabelSettings(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How labels follow the status."""
+    """If `is_led`, the Target and Ready labels follow the status."""
 
     is_led: bool = True
     is_ready_early: bool = False
@@ -40,7 +40,7 @@ class LabelSettings(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ReplicaSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """All of it; built-in policies gain their defaults, custom ones are taken as they are."""
+    """`built_in` policies get default aggregation and lookback; `custom` ones do not."""
 
     workload: WorkloadIdentity
     is_enabled: bool = False

@@ -1,13 +1,13 @@
-"""The one document that all members of a workload follow: how many are wanted, and from when on.
-
-Times are milliseconds since 1970. `generation` grows by one with every decision.
-"""
+"""The status that the leader writes and all members follow."""
 
 import msgspec
 
 
 class ScalingStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """One decision: from so many replicas to so many, with the three times of its round."""
+    """A round from `current` to `expect` replicas.
+
+    Times are Unix milliseconds. `generation` increases with every decision.
+    """
 
     current: int
     expect: int

@@ -1,6 +1,6 @@
-"""Values of an application's own, which its members share beside the status: small texts under a folder.
+"""Small application-defined strings that members share through the store.
 
-A discovery has one folder. The value of the discovery itself has an empty subkey; an empty text is no value.
+Each discovery has one folder, whose own value has an empty subkey. An empty string means no value.
 """
 
 from collections.abc import Mapping
@@ -10,15 +10,14 @@ import msgspec
 
 CUSTOM: Final = "custom"
 PATH_BYTES_MAX: Final = 80
-"""So long may domain, name and subkey be together: as long as a ConfigMap can name it."""
+"""Combined size of domain, name and subkey, so that they fit in a ConfigMap key."""
 VALUES_MAX: Final = 256
-"""So many values has one folder."""
+"""Maximum number of values per folder."""
 VALUE_BYTES_MAX: Final = 16 << 10
-"""So long is one value."""
 
 
 class ValueFolder(msgspec.Struct, frozen=True, kw_only=True, gc=False, order=True):
-    """Where the values of one discovery lie; without `has_target` all workloads of an environment share it."""
+    """Without `has_target`, all workloads of an environment share the folder."""
 
     name: str
     domain: str = CUSTOM
@@ -26,14 +25,12 @@ class ValueFolder(msgspec.Struct, frozen=True, kw_only=True, gc=False, order=Tru
 
 
 class ValueKey(msgspec.Struct, frozen=True, gc=False):
-    """One value of a folder."""
-
     folder: ValueFolder
     subkey: str = ""
 
 
 def key_problem(key: ValueKey) -> str:
-    """Return what is wrong with the name of a value, as a sentence; empty if nothing is."""
+    """Return why the key is invalid, or an empty string."""
     folder = key.folder
     for field, name in (("name", folder.name), ("domain", folder.domain)):
         if not name or "/" in name or name.startswith("."):
@@ -57,7 +54,7 @@ def key_problem(key: ValueKey) -> str:
 
 
 def size_problem(key: ValueKey, text: str) -> str:
-    """Return what is wrong with a text as the value of a key, as a sentence; empty if nothing is."""
+    """Return an error message if the value is too large, or an empty string."""
     size = len(text.encode())
     if size > VALUE_BYTES_MAX:
         return (
@@ -68,7 +65,6 @@ def size_problem(key: ValueKey, text: str) -> str:
 
 
 def folder_full_message(key: ValueKey) -> str:
-    """Return why a folder takes no other key."""
     return (
         f'"{key.folder.name}" has {VALUES_MAX} values, which is the most; '
         f'delete one before "{key.subkey}" is added.'
@@ -76,7 +72,7 @@ def folder_full_message(key: ValueKey) -> str:
 
 
 def limit_values(values: Mapping[str, str]) -> dict[str, str]:
-    """Return of what lies in a folder as much as is told: the first by name, none that is too long."""
+    """Return the first VALUES_MAX values by subkey, skipping empty and oversized ones."""
     kept = [
         (subkey, text)
         for subkey, text in sorted(values.items())

@@ -1,10 +1,10 @@
-"""The workload whose replicas are decided."""
+"""The identity of a scaled workload."""
 
 import msgspec
 
 
 class WorkloadIdentity(msgspec.Struct, frozen=True, kw_only=True):
-    """A workload as its members name themselves; empty is unsaid."""
+    """The names that members use in metrics and store keys; empty means unset."""
 
     name: str
     kind: str = ""

@@ -1,8 +1,4 @@
-"""The query API of Prometheus, and of whatever answers like it.
-
-`asking` asks over HTTP within limits of time, size and number, `vector` reads what comes, and `errors` lists
-what can go wrong. Answers that may be incomplete say so; nothing is guessed.
-"""
+"""Client for the query API of Prometheus and compatible servers."""
 
 from springtide.replicas.prometheus.client import PrometheusClient, PrometheusConfig
 from springtide.replicas.prometheus.errors import (

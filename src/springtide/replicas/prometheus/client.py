@@ -1,7 +1,7 @@
-"""Asks Prometheus, so many queries at a time, each within its time.
+"""Prometheus client with limits on time, response size and concurrency.
 
-A query that gets no turn soon is given up: whoever waits for it is better served by a quick no. Redirects
-are not followed, so that no token goes anywhere else.
+A query that cannot get a slot quickly fails instead of queuing. Redirects are not followed, so the
+token cannot leak.
 """
 
 import asyncio
@@ -38,12 +38,12 @@ RESPONSE_BYTES_MAX: Final = 64 << 20
 QUERIES_MAX: Final = 20
 QUEUE_TIMEOUT_S: Final = 2.0
 MARGIN_S: Final = 1.0
-"""So much earlier than we do is Prometheus told to give up."""
+"""The server-side timeout is this much shorter than the client's."""
 _PATH: Final = "/api/v1/query"
 
 
 class PrometheusConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Where it is and how it knows us; the file of the token is read anew for every query."""
+    """`token_file` is reread for every query."""
 
     url: str
     timeout_s: float = 3.0
@@ -55,8 +55,6 @@ class PrometheusConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PrometheusClient(HttpClientOwner):
-    """One Prometheus, to be closed by leaving its block."""
-
     def __init__(self, access: PrometheusConfig) -> None:
         self._access = access
         self._turns = asyncio.Semaphore(access.queries_max)
@@ -73,16 +71,16 @@ class PrometheusClient(HttpClientOwner):
         )
 
     async def query(self, text: str, *, unix_s: float | None = None) -> InstantVector:
-        """Return what a query comes to, now or at some time; or raise PrometheusFault."""
+        """Run an instant query, at `unix_s` if given; raises PrometheusError."""
         status, body = await self._asked(text, unix_s)
         return read_vector(body, status=status)
 
     async def answer(self, text: str) -> QueryResult:
-        """Return what a query comes to now, exactly, or why there is no answer; it never raises."""
+        """Run an instant query with exact decimal values. Errors are returned, not raised."""
         try:
             status, body = await self._asked(text, None)
-        except PrometheusError as fault:
-            return Unheard(str(fault).rstrip("."))
+        except PrometheusError as error:
+            return Unheard(str(error).rstrip("."))
         return read_query_result(status, body)
 
     async def _asked(self, text: str, unix_s: float | None) -> tuple[int, bytes]:
@@ -93,30 +91,30 @@ class PrometheusClient(HttpClientOwner):
             form["time"] = f"{unix_s:.3f}"
         try:
             credentials = bearer(self._access.token_file)
-        except http.HttpConfigError as fault:
-            raise PrometheusTokenError(str(fault)) from fault
+        except http.HttpConfigError as error:
+            raise PrometheusTokenError(str(error)) from error
         async with self._turn():
             try:
                 async with asyncio.timeout(self._access.timeout_s):
                     return await self._posted(form, credentials)
-            except TimeoutError as fault:
+            except TimeoutError as error:
                 raise QueryTimeoutError(
                     f"Prometheus gave no whole answer within {self._access.timeout_s:g} s."
-                ) from fault
-            except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
+                ) from error
+            except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
                 raise PrometheusUnreachableError(
-                    f"Prometheus cannot be reached: {describe_error(fault)}."
-                ) from fault
+                    f"Prometheus cannot be reached: {describe_error(error)}."
+                ) from error
 
     @asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:
         try:
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
                 await self._turns.acquire()
-        except TimeoutError as fault:
+        except TimeoutError as error:
             raise TooManyQueriesError(
                 f"{self._access.queries_max} queries are under way already."
-            ) from fault
+            ) from error
         try:
             yield
         finally:
@@ -142,7 +140,7 @@ class PrometheusClient(HttpClientOwner):
 def prometheus_config(
     entry: PrometheusEntry, *, origin: Origin, path: FieldPath = ("prometheus",)
 ) -> PrometheusConfig:
-    """Return how Prometheus is asked; raises InvalidDocument."""
+    """Convert a configuration section; raises `InvalidDocument`."""
     return PrometheusConfig(
         url=entry.url,
         timeout_s=seconds(entry.timeout, (*path, "timeout"), origin=origin),

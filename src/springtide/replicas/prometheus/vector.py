@@ -1,7 +1,6 @@
-"""Answers of instant queries: one value for each set of labels, as they were written.
+"""Decodes instant vectors.
 
-Values stay texts, because a float that was read has lost what it was exactly. The time beside a value is
-that of the evaluation, not that of the sample.
+Values stay strings to preserve precision. Timestamps are evaluation times, not sample times.
 """
 
 from typing import Annotated, Final
@@ -18,14 +17,14 @@ _ADDRESS: Final = "Correct the address of Prometheus in the configuration."
 
 
 class VectorElement(msgspec.Struct, frozen=True):
-    """One value with its labels, `(evaluated_unix_s, text)`."""
+    """`value` is `(evaluated_unix_s, text)`."""
 
     metric: dict[str, str]
     value: tuple[float, str]
 
 
 class InstantVector(msgspec.Struct, frozen=True, kw_only=True):
-    """All values; `warnings` say why some may be missing or wrong, in the words of who answered."""
+    """`warnings` are the server's notices that data may be missing."""
 
     elements: list[VectorElement]
     warnings: tuple[str, ...] = ()
@@ -53,11 +52,11 @@ _SCALAR: Final = msgspec.json.Decoder(tuple[float, str])
 
 
 def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
-    """Return what was answered; raises Refused or Malformed."""
+    """Decode a response; raises QueryRejectedError or MalformedQueryResultError."""
     try:
         envelope = _ENVELOPE.decode(body)
-    except (msgspec.DecodeError, UnicodeDecodeError) as fault:
-        raise _non_prometheus_error(status) from fault
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise _non_prometheus_error(status) from error
     if envelope.status != "success" or status != _OK:
         kind = envelope.error_type or f"http_{status}"
         raise QueryRejectedError(kind, envelope.error or "nothing else was said.")
@@ -65,10 +64,10 @@ def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
         raise MalformedQueryResultError(f"Prometheus answered without data. {_ADDRESS}")
     try:
         elements = _elements(envelope.data)
-    except (msgspec.DecodeError, UnicodeDecodeError) as fault:
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise MalformedQueryResultError(
-            f"Prometheus answered values that cannot be read: {fault}."
-        ) from fault
+            f"Prometheus answered values that cannot be read: {error}."
+        ) from error
     return InstantVector(
         elements=elements, warnings=data_warnings(envelope.warnings, is_partial=envelope.is_partial)
     )

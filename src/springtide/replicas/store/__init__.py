@@ -1,7 +1,7 @@
-"""Where members meet: a status that one of them writes, a lock, who lives, and who may hold state.
+"""Coordination store of a workload: status, leader lock, members and protection records.
 
-`Store` is the port. `MemoryStore` keeps all of it in one process, for tests and for services of one process;
-the package `etcd` keeps it there.
+`Store` is the interface, implemented by `etcd`, `kubernetes` and, for tests and single-process
+services, `memory`.
 """
 
 from springtide.replicas.store.errors import (

@@ -1,26 +1,18 @@
-"""Faults of stores, sorted by what the caller can do about them.
-
-StoreFault
-├── Unreachable   nobody knows whether it was done: look again before it is tried again
-├── Conflict      somebody else wrote, or holds the lock: read again, decide again
-├── Denied        an operator must change rights or credentials
-├── Oversized     more than the store keeps: write less, or delete something before
-└── Malformed     what is stored is none of ours: it is kept, and an operator looks at it
-"""
+"""Store errors, classified by how the caller can recover."""
 
 from springtide.base.errors import SpringtideError
 
 
 class StoreError(SpringtideError):
-    """The store did not do what it was asked."""
+    """Base class of store errors."""
 
 
 class StoreUnreachableError(StoreError):
-    """The store did not answer in time, or not at all."""
+    """The store did not respond. The outcome is unknown, so read before retrying."""
 
 
 class StoreConflictError(StoreError):
-    """What a write was made from does not hold any more; `reason` says in one word why."""
+    """A precondition failed; read and decide again. `reason` is a short code."""
 
     def __init__(self, reason: str, why: str) -> None:
         super().__init__(why)
@@ -28,12 +20,12 @@ class StoreConflictError(StoreError):
 
 
 class StoreDeniedError(StoreError):
-    """The store knows us not, or not for this."""
+    """The operation is not permitted; an operator must fix credentials or permissions."""
 
 
 class StoreLimitError(StoreError):
-    """The store has no room for it, or none of this name."""
+    """A key is invalid, or a size or count limit was exceeded."""
 
 
 class StoreDataError(StoreError):
-    """What is there cannot be read."""
+    """Stored data cannot be decoded. It is left in place for an operator to inspect."""

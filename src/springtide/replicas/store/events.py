@@ -1,7 +1,6 @@
-"""What a store tells whoever follows it, in the order in which it became known.
+"""Events that a store emits, in the order it observed them.
 
-Each tells a whole: members and records come as all that there are. A store that lost everything, or began
-anew, tells an absent status before it tells what came afterwards.
+Each carries full state, not a delta. A store that lost its data emits an absent status first.
 """
 
 from typing import Final, TypeAlias
@@ -13,60 +12,60 @@ from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.model.values import ValueFolder
 
 ABSENT: Final = 0
-"""The revision of what is not there, and the token of a lock that is free."""
+"""The revision of a missing object, and the token of a free lock."""
 
 
 class StatusRead(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The status that is stored; None if there is none."""
+    """The stored status, or None if there is none."""
 
     status: ScalingStatus | None
     revision: int = ABSENT
 
 
 class StatusDamaged(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """What is stored in the place of the status cannot be read, or is of a newer schema."""
+    """The stored status is undecodable or has a newer schema."""
 
     why: str
     revision: int
 
 
 class MembersRead(msgspec.Struct, frozen=True, tag=True):
-    """Everybody who is there, of all workloads that the store was told to look at."""
+    """All visible members, including those of other workloads."""
 
     members: tuple[Member, ...]
 
 
 class RecordsRead(msgspec.Struct, frozen=True, tag=True):
-    """Who may hold state, by number."""
+    """Protection records by member index."""
 
     records: dict[int, ProtectionRecord]
 
 
 class ValuesRead(msgspec.Struct, frozen=True, tag=True):
-    """The values of all folders that are looked at, by subkey; one that is not there was not read yet."""
+    """Values of the watched folders by subkey. A missing folder has not been read yet."""
 
     values: dict[ValueFolder, dict[str, str]]
 
 
 class NumbersRead(msgspec.Struct, frozen=True, tag=True):
-    """The names of members that claimed a number, by number; who is not among them has lost it."""
+    """The holder of each claimed index. A member not listed has lost its claim."""
 
     holders: dict[int, str]
 
 
 class LockRead(msgspec.Struct, frozen=True, tag=True):
-    """The token of whoever holds the lock, and the member's name; ABSENT if nobody does."""
+    """The lock's token and holder; the token is ABSENT if it is free."""
 
     token: int
     holder: str = ""
 
 
 class Confirmed(msgspec.Struct, frozen=True, tag=True):
-    """All that was told is still so: the store has just said it."""
+    """A read has just confirmed that the emitted state is current."""
 
 
 class StoreUnavailable(msgspec.Struct, frozen=True, tag=True):
-    """The store is not heard; it is tried again, for ever."""
+    """The store is unavailable and is being retried indefinitely."""
 
     why: str
 

@@ -1,7 +1,7 @@
-"""Whether a write of the status is taken: only from who holds the lock, over what it has seen.
+"""Fencing of status writes.
 
-A store that compares by itself, as etcd's transactions do, is given the same two numbers. So a
-leader that was paused and wakes up overwrites nothing: its token is an old one.
+A write needs the current lock token and the current status revision, so a paused leader that
+resumes cannot overwrite anything. etcd compares the same two numbers in a transaction.
 """
 
 from enum import StrEnum
@@ -12,15 +12,13 @@ from springtide.replicas.model.status import ScalingStatus
 
 
 class FenceReason(StrEnum):
-    """Why a write is not taken."""
-
     DEPOSED = "Deposed"
     CHANGED = "Changed"
     GENERATION_NOT_GROWN = "GenerationNotGrown"
 
 
 class StoredStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """What a store holds: the lock's token, and the status with its revision."""
+    """The current lock token, status and revision."""
 
     token: int
     revision: int
@@ -28,7 +26,7 @@ class StoredStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StatusWrite(msgspec.Struct, frozen=True, kw_only=True):
-    """A status, the token of who offers it, and the revision that it was made from."""
+    """A new status, its writer's token and the revision it is based on."""
 
     token: int
     revision: int
@@ -36,7 +34,7 @@ class StatusWrite(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def check_fence(stored: StoredStatus, offer: StatusWrite) -> FenceReason | None:
-    """Return why an offer is not taken, or None if it is."""
+    """Return the reason to reject the write, or None."""
     if offer.token != stored.token:
         return FenceReason.DEPOSED
     if offer.revision != stored.revision:
@@ -47,7 +45,7 @@ def check_fence(stored: StoredStatus, offer: StatusWrite) -> FenceReason | None:
 
 
 def _has_valid_generation(before: ScalingStatus, after: ScalingStatus) -> bool:
-    """Return whether a new number has a new generation; times and the settling may keep it."""
+    """A new replica count needs a higher generation; other updates may keep it."""
     if after.expect != before.expect:
         return after.generation > before.generation
     return after.generation >= before.generation

@@ -1,4 +1,4 @@
-"""The site of a store in memory: what the members of a workload share, and what runs out there."""
+"""Shared state of the in-memory store, with expiry and fault injection."""
 
 import asyncio
 from typing import Final
@@ -33,8 +33,6 @@ class _Lock(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MemoryBackend:
-    """What the members of a workload share."""
-
     def __init__(self, clock: Clock, *, member_ttl_s: float = MEMBER_TTL_S) -> None:
         self.clock = clock
         self.member_ttl_s = member_ttl_s
@@ -52,7 +50,7 @@ class MemoryBackend:
 
     @property
     def is_down(self) -> bool:
-        """Return whether nobody reaches the site."""
+        """Whether the backend is unreachable for all members."""
         return self._is_down
 
     @is_down.setter
@@ -62,7 +60,7 @@ class MemoryBackend:
 
     @property
     def next_end_s(self) -> float:
-        """Return when the next membership or the lock runs out."""
+        """The next expiry of a registration or the lock."""
         now_s = self.clock.monotonic_s()
         ends_s = [each for _, each in self._members.values()]
         if self._lock is not None:
@@ -70,12 +68,12 @@ class MemoryBackend:
         return min((each for each in ends_s if each > now_s), default=now_s + self.member_ttl_s)
 
     def wake(self) -> None:
-        """Let everybody look who waits for a change."""
+        """Wake all callers of `changed`."""
         for each in self._waiting:
             each.set()
 
     async def changed(self, *, timeout_s: float) -> None:
-        """Wait until something has changed, or for so long."""
+        """Wait for a change or the timeout."""
         woken = asyncio.Event()
         self._waiting.append(woken)
         try:
@@ -88,7 +86,6 @@ class MemoryBackend:
 
     @property
     def lock(self) -> LockRead:
-        """Return who holds the lock now."""
         lock = self._lock
         if lock is None or self.clock.monotonic_s() >= lock.ends_s:
             return LockRead(ABSENT)
@@ -96,7 +93,6 @@ class MemoryBackend:
 
     @property
     def members(self) -> tuple[Member, ...]:
-        """Return who lives now."""
         now_s = self.clock.monotonic_s()
         living = [each for each, ends_s in self._members.values() if now_s < ends_s]
         found = [
@@ -106,17 +102,17 @@ class MemoryBackend:
         return tuple(sorted(found, key=lambda each: (each.id, each.name)))
 
     def enter(self, member: Member) -> None:
-        """Register a member, or keep it alive."""
+        """Register a member or renew its lease."""
         before = self._members.get(member.name)
         if before is None or self.clock.monotonic_s() >= before[1]:
-            # A number goes with the lease that it hung on.
+            # A claimed index expires with the lease.
             self._numbers.pop(member.name, None)
         self._members[member.name] = (member, self.clock.monotonic_s() + self.member_ttl_s)
         if before is None or before[0] != member:
             self._changed()
 
     def remove(self, member: Member) -> None:
-        """Take this run of a member out."""
+        """Deregister the member if its boot matches."""
         before = self._members.get(member.name)
         if before is not None and before[0].boot == member.boot:
             del self._members[member.name]
@@ -124,13 +120,13 @@ class MemoryBackend:
 
     @property
     def numbers(self) -> dict[int, str]:
-        """Return who holds which number now."""
+        """The holder of each claimed index."""
         living = {each.name for each in self.members}
         held = sorted((index, name) for name, index in self._numbers.items() if name in living)
         return dict(held)
 
     def claim(self, member: Member, index: int) -> bool:
-        """Give a living member a number that nobody else holds."""
+        """Claim an index; return False if another member holds it."""
         if self.numbers.get(index, member.name) != member.name:
             return False
         self.enter(member)
@@ -140,11 +136,10 @@ class MemoryBackend:
         return True
 
     def values(self, folder: ValueFolder) -> dict[str, str]:
-        """Return what lies in a folder."""
         return limit_values(self._values.get(folder, {}))
 
     def put_value(self, key: ValueKey, text: str) -> int:
-        """Write a value, or delete it."""
+        """Write a value, or delete it if `text` is empty."""
         values = self._values.setdefault(key.folder, {})
         why = key_problem(key) or size_problem(key, text)
         if not why and text and key.subkey not in values and len(values) >= VALUES_MAX:
@@ -158,7 +153,7 @@ class MemoryBackend:
         return self._changed()
 
     def take(self, holder: str, *, ttl_s: float) -> LockGrant | None:
-        """Take the lock if it is free."""
+        """Acquire the lock if it is free."""
         if self.lock.token != ABSENT:
             return None
         token = self._changed()
@@ -166,7 +161,6 @@ class MemoryBackend:
         return LockGrant(token)
 
     def renew(self, token: int) -> None:
-        """Hold the lock for another while."""
         lock = self._lock
         if lock is None or self.lock.token != token:
             raise StoreConflictError(
@@ -175,13 +169,12 @@ class MemoryBackend:
         self._lock = msgspec.structs.replace(lock, ends_s=self._ends(lock.ttl_s))
 
     def release(self, token: int) -> None:
-        """Free the lock."""
         if self.lock.token == token:
             self._lock = None
             self._changed()
 
     def put(self, offer: StatusWrite) -> int:
-        """Write a status as `fencing` says."""
+        """Write the status, subject to fencing."""
         found = self.status
         status = found.status if isinstance(found, StatusRead) else None
         stored = StoredStatus(token=self.lock.token, revision=found.revision, status=status)
@@ -192,12 +185,12 @@ class MemoryBackend:
         return self.revision
 
     def replace(self, status: ScalingStatus | None) -> None:
-        """Write or delete the status as somebody who asks nobody."""
+        """Overwrite or delete the status, bypassing fencing."""
         revision = self._changed()
         self.status = StatusRead(status=status, revision=revision if status else ABSENT)
 
     def damage(self, why: str) -> None:
-        """Put something in the place of the status that nobody can read."""
+        """Simulate an undecodable status."""
         self.status = StatusDamaged(why=why, revision=self._changed())
 
     def record(self, index: int, record: ProtectionRecord | None) -> None:
@@ -209,7 +202,7 @@ class MemoryBackend:
         self._changed()
 
     def wipe(self) -> None:
-        """Lose everything, as a store whose disk was replaced."""
+        """Simulate the loss of all data."""
         self.status = StatusRead(status=None)
         self.records = {}
         self._lock = None

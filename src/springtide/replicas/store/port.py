@@ -1,9 +1,4 @@
-"""The port: where the members of a workload meet, whichever store it is.
-
-It holds one status document, one lock, the members that live, the records of who may hold state, and values of
-the application's own.
-Methods return when the store has done it, and raise a StoreFault otherwise; each is tried once.
-"""
+"""The `Store` interface."""
 
 from collections.abc import Callable, Set
 from typing import Final, Never, Protocol, TypeAlias
@@ -16,89 +11,95 @@ from springtide.replicas.store.events import StatusDamaged, StatusRead, StoreEve
 from springtide.replicas.store.fencing import StatusWrite
 
 StoreEventHandler: TypeAlias = Callable[[StoreEvent], None]
-"""Takes what a store tells, at once; it never waits."""
+"""Receives store events; must not block."""
 
 
 class LockGrant(msgspec.Struct, frozen=True, gc=False):
-    """The lock is ours; tokens of later holders are larger."""
+    """An acquired lock. Later holders get higher tokens."""
 
     token: int
 
 
 class Store(Protocol):
-    """A store of one workload, used by one member."""
+    """One member's access to its workload's status, lock, members, records and values.
+
+    Methods return once the operation is complete, or raise StoreError without retrying.
+    """
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        """Tell what there is and then what changes, until cancelled; faults are told, not raised.
+        """Emit the current state and then changes until cancelled; errors become events.
 
-        Keeps the member of `join` alive meanwhile, and registers it again, with its labels, after a loss.
-        Confirms every CONFIRM_S at the latest that what was told is still so.
+        Also keeps the joined member registered, restoring it after a loss, and emits `Confirmed` at
+        least every CONFIRM_S.
         """
         ...
 
     async def join(self, member: Member) -> None:
-        """Register this member, or change what others see of it; one that is equal is not written.
+        """Register or update this member; an unchanged member is not written.
 
-        Where it fails, the member is registered as soon as the store is there again.
+        After a failure, it is registered as soon as the store recovers.
         """
         ...
 
     async def leave(self) -> None:
-        """Take this member out."""
+        """Deregister this member."""
         ...
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Take the lock if it is free; None if somebody holds it."""
+        """Acquire the lock, or return None if it is held."""
         ...
 
     async def renew(self, token: int) -> None:
-        """Hold the lock for another while, or raise Conflict: somebody else may have it."""
+        """Renew the lock, or raise StoreConflictError if it was lost."""
         ...
 
     async def release(self, token: int) -> None:
-        """Give the lock back, if this token still holds it."""
+        """Release the lock if `token` still holds it."""
         ...
 
     async def put_status(self, offer: StatusWrite) -> int:
-        """Write the status and return its revision, or raise Conflict as `fencing` says."""
+        """Write the status and return its revision; raise StoreConflictError if fenced off."""
         ...
 
     async def read_status(self) -> StatusRead | StatusDamaged:
-        """Return the status as it is now, not as some replica had it."""
+        """Read the status with strong consistency."""
         ...
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
-        """Write who may hold state under a number, durably: it outlives the member."""
+        """Write a protection record, which outlives the member."""
         ...
 
     async def delete_record(self, index: int, boot: str) -> None:
-        """Delete the record of this run, and of no other."""
+        """Delete the record only if it belongs to `boot`."""
         ...
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        """Tell the values of these folders from now on, and of no others; raises Denied where that cannot be."""
+        """Set the watched folders; raise StoreDeniedError for an unsupported one."""
         ...
 
     async def put_value(self, key: ValueKey, text: str) -> int:
-        """Write a value, or delete it where the text is empty, and return the revision; or raise Oversized."""
+        """Write a value, or delete it if `text` is empty; return the revision.
+
+        Raises StoreLimitError for an invalid key or an exceeded limit.
+        """
         ...
 
     async def claim_index(self, index: int) -> bool:
-        """Take a number for the member that joined, for as long as it lives; False if another one has it.
+        """Claim an index for the joined member's lifetime; return False if it is taken.
 
-        Raises Denied where members have no leases that a number could hang on.
+        Raises StoreDeniedError if the store has no per-member leases.
         """
         ...
 
     async def set_cost(self, member: str, cost: int) -> None:
-        """Say how cheap a pod is to its controller, or raise Denied where members are no pods."""
+        """Set a pod's deletion cost; raise StoreDeniedError if members are not pods."""
         ...
 
     async def replicas(self) -> int | None:
-        """Return how many replicas the workload has by its own account; None if nobody can tell."""
+        """Return the workload's replica count, or None if it is unknown."""
         ...
 
 
 CONFIRM_S: Final = 20.0
 MEMBERS_S_MIN: Final = 0.1
-"""So long members are gathered before they are told."""
+"""Delay for batching member changes."""

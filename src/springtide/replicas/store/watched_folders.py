@@ -1,4 +1,4 @@
-"""Which folders of values a member wants to be told of, and that it wants others by now."""
+"""The set of value folders that a member watches."""
 
 import asyncio
 from collections.abc import Set
@@ -7,20 +7,18 @@ from springtide.replicas.model.values import ValueFolder
 
 
 class WatchedFolders:
-    """What one member looks at; followers read it, and wait until it is something else."""
-
     def __init__(self) -> None:
         self.folders: frozenset[ValueFolder] = frozenset()
         self._other = asyncio.Event()
 
     def at(self, folders: Set[ValueFolder]) -> None:
-        """Look at these from now on."""
+        """Replace the set, and wake waiters if it changed."""
         if frozenset(folders) != self.folders:
             self.folders = frozenset(folders)
             woken, self._other = self._other, asyncio.Event()
             woken.set()
 
     async def until_other(self, than: Set[ValueFolder]) -> None:
-        """Wait until it is at others than these."""
+        """Wait until the set differs from `than`."""
         while self.folders == than:
             await self._other.wait()

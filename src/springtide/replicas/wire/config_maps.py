@@ -1,10 +1,10 @@
-"""What a workload's ConfigMaps hold: the status with its fence, the records of who may hold state, and values.
+"""Data formats of the Kubernetes store's ConfigMaps.
 
-Beside the status stands the token of the latest leader, and its revision: one more than the version of the
-object that it was written over, with a check sum by which it is seen if somebody wrote the status by hand. Then
-the revision is the version of the object. So revisions grow, and what changes beside the status changes none.
-Records are one text for each number; one that cannot be read still protects its number. Values are one text each,
-under domain, name and subkey with dots between them; what a ConfigMap cannot name is written as `_` and two digits.
+- Status: stored with the leader's token and a revision, which is the overwritten resourceVersion
+  plus one, so token updates do not change it. If the checksum reveals a manual edit, the current
+  resourceVersion is used.
+- Records: one key per index. An unreadable record still protects its index.
+- Values: keyed by `domain.name.subkey`, with other characters escaped as `_` and two hex digits.
 """
 
 import re
@@ -30,7 +30,7 @@ _ESCAPED: Final = re.compile(r"_([0-9a-f]{2})")
 
 
 class StatusMapData(msgspec.Struct, frozen=True, kw_only=True):
-    """What a status ConfigMap holds; `why` says what is wrong with a status that cannot be read."""
+    """`why` is the decoding error of an unreadable status."""
 
     token: int = 0
     revision: int = 0
@@ -39,7 +39,6 @@ class StatusMapData(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_status_map(config: ConfigMap | None) -> StatusMapData:
-    """Return what is kept; nothing if there is no ConfigMap."""
     if config is None:
         return StatusMapData()
     token = _number(config.data.get(FENCE, ""))
@@ -49,35 +48,35 @@ def read_status_map(config: ConfigMap | None) -> StatusMapData:
     revision = _revision(config, text)
     try:
         return StatusMapData(token=token, revision=revision, status=read_status(text.encode()))
-    except DocumentError as fault:
-        return StatusMapData(token=token, revision=revision, why=str(fault))
+    except DocumentError as error:
+        return StatusMapData(token=token, revision=revision, why=str(error))
 
 
 def token_data(token: int) -> dict[str, str | None]:
-    """Return what says that nobody with a smaller token may write."""
+    """Return the patch that fences off lower tokens."""
     return {FENCE: str(token)}
 
 
 def status_data(status: ScalingStatus, *, over: ConfigMap) -> tuple[dict[str, str | None], int]:
-    """Return what is written for a status over this state of the object, and its revision."""
+    """Return the patch that writes a status over `over`, and its revision."""
     text = write_status(status).decode()
     revision = _version_number(over.version) + 1
     return {STATUS: text, REVISION: f"{revision} {_checksum(text)}"}, revision
 
 
 def read_records(config: ConfigMap | None) -> dict[int, ProtectionRecord]:
-    """Return the records by number; what has no number for a name is none."""
+    """Return the records by index, ignoring non-numeric keys."""
     data = {} if config is None else config.data
     return {int(key): read_record(text.encode()) for key, text in data.items() if _number(key) > 0}
 
 
 def record_data(index: int, record: ProtectionRecord | None) -> dict[str, str | None]:
-    """Return what is written for a record, or to delete it."""
+    """Return the patch that writes a record, or deletes it for None."""
     return {str(index): None if record is None else write_record(record).decode()}
 
 
 def read_values(config: ConfigMap | None, folder: ValueFolder) -> dict[str, str]:
-    """Return what lies in a folder, by subkey."""
+    """Return a folder's values by subkey."""
     data = {} if config is None else config.data
     own = value_name(ValueKey(folder))
     below = f"{own}."
@@ -89,18 +88,17 @@ def read_values(config: ConfigMap | None, folder: ValueFolder) -> dict[str, str]
 
 
 def value_name(key: ValueKey) -> str:
-    """Return under which name a value stands."""
+    """Return a value's ConfigMap key."""
     parts = (key.folder.domain, key.folder.name, *([key.subkey] if key.subkey else []))
     return ".".join(_escape(each) for each in parts)
 
 
 def value_data(key: ValueKey, text: str) -> dict[str, str | None]:
-    """Return what is written for a value, or to delete it."""
+    """Return the patch that writes a value, or deletes it if `text` is empty."""
     return {value_name(key): text or None}
 
 
 def version_number(config: ConfigMap) -> int:
-    """Return the version of an object as a revision."""
     return _version_number(config.version)
 
 
@@ -122,7 +120,7 @@ def _revision(config: ConfigMap, text: str) -> int:
 
 
 def _version_number(version: str) -> int:
-    """Return a version as a number that is never zero; servers may write others than numbers."""
+    """Convert a resourceVersion, which need not be numeric, to a nonzero integer."""
     return _number(version) or zlib.crc32(version.encode()) + 1
 
 

@@ -1,7 +1,7 @@
-"""Under which keys of etcd the members of a workload meet, as members old and new look for them.
+"""The etcd key layout, compatible with legacy members.
 
-Beside the status lie the lock and the records. A fleet that only observes has a status and a lock of its
-own; the records are the same, as who may hold state does not depend on who decides.
+The lock and the records are stored under the status key. Observe mode has its own status and lock
+but shares the records, because protection does not depend on who decides.
 """
 
 from typing import Final
@@ -16,11 +16,11 @@ PREFIX: Final = "/atapp/hpa/"
 DISCOVERY: Final = "/atapp/services/"
 DOMAIN: Final = "default"
 INTERNAL_PREFIX: Final = "/."
-"""With this begins what lies beside a status and is ours."""
+"""Separates Springtide's own keys from the status key."""
 
 
 class KeyScope(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the status of a workload lies; `discovery` names one that an application made itself."""
+    """`discovery` is the name of an application-defined discovery, if any."""
 
     workload: WorkloadIdentity
     prefix: str = PREFIX
@@ -29,50 +29,49 @@ class KeyScope(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WorkloadKeys(msgspec.Struct, frozen=True, kw_only=True):
-    """The keys of one workload; `base` is the status of a fleet that does not only observe."""
+    """`base` is the status key outside observe mode."""
 
     base: str
     status: str
 
     @property
     def leader(self) -> str:
-        """Return where the lock is."""
+        """The lock's key."""
         return f"{self.status}{INTERNAL_PREFIX}leader"
 
     @property
     def beside(self) -> str:
-        """Return what the keys of all that is ours begin with."""
+        """The prefix of all internal keys."""
         return f"{self.base}{INTERNAL_PREFIX}"
 
     @property
     def numbers(self) -> str:
-        """Return what the keys of numbers begin with that members claim."""
+        """The prefix of index claims."""
         return f"{self.base}{INTERNAL_PREFIX}index/"
 
     def number(self, index: int) -> str:
-        """Return where it stands who claimed a number."""
+        """Return the key of an index claim."""
         return f"{self.numbers}{index}"
 
     def claimed(self, key: str) -> int | None:
-        """Return which number a key claims, if it does."""
+        """Return the index of a claim key, or None for other keys."""
         return _number(key, self.numbers)
 
     @property
     def records(self) -> str:
-        """Return what the keys of records begin with."""
+        """The prefix of protection records."""
         return f"{self.base}{INTERNAL_PREFIX}ready/"
 
     def record(self, index: int) -> str:
-        """Return where the record of a number is."""
+        """Return the key of a protection record."""
         return f"{self.records}{index}"
 
     def index(self, key: str) -> int | None:
-        """Return of which number a key is the record, if it is one."""
+        """Return the index of a record key, or None for other keys."""
         return _number(key, self.records)
 
 
 def workload_keys(place: KeyScope) -> WorkloadKeys:
-    """Return the keys of a place."""
     domain = CUSTOM if place.discovery else DOMAIN
     base = _path(place, domain, place.discovery)
     return WorkloadKeys(
@@ -81,12 +80,11 @@ def workload_keys(place: KeyScope) -> WorkloadKeys:
 
 
 def folder_key(place: KeyScope, folder: ValueFolder) -> str:
-    """Return where the values of a folder lie: its own at this key, the others below it."""
+    """Return the key of a folder's own value; its subkeys are below it."""
     return _path(place, folder.domain, folder.name, has_target=folder.has_target)
 
 
 def value_key(place: KeyScope, key: ValueKey) -> str:
-    """Return where one value lies."""
     base = folder_key(place, key.folder)
     return f"{base}/{key.subkey}" if key.subkey else base
 
@@ -111,7 +109,7 @@ def member_keys(
 
 
 def members_prefix(discovery: str) -> str:
-    """Return what the keys begin with under which all members are found, each once."""
+    """Return a prefix that lists every member exactly once."""
     return f"{discovery.rstrip('/')}/by_name/"
 
 

@@ -1,7 +1,7 @@
-"""A member of a workload, and a record, as they lie in a store that members old and new read.
+"""Stored formats of members and protection records, compatible with legacy members.
 
-Older members write what they are as one document with labels and annotations, ids as numbers or as texts. What
-they have no field for, ours keep in annotations. Labels that are ours never come from the application.
+Fields that the legacy format lacks are stored as annotations. The application cannot set reserved
+labels.
 """
 
 from typing import Final, TypeVar
@@ -56,7 +56,6 @@ class _Record(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def write_member(member: Member, workload: WorkloadIdentity, *, type_id: int = 0) -> bytes:
-    """Return the document."""
     metadata = _Metadata(
         namespace_name=workload.service_namespace,
         api_version=workload.api_version,
@@ -79,7 +78,7 @@ def write_member(member: Member, workload: WorkloadIdentity, *, type_id: int = 0
 
 def read_member(data: bytes) -> Member:
     """Return the member, or raise MalformedObject."""
-    # Numbers may be texts, and an annotation is always one.
+    # Legacy members may write numbers as strings.
     found = _decode(data, _Document, "member")
     if not 0 <= found.id <= _ID_MAX:
         raise MalformedObjectError("id", f"{found.id} is not within 0 and {_ID_MAX}; correct it.")
@@ -110,12 +109,11 @@ def read_environment(data: bytes) -> str | None:
 
 
 def write_record(record: ProtectionRecord) -> bytes:
-    """Return the document of a record."""
     return msgspec.json.encode(_Record(member=record.member, boot=record.boot, at_ms=record.at_ms))
 
 
 def read_record(data: bytes) -> ProtectionRecord:
-    """Return a record; one that cannot be read protects still, though nobody knows whom."""
+    """Decode a record. An unreadable one has no owner but still protects its index."""
     try:
         found = _decode(data, _Record, "record")
     except MalformedObjectError:
@@ -124,14 +122,14 @@ def read_record(data: bytes) -> ProtectionRecord:
 
 
 def _labels(member: Member, workload: WorkloadIdentity) -> dict[str, str]:
-    said = {
+    fields = {
         NAME: member.target or workload.name,
         KIND: workload.kind,
         API_VERSION: workload.api_version,
     }
     return {
         **{key: value for key, value in member.labels.items() if key not in _RESERVED_LABELS},
-        **{key: value for key, value in said.items() if value},
+        **{key: value for key, value in fields.items() if value},
         HAS_ORDINAL: _BOOL_TEXT[member.has_ordinal],
         TARGET_LABEL: _BOOL_TEXT[member.is_target],
         READY_LABEL: _BOOL_TEXT[member.is_ready],
@@ -139,12 +137,12 @@ def _labels(member: Member, workload: WorkloadIdentity) -> dict[str, str]:
 
 
 def _annotations(member: Member) -> dict[str, str]:
-    said = {
+    fields = {
         _STARTED: str(member.started_ms) if member.started_ms else "",
         _INDEX: "" if member.index is None else str(member.index),
         _STOPPING: "1" if member.is_stopping else "",
     }
-    return {key: value for key, value in said.items() if value}
+    return {key: value for key, value in fields.items() if value}
 
 
 def _number(annotations: dict[str, str], name: str) -> int | None:
@@ -165,11 +163,11 @@ def _decode(data: bytes, kind: type[T], what: str) -> T:
         )
     try:
         value = msgspec.json.decode(data)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as fault:
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedObjectError(
             "", f"the {what} is no JSON; whoever wrote it writes it again."
-        ) from fault
+        ) from error
     try:
         return msgspec.convert(value, type=kind, strict=False)
-    except msgspec.ValidationError as fault:
-        raise to_object_error(fault, value) from fault
+    except msgspec.ValidationError as error:
+        raise to_object_error(error, value) from error

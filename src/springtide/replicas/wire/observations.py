@@ -1,7 +1,7 @@
-"""What programs and servers answer that are asked which members there are.
+"""Decodes the output of an executor's observe command or URL.
 
-A number alone, or a document with `replicas` and, if they are known, `nodes` of `id`, `index` and `state`. A
-member that has ended is left out.
+It is a bare count, or an object with `replicas` and optional `nodes` (`id`, `index`, `state`).
+Members that have exited are omitted.
 """
 
 from collections import Counter
@@ -29,19 +29,19 @@ class _Document(msgspec.Struct, frozen=True):
 
 
 def read_observation(data: bytes) -> MemberObservation:
-    """Return what is said, or raise MalformedObject."""
+    """Decode an observation, or raise `MalformedObjectError`."""
     if len(data) > BYTES_MAX:
         raise MalformedObjectError("", f"it has {len(data)} bytes; at most {BYTES_MAX} are read.")
     try:
         value = msgspec.json.decode(data)
-    except (msgspec.DecodeError, UnicodeDecodeError) as fault:
-        raise MalformedObjectError("", "it is no JSON; write a number or a document.") from fault
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise MalformedObjectError("", "it is no JSON; write a number or a document.") from error
     if isinstance(value, int) and not isinstance(value, bool):
         value = {"replicas": value}
     try:
         found = msgspec.convert(value, type=_Document)
-    except msgspec.ValidationError as fault:
-        raise to_object_error(fault, value) from fault
+    except msgspec.ValidationError as error:
+        raise to_object_error(error, value) from error
     return _validate(found)
 
 

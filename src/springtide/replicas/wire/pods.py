@@ -1,8 +1,7 @@
-"""Pods as members of a workload: what a pod says by itself, and what the process in it has written on it.
+"""Converts between pods and members.
 
-A process writes two labels and one annotation on its own pod. The annotation says of which run of the
-container it is, by how often the container had been restarted, so that what an earlier run wrote counts no
-longer once it is known that the container was started again.
+A member writes two labels and an annotation on its pod. The annotation includes the restart count,
+so data from before a container restart is ignored.
 """
 
 import re
@@ -28,7 +27,7 @@ StringMap = dict[str, str]
 
 
 class PodIndexing(msgspec.Struct, frozen=True, kw_only=True):
-    """How pods get numbers and addresses; names hold ordinals only in workloads that give them."""
+    """How to derive indexes and addresses for the pods of the workload `target`."""
 
     target: str
     ordinals_start: int = 0
@@ -39,7 +38,7 @@ class PodIndexing(msgspec.Struct, frozen=True, kw_only=True):
 class MemberAnnotation(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True
 ):
-    """The annotation. `restarts` tells the run that wrote it; who `has_left` is no member any more."""
+    """`restarts` identifies the run that wrote it; `has_left` marks a deregistration."""
 
     restarts: int
     boot: str
@@ -56,7 +55,7 @@ class MemberAnnotation(
 
 
 class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
-    """What is kept of a pod; `is_running` is about the containers, as far as anybody knows."""
+    """The relevant fields of a pod; `is_running` is the reported container state."""
 
     name: str
     uid: str
@@ -73,14 +72,14 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def written(self) -> MemberAnnotation | None:
-        """Return the annotation, None if there is none that can be read."""
+        """The decoded annotation, or None if it is missing or invalid."""
         try:
             return _ANNOTATION_DECODER.decode(self.annotation) if self.annotation else None
         except (msgspec.DecodeError, ValueError):
             return None
 
     def address_at(self, port: int) -> str:
-        """Return where others reach it, empty as long as it has no address."""
+        """Return the pod's address, or an empty string if it has no IP yet."""
         if not (self.ip and port):
             return self.ip
         return f"[{self.ip}]:{port}" if ":" in self.ip else f"{self.ip}:{port}"
@@ -130,7 +129,7 @@ _ANNOTATION_DECODER: Final = msgspec.json.Decoder(MemberAnnotation)
 
 
 def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> ReplicaPod:
-    """Read a Pod object, or raise MalformedObject; only the container counts, or all if none is named."""
+    """Decode a pod, using the status of `container` or by default of all containers."""
     read = decode_typed(data, _POD)
     metadata, status = read.metadata, read.status
     if not metadata.name:
@@ -155,21 +154,21 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
 
 
 def member_of(pod: ReplicaPod, numbering: PodIndexing) -> Member | None:
-    """Return the member in a pod; None if there is nobody in it yet, or no longer."""
+    """Return the pod's member, or None if it has not started or has left."""
     written = pod.written
     is_of_this_run = written is not None and written.restarts == pod.restarts
     if pod.phase in _TERMINAL or (written is not None and written.has_left and is_of_this_run):
         return None
     if pod.phase != _RUNNING and written is None:
         return None
-    # Who writes does run, whatever has been reported of it so far.
+    # The annotation proves that the process runs, even if the pod phase lags.
     is_started = pod.phase == _RUNNING or (pod.phase == _PENDING and is_of_this_run)
     member = (
         _annotated_member(pod, written)
         if written and is_of_this_run
         else unannotated_member(pod, numbering)
     )
-    # What a run before this one wrote about itself is no longer so.
+    # Labels from before a restart are stale.
     counts = written is None or is_of_this_run
     return replace(
         member,
@@ -200,7 +199,7 @@ def _annotated_member(pod: ReplicaPod, written: MemberAnnotation) -> Member:
 
 
 def unannotated_member(pod: ReplicaPod, numbering: PodIndexing) -> Member:
-    """Return what is known of a pod whose process has not written anything yet."""
+    """Build a member from a pod that has no current annotation."""
     name = pod.name if numbering.has_ordinal_names else ""
     ordinal = pod_ordinal(name, pod_index_label=pod.ordinal_label)
     start = numbering.ordinals_start
@@ -216,19 +215,19 @@ def unannotated_member(pod: ReplicaPod, numbering: PodIndexing) -> Member:
 
 
 def _cost(text: str) -> int:
-    """Return what it costs to delete a pod; controllers take none where it is no number."""
+    """Parse a deletion cost; like the ReplicaSet controller, treat invalid text as 0."""
     return int(text) if _COST_TEXT.fullmatch(text) else 0
 
 
 def member_id(name: str, ordinal: int | None) -> int:
-    """Return the id of a member: its ordinal, or else a number that always comes of its name."""
+    """Return the ordinal, or else a stable hash of the name."""
     return zlib.crc32(name.encode()) if ordinal is None else ordinal
 
 
 def metadata_changes(
     pod: ReplicaPod, member: Member, *, has_left: bool = False
 ) -> tuple[StringMap, StringMap]:
-    """Return the labels and annotations that have to be written so that the pod says what the member is."""
+    """Return the labels and annotations to patch so that the pod matches the member."""
     is_target, is_ready = (not has_left and each for each in (member.is_target, member.is_ready))
     labels = {TARGET_LABEL: "1" if is_target else "0", READY_LABEL: "1" if is_ready else "0"}
     annotation = _annotation(pod, member, has_left=has_left)

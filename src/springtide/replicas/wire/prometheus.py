@@ -1,8 +1,7 @@
-"""Answers of Prometheus' query API, decoded into exact numbers.
+"""Decodes Prometheus query responses to exact decimals.
 
-Anything else than its envelope is told apart: a proxy's page, a status, a histogram where a number
-belongs. An error that still carries data is an error. Numbers beyond what a float holds are refused
-before anything is computed with them.
+An error that also carries data is still an error. Numbers beyond the range of a float are rejected
+before any arithmetic.
 """
 
 from collections.abc import Iterable
@@ -43,11 +42,10 @@ class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class _UnexpectedDataError(Exception):
-    """Something in the data is not as Prometheus writes it."""
+    """The data does not follow the Prometheus format."""
 
 
 def read_query_result(status: int, body: bytes) -> QueryResult:
-    """Return what an answer of this status says."""
     is_success = HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES
     if not is_success:
         return _failure(status, body)
@@ -71,8 +69,8 @@ def data_warnings(warnings: Iterable[str] | None, *, is_partial: bool) -> tuple[
 def _failure(status: int, body: bytes) -> QueryRejected | HttpFailed:
     is_enveloped = status in _ENVELOPED and len(body) <= BODY_BYTES_MAX
     envelope = _envelope(body) if is_enveloped else None
-    refusal = _rejection(envelope) if envelope is not None else None
-    return refusal or HttpFailed(status)
+    rejection = _rejection(envelope) if envelope is not None else None
+    return rejection or HttpFailed(status)
 
 
 def _envelope(body: bytes) -> _Envelope | None:
@@ -91,8 +89,8 @@ def _rejection(envelope: _Envelope) -> QueryRejected | None:
 def _content(envelope: _Envelope) -> QuerySucceeded | Unreadable:
     try:
         series = _series(envelope.data)
-    except _UnexpectedDataError as odd:
-        return Unreadable(str(odd))
+    except _UnexpectedDataError as error:
+        return Unreadable(str(error))
     return QuerySucceeded(
         series=series, warnings=data_warnings(envelope.warnings, is_partial=envelope.is_partial)
     )
@@ -143,8 +141,8 @@ def _number(value: object) -> Decimal:
         raise _UnexpectedDataError("a number is longer than any that Prometheus writes")
     try:
         number = Decimal(text)
-    except InvalidOperation as fault:
-        raise _UnexpectedDataError(f'"{text}" is no number') from fault
+    except InvalidOperation as error:
+        raise _UnexpectedDataError(f'"{text}" is no number') from error
     if number.is_finite() and number and abs(number.adjusted()) > EXPONENT_MAX:
         raise _UnexpectedDataError(f'"{text}" is beyond what Prometheus counts')
     return Decimal("NaN") if number.is_nan() else number

@@ -1,7 +1,4 @@
-"""What the API server asks a webhook about replicas: scales, workloads and autoscalers that are changed.
-
-A scale says nothing of the labels of its workload; an autoscaler names the workload that it is about.
-"""
+"""Decodes AdmissionReviews for workloads, their scale subresource, and HPAs."""
 
 from functools import partial
 from typing import Final
@@ -14,29 +11,26 @@ from springtide.wire.extender import go_json as reading
 from springtide.wire.k8s.decode_cache import decode_typed
 
 KINDS: Final = {"statefulsets": "StatefulSet", "deployments": "Deployment"}
-"""Resources of the API group `apps` that are looked at, and their kinds."""
+"""The reviewed resources of the `apps` group, and their kinds."""
 _AUTOSCALERS: Final = "horizontalpodautoscalers"
 _DELETE: Final = "DELETE"
 
 
 class ScaledWorkloadRef(msgspec.Struct, frozen=True, kw_only=True):
-    """A workload that can be scaled."""
-
     kind: str
     namespace: str
     name: str
 
     @property
     def resource(self) -> str:
-        """Return what the API calls its kind."""
         return next(resource for resource, kind in KINDS.items() if kind == self.kind)
 
 
 class ScaleReview(msgspec.Struct, frozen=True, kw_only=True):
-    """One question: who changes the replicas of a workload, from how many to how many.
+    """A requested replica change.
 
-    `workload` is None where the question is about something else. `autoscaler` is the one whose maximum is
-    meant; `before` is None where there was none for this workload.
+    `workload` is None for unrelated requests. If `autoscaler` is set, the counts are that HPA's
+    `maxReplicas`, and `before` is None if it did not target this workload.
     """
 
     review: PodReview
@@ -103,20 +97,20 @@ _AUTOSCALER: Final = msgspec.json.Decoder(_Autoscaler)
 
 
 def read_scale_review(data: bytes) -> ScaleReview:
-    """Return what is asked, or raise MalformedReview or MalformedObject."""
+    """Decode a review, or raise an error if it or its object is malformed."""
     version, request = decode_review_request(data, _Request)
     review = PodReview(
         version=version, uid=request.uid, namespace=request.namespace, raw=request.object
     )
     user = request.user_info
-    asks = partial(ScaleReview, review=review, user=user.username, groups=user.groups or ())
+    build = partial(ScaleReview, review=review, user=user.username, groups=user.groups or ())
     if request.operation == _DELETE or reading.is_null(request.object):
-        return asks()
+        return build()
     resource = request.resource
     if resource.group == "apps" and resource.resource in KINDS:
         if reading.is_null(request.old_object):
-            return asks()
-        return asks(
+            return build()
+        return build(
             workload=ScaledWorkloadRef(
                 kind=KINDS[resource.resource], namespace=request.namespace, name=request.name
             ),
@@ -125,17 +119,17 @@ def read_scale_review(data: bytes) -> ScaleReview:
         )
     if resource.resource == _AUTOSCALERS and not request.sub_resource:
         new = decode_typed(request.object, _AUTOSCALER)
-        return asks(
+        return build(
             workload=_target(new, request),
             autoscaler=request.name or new.metadata.name or "without a name",
             before=_maximum(request, new.spec.scale_target_ref),
             after=new.spec.max_replicas,
         )
-    return asks()
+    return build()
 
 
 def _replicas(raw: msgspec.Raw, request: _Request) -> int:
-    """Return how many an object asks for; a scale leaves a zero out, a workload stands for one."""
+    """Return `spec.replicas`, which defaults to 0 in a Scale and to 1 in a workload."""
     found = decode_typed(raw, _SCALED).spec.replicas
     if found is not None:
         return found
@@ -152,7 +146,7 @@ def _target(found: _Autoscaler, request: _Request) -> ScaledWorkloadRef | None:
 
 
 def _maximum(request: _Request, target: _Reference) -> int | None:
-    """Return the maximum there was for this workload."""
+    """Return the previous `maxReplicas`, if the HPA had the same target."""
     if reading.is_null(request.old_object):
         return None
     old = decode_typed(request.old_object, _AUTOSCALER).spec

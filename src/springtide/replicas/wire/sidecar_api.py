@@ -1,6 +1,7 @@
-"""What a member shows of itself as JSON: its labels, its round, what it decided and why.
+"""Request and response bodies of the sidecar API.
 
-Times are RFC 3339 in UTC. Programs may read it: fields are added and never change their meaning.
+Times are RFC 3339 in UTC. Fields may be added but never change meaning. Class names are published
+in the OpenAPI document.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -12,11 +13,11 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class _Page(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A part of the page."""
+    """Base class with camelCase field names."""
 
 
 class RoundPage(_Page, frozen=True, kw_only=True):
-    """The round that holds, and its three times."""
+    """The current scaling round."""
 
     generation: int
     phase: str
@@ -31,7 +32,7 @@ class RoundPage(_Page, frozen=True, kw_only=True):
 
 
 class InputPage(_Page, frozen=True, kw_only=True):
-    """One policy's last answer, and why it does not count, if it does not."""
+    """A policy's last result and its validity."""
 
     policy: str
     value: float | None = None
@@ -45,7 +46,7 @@ class InputPage(_Page, frozen=True, kw_only=True):
 
 
 class MemberPage(_Page, frozen=True, kw_only=True):
-    """One member as the others see it."""
+    """A member as its peers see it."""
 
     name: str
     index: int | None = None
@@ -58,14 +59,14 @@ class MemberPage(_Page, frozen=True, kw_only=True):
 
 
 class ComplaintPage(_Page, frozen=True, kw_only=True):
-    """What an operator should know, and since when."""
+    """A problem that needs an operator's attention."""
 
     at: str
     message: str
 
 
 class StatusPage(_Page, frozen=True, kw_only=True):
-    """One moment of one member."""
+    """The current state of a member."""
 
     name: str
     at: str
@@ -100,7 +101,7 @@ class StatusPage(_Page, frozen=True, kw_only=True):
 class OrderAsked(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """So many replicas are to be expected; null takes the order back."""
+    """A replica override; null clears it."""
 
     replicas: int | None
     force: bool = False
@@ -109,7 +110,7 @@ class OrderAsked(
 class ScheduleAsked(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """The running round is to start, end and scale so many seconds after each other, at the earliest."""
+    """Minimum delays from now to start, from start to end, and from end to scaling."""
 
     start_seconds: float = 0.0
     end_seconds: float = 0.0
@@ -119,7 +120,7 @@ class ScheduleAsked(
 class ShutdownAsked(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """This member is to leave in so many seconds."""
+    """A request to drain this member after a delay."""
 
     in_seconds: float = 0.0
 
@@ -127,7 +128,7 @@ class ShutdownAsked(
 class ReleaseAsked(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """What protects this number is given up; `operator` is who answers for it."""
+    """A request to remove an index's protection; `operator` is logged."""
 
     index: int
     operator: str
@@ -136,7 +137,7 @@ class ReleaseAsked(
 class ThawAsked(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """Somebody has seen why a member went that served; `operator` is who answers for it."""
+    """A request to resume scale-down; `operator` is logged."""
 
     operator: str
 
@@ -144,19 +145,19 @@ class ThawAsked(
 class RecoveredAsked(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """The application says whether this run has the state of the run before it."""
+    """Whether the application recovered the state of its previous run."""
 
     holds_state: bool
 
 
 class Said(_Page, frozen=True, kw_only=True):
-    """What came of an order."""
+    """The result of an operation."""
 
     message: str
 
 
 def format_timestamp(at_ms: int | None) -> str:
-    """Return a time as it is shown; empty where there is none."""
+    """Format Unix milliseconds as RFC 3339; None gives an empty string."""
     if at_ms is None:
         return ""
     at = _EPOCH + timedelta(milliseconds=at_ms)

@@ -1,9 +1,8 @@
-"""The status document of a workload's replicas, as members old and new write and read it.
+"""Stored format of the status, compatible with legacy members.
 
-Older members write seven fields, times as texts or as seconds and nanoseconds, and ids as numbers
-or as texts; all are read. A document replaces the one before it whole: what it lacks is not taken
-from there. One of a newer schema, or one that is damaged, is a fault, and whoever reads it keeps
-the last good one.
+Legacy members write seven fields, with times as strings or `{seconds, nanos}` and IDs as numbers or
+strings. Each document fully replaces the previous one. A damaged document or a newer schema is an
+error, and the reader keeps the last valid status.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -53,14 +52,14 @@ def read_status(data: bytes) -> ScalingStatus:
         )
     try:
         value = msgspec.json.decode(data)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as fault:
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedObjectError(
             "", "the status is no JSON; the leader writes it again."
-        ) from fault
+        ) from error
     try:
         found = msgspec.convert(value, type=_Document)
-    except msgspec.ValidationError as fault:
-        raise to_object_error(fault, value) from fault
+    except msgspec.ValidationError as error:
+        raise to_object_error(error, value) from error
     if found.schema > SCHEMA:
         reason = f"{found.schema} is newer than {SCHEMA}, which is read here; upgrade this member."
         raise MalformedObjectError("schema", reason)
@@ -68,7 +67,7 @@ def read_status(data: bytes) -> ScalingStatus:
 
 
 def write_status(status: ScalingStatus, *, has_objects: bool = False) -> bytes:
-    """Return the document; with `has_objects` its times are as older writers have them."""
+    """Encode the status; `has_objects` writes times as `{seconds, nanos}`."""
 
     def moment(at_ms: int) -> str | _Timestamp:
         seconds, ms = divmod(at_ms, _SECOND_MS)
@@ -95,7 +94,7 @@ def write_status(status: ScalingStatus, *, has_objects: bool = False) -> bytes:
 
 
 def has_object_times(data: bytes) -> bool:
-    """Return whether a document has its times as older writers may have them, to write it so again."""
+    """Return whether a document uses `{seconds, nanos}`, so that a rewrite can keep it."""
     try:
         found = msgspec.json.decode(data, type=_Document)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -132,8 +131,8 @@ def _ms(field: str, value: str | _Timestamp) -> int:
 def _parse_time(field: str, text: str) -> datetime:
     try:
         found = datetime.fromisoformat(text)
-    except ValueError as fault:
-        raise MalformedObjectError(field, f'"{text}" is no time; correct it.') from fault
+    except ValueError as error:
+        raise MalformedObjectError(field, f'"{text}" is no time; correct it.') from error
     return found if found.tzinfo is not None else found.replace(tzinfo=UTC)
 
 

@@ -1,4 +1,4 @@
-"""The fields of workloads and of their autoscalers that the lint of replicas reads."""
+"""The workload and HPA fields that the manifest lint reads."""
 
 from typing import Any
 
@@ -8,28 +8,22 @@ from springtide.wire.k8s.schema import ApiStruct, LabelSelector, Metadata
 
 
 class EnvVar(ApiStruct, frozen=True):
-    """A variable that a container is given; one from elsewhere has no value of its own."""
+    """`value` is empty for a variable with `valueFrom`."""
 
     name: str = ""
     value: str = ""
 
 
 class Lifecycle(ApiStruct, frozen=True):
-    """What is called before a container is stopped."""
-
     pre_stop: dict[str, Any] = field(default_factory=dict)
 
 
 class NamedPort(ApiStruct, frozen=True):
-    """A port of a container."""
-
     name: str = ""
     container_port: int = 0
 
 
 class WorkloadContainer(ApiStruct, frozen=True):
-    """A container."""
-
     name: str = ""
     env: tuple[EnvVar, ...] = ()
     ports: tuple[NamedPort, ...] = ()
@@ -38,8 +32,6 @@ class WorkloadContainer(ApiStruct, frozen=True):
 
 
 class WorkloadPodSpec(ApiStruct, frozen=True):
-    """What a pod is made of."""
-
     containers: tuple[WorkloadContainer, ...] = ()
     service_account_name: str = ""
     termination_grace_period_seconds: int = 30
@@ -53,33 +45,23 @@ class WorkloadPodSpec(ApiStruct, frozen=True):
 
 
 class WorkloadPodTemplate(ApiStruct, frozen=True):
-    """The pod that a workload makes."""
-
     metadata: Metadata = Metadata()
     spec: WorkloadPodSpec = WorkloadPodSpec()
 
 
 class Ordinals(ApiStruct, frozen=True):
-    """Where a StatefulSet begins to count."""
-
     start: int = 0
 
 
 class Retention(ApiStruct, frozen=True):
-    """What becomes of volumes."""
-
     when_scaled: str = "Retain"
 
 
 class RollingUpdate(ApiStruct, frozen=True):
-    """How far an update goes."""
-
     partition: int = 0
 
 
 class UpdateStrategy(ApiStruct, frozen=True):
-    """How pods are replaced."""
-
     type: str = "RollingUpdate"
     rolling_update: RollingUpdate = RollingUpdate()
 
@@ -90,7 +72,7 @@ class WorkloadSpec(
                                "min_ready_seconds": "minReadySeconds",
                                "update_strategy": "updateStrategy"}
 ):  # fmt: skip
-    """What a workload is to be like; some of it is said by a StatefulSet only."""
+    """Some fields exist only on a StatefulSet."""
 
     replicas: int | None = None
     selector: LabelSelector = LabelSelector()
@@ -111,29 +93,21 @@ class WorkloadManifest(ApiStruct, frozen=True):
 
 
 class CrossVersionObjectReference(ApiStruct, frozen=True):
-    """What an autoscaler scales."""
-
     kind: str = ""
     name: str = ""
 
 
 class MetricName(ApiStruct, frozen=True):
-    """A metric, and of whom it is."""
-
     name: str = ""
     selector: LabelSelector = LabelSelector()
 
 
 class HpaMetricTarget(ApiStruct, frozen=True):
-    """What a metric is held against."""
-
     type: str = ""
     average_value: str | int | float | None = None
 
 
 class ExternalMetricSource(ApiStruct, frozen=True):
-    """A metric of a server of external metrics."""
-
     metric: MetricName = MetricName()
     target: HpaMetricTarget = HpaMetricTarget()
 
@@ -145,8 +119,6 @@ class ObjectMetric(ExternalMetricSource, frozen=True):
 
 
 class HpaMetricSpec(ApiStruct, frozen=True):
-    """One of the metrics that an autoscaler takes the largest of."""
-
     type: str = ""
     external: ExternalMetricSource = ExternalMetricSource()
     object: ObjectMetric = ObjectMetric()
@@ -158,23 +130,17 @@ class HpaMetricSpec(ApiStruct, frozen=True):
 
 
 class HpaScalingRules(ApiStruct, frozen=True):
-    """How an autoscaler goes in one direction."""
-
     tolerance: str | int | float | None = None
     select_policy: str = "Max"
     stabilization_window_seconds: int | None = None
 
 
 class HpaBehavior(ApiStruct, frozen=True):
-    """How an autoscaler goes."""
-
     scale_up: HpaScalingRules = HpaScalingRules()
     scale_down: HpaScalingRules = HpaScalingRules()
 
 
 class HpaSpec(ApiStruct, frozen=True):
-    """What an autoscaler does."""
-
     scale_target_ref: CrossVersionObjectReference = CrossVersionObjectReference()
     min_replicas: int = 1
     max_replicas: int = 0
@@ -183,8 +149,6 @@ class HpaSpec(ApiStruct, frozen=True):
 
 
 class HorizontalPodAutoscaler(ApiStruct, frozen=True):
-    """A HorizontalPodAutoscaler."""
-
     api_version: str = "autoscaling/v2"
     metadata: Metadata = Metadata()
     spec: HpaSpec = HpaSpec()

@@ -1,8 +1,4 @@
-"""Workloads and their autoscalers as they are installed, as far as the lint of replicas reads them.
-
-Unlike a plan's pods these are read one by one, with the place of each field, so that what is wrong
-is told where it stands. What is not a StatefulSet, a Deployment or an autoscaler is passed over.
-"""
+"""Reads StatefulSets, Deployments and HPAs for linting, with their source positions."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, Generic, TypeVar
@@ -25,21 +21,17 @@ OBJECTS_MAX: Final = 10_000
 
 
 class SourcedObject(msgspec.Struct, Generic[T], frozen=True):
-    """An object, and where it stands."""
-
     value: T
     origin: Origin
 
 
 class ScalingObjects(msgspec.Struct, frozen=True, kw_only=True):
-    """All workloads and autoscalers of some files, in their order."""
-
     workloads: tuple[SourcedObject[WorkloadManifest], ...] = ()
     autoscalers: tuple[SourcedObject[HorizontalPodAutoscaler], ...] = ()
 
 
 def read_scaling_objects(sources: Sequence[InputSource]) -> ScalingObjects:
-    """Return what is scaled and what scales it, or raise a fault of the documents."""
+    """Return the workloads and HPAs in file order, skipping other kinds."""
     workloads: list[SourcedObject[WorkloadManifest]] = []
     autoscalers: list[SourcedObject[HorizontalPodAutoscaler]] = []
     for value, origin in _all_objects(sources):
@@ -65,7 +57,7 @@ def _all_objects(sources: Sequence[InputSource]) -> list[tuple[Mapping[str, Any]
 
 
 def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any], Origin]]:
-    """Return an object, or those of a list."""
+    """Yield an object, or the items of a list."""
     if isinstance(value, list) and not origin.path:
         for index, item in enumerate(value):
             yield from _objects(item, msgspec.structs.replace(origin, path=(index,)))

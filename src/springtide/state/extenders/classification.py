@@ -1,8 +1,7 @@
-"""Which scheduler extenders have a say in a plan, and how each is treated.
+"""Classifies the configured scheduler extenders and reports how each was handled.
 
-HAMi's own extender, known by the resources that it manages, is answered for by our device families
-and never called. The others are called if that is asked for, and otherwise taken to agree; either way
-the answer says so.
+HAMi's extender, recognized by its managed resources, is simulated by the device families and never
+called. Others are called on request, and otherwise assumed to accept every node.
 """
 
 from collections import Counter
@@ -20,10 +19,10 @@ from springtide.wire.configurations import LoadedSchedulerConfig
 
 
 class ConfiguredExtenders(msgspec.Struct, frozen=True, kw_only=True):
-    """The extenders that filter nodes, with their places in the configuration.
+    """The extenders with a filter verb, with their indices in the configuration.
 
-    `own` are those that our device families answer for. `schedulers` are the names of the profiles,
-    whose pods all extenders are for.
+    `own` are simulated by the device families. `schedulers` are the profile names; extenders apply
+    to the pods of all profiles.
     """
 
     own: tuple[tuple[int, Extender], ...] = ()
@@ -31,7 +30,7 @@ class ConfiguredExtenders(msgspec.Struct, frozen=True, kw_only=True):
     schedulers: frozenset[str] = frozenset()
 
     def is_interested(self, extender: Extender, spec: PodSpec) -> bool:
-        """Return whether the extender has a say in pods of this spec."""
+        """Return whether the extender manages pods with this spec."""
         if spec.scheduler_name not in self.schedulers:
             return False
         managed = {each.name for each in extender.managed_resources}
@@ -41,7 +40,6 @@ class ConfiguredExtenders(msgspec.Struct, frozen=True, kw_only=True):
 def classify_extenders(
     given: LoadedSchedulerConfig | None, families: Mapping[str, DeviceFamily]
 ) -> ConfiguredExtenders:
-    """Return who is who among the extenders of the configuration."""
     if given is None:
         return ConfiguredExtenders()
     known = frozenset(name for each in families.values() for name in each.resource_names())
@@ -59,18 +57,15 @@ def classify_extenders(
     )
 
 
-# What the answer says
-
-
 class ExtenderSummary(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of the extenders: a report for each that is concerned, and sentences for people."""
+    """A report per relevant extender, and notes for the user."""
 
     reports: tuple[ExtenderReport, ...] = ()
     notes: tuple[str, ...] = ()
 
 
 class ExtenderCallStats(msgspec.Struct, frozen=True, kw_only=True):
-    """What came of calling one extender: its calls, and the questions it failed to answer, by how."""
+    """The call count of one extender, and its failures by cause."""
 
     extender: Extender
     calls: int
@@ -78,7 +73,7 @@ class ExtenderCallStats(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def summarize_assumed(found: ConfiguredExtenders, pods: Sequence[Pod]) -> ExtenderSummary:
-    """Return the account of a plan that calls nobody."""
+    """Summarize a plan that calls no extender."""
     counts = {
         extender.url_prefix: count
         for _, extender in found.others
@@ -104,7 +99,7 @@ def summarize_called(
     *,
     is_configured: bool,
 ) -> ExtenderSummary:
-    """Return the account of a plan that has called whom there was to call."""
+    """Summarize a plan that was made with `--call-extenders`."""
     own = _simulated_names(found, pods)
     return ExtenderSummary(
         reports=(*_simulated(own), *map(_report, tallies)),
@@ -125,7 +120,6 @@ def summarize_called(
 
 
 def count_managed_pods(found: ConfiguredExtenders, extender: Extender, pods: Iterable[Pod]) -> int:
-    """Return in how many of the pods the extender has a say."""
     counts = Counter(pod.spec for pod in pods)
     return sum(count for spec, count in counts.items() if found.is_interested(extender, spec))
 

@@ -1,6 +1,6 @@
-"""Opens what it takes to consult scheduler extenders during one plan, and closes it.
+"""Opens and closes the extender clients of one plan.
 
-Without `Calls` nobody is called. Whatever speaks HTTP is loaded only if somebody is.
+Without `ExtenderCallOptions`, no extender is called and the HTTP library is not imported.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -35,7 +35,7 @@ _NULL_LOGGER: Final = NullLogger()
 
 
 class ExtenderClients(msgspec.Struct, frozen=True, kw_only=True):
-    """Whom to ask and how pods look to them, None if nobody is asked, and what came of it."""
+    """The clients and their pod key function, or None; `account` summarizes the calls."""
 
     account: Callable[[], ExtenderSummary]
     extenders: ExtenderChain | None = None
@@ -61,30 +61,32 @@ def open_extenders(
     clock: Clock,
     tell: VerboseLogger = _NULL_LOGGER,
 ) -> Iterator[ExtenderClients]:
-    """Give what a plan needs to ask extenders as long as it runs.
+    """Yield clients for the extenders that manage pending pods.
 
-    Raises InvalidDocument for an extender that cannot be called as it is configured.
+    Raises a document error for an extender with unusable settings.
     """
-    who = classify_extenders(found.scheduler, families)
-    concerned = [
+    configured = classify_extenders(found.scheduler, families)
+    relevant = [
         (index, each)
-        for index, each in who.others
-        if count_managed_pods(who, each, picture.waiting)
+        for index, each in configured.others
+        if count_managed_pods(configured, each, picture.waiting)
     ]
     if allowed is None:
         yield assume_extenders_agree(found, picture, families)
-    elif not concerned:
+    elif not relevant:
         is_configured = found.scheduler is not None
         yield ExtenderClients(
-            account=lambda: summarize_called(who, picture.waiting, (), is_configured=is_configured)
+            account=lambda: summarize_called(
+                configured, picture.waiting, (), is_configured=is_configured
+            )
         )
     else:
         with ExitStack() as stack:
             yield _open_clients(
                 found,
                 picture,
-                who,
-                concerned,
+                configured,
+                relevant,
                 allowed=allowed,
                 clock=clock,
                 tell=tell,
@@ -95,15 +97,15 @@ def open_extenders(
 def _open_clients(
     found: DecodedInput,
     picture: ClusterSnapshot,
-    who: ConfiguredExtenders,
-    concerned: list[tuple[int, Extender]],
+    configured: ConfiguredExtenders,
+    relevant: list[tuple[int, Extender]],
     *,
     allowed: ExtenderCallOptions,
     clock: Clock,
     tell: VerboseLogger,
     stack: ExitStack,
 ) -> ExtenderClients:
-    # Loading it takes as long as a small plan, which mostly calls nobody.
+    # Imported late: it takes as long as a small plan, and most plans call no extender.
     from springtide.edge.http import BatchClient  # noqa: PLC0415
     from springtide.state.extenders import http_filter  # noqa: PLC0415
 
@@ -115,17 +117,17 @@ def _open_clients(
         templates=[
             group.template for group in picture.groups if isinstance(group.template, NodeTemplate)
         ],
-        concerns=lambda spec: any(who.is_interested(each, spec) for _, each in concerned),
+        concerns=lambda spec: any(configured.is_interested(each, spec) for _, each in relevant),
     )
     caller = http_filter.ExtenderCallContext(
-        found=who, bodies=bodies, budget=CallBudget(allowed), clock=clock, tell=tell
+        found=configured, bodies=bodies, budget=CallBudget(allowed), clock=clock, tell=tell
     )
     servers = [
-        http_filter.http_target(index, each, given, allowed=allowed) for index, each in concerned
+        http_filter.http_target(index, each, given, allowed=allowed) for index, each in relevant
     ]
     members = [
         http_filter.HttpFilter(each, stack.enter_context(BatchClient(server)), caller)
-        for (_, each), server in zip(concerned, servers, strict=True)
+        for (_, each), server in zip(relevant, servers, strict=True)
     ]
     extenders = ExtenderChain(members)
 
@@ -136,7 +138,7 @@ def _open_clients(
             )
             for each in members
         ]
-        return summarize_called(who, picture.waiting, tallies, is_configured=True)
+        return summarize_called(configured, picture.waiting, tallies, is_configured=True)
 
     return ExtenderClients(
         account=account,
@@ -144,7 +146,7 @@ def _open_clients(
         appearance=bodies.appearance,
         problems=tuple(
             http_filter.unverified_tls_problem(index, given)
-            for index, each in concerned
+            for index, each in relevant
             if http_filter.skips_verification(each)
         ),
     )

@@ -1,8 +1,8 @@
-"""Scheduler extenders over HTTP, as the engine asks them.
+"""Calls the filter verb of scheduler extenders over HTTP.
 
-An extender is sent pods and nodes as they were given, and new nodes as their templates describe them.
-What is not asked, because the budget of the plan is spent or because the extender does not answer, is
-not passed in silence: it is a failure like any other.
+Existing pods and nodes are sent as read, and new nodes as templates. A call skipped by the budget
+or the circuit breaker counts as a failure. Logged bodies are redacted: environment values, probe
+headers, commands and arguments can contain passwords.
 """
 
 from collections.abc import Sequence
@@ -44,7 +44,7 @@ _NANO = 1_000_000_000
 
 
 class ExtenderCallContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What all extenders of a plan are called with."""
+    """State shared by the extender clients of one plan."""
 
     found: ConfiguredExtenders
     bodies: RequestBodyCache
@@ -54,7 +54,7 @@ class ExtenderCallContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HttpFilter:
-    """One extender that is called; `calls` counts the calls that were made."""
+    """The client of one extender. `calls` counts its requests."""
 
     def __init__(
         self, extender: Extender, exchange: BatchClient, caller: ExtenderCallContext
@@ -68,31 +68,31 @@ class HttpFilter:
 
     @property
     def name(self) -> str:
-        """Return what kube-scheduler calls the extender."""
+        """Return kube-scheduler's name for the extender, its URL prefix."""
         return self.extender.url_prefix
 
     @property
     def is_ignorable(self) -> bool:
-        """Return whether pods may be placed although it fails."""
+        """Return whether pods may be placed when the extender fails."""
         return self.extender.ignorable
 
     def is_interested(self, spec: PodSpec) -> bool:
-        """Return whether it has a say in pods of this spec."""
+        """Return whether the extender manages pods with this spec."""
         return self._caller.found.is_interested(self.extender, spec)
 
     def filter(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
-        """Ask everything that patience and budget allow."""
+        """Send the requests, as far as the circuit breaker and the budget allow."""
         budget = self._caller.budget
-        answers: list[ExtenderVerdict | ExtenderFailure] = []
-        while left := questions[len(answers) :]:
-            refusal = self._breaker.refusal or budget.refusal
-            if refusal:
-                return [*answers, *([ExtenderFailure(text=refusal)] * len(left))]
-            answers += self._asked(left[: budget.calls_left(CONCURRENCY_MAX)])
-        return answers
+        results: list[ExtenderVerdict | ExtenderFailure] = []
+        while left := questions[len(results) :]:
+            rejection = self._breaker.refusal or budget.refusal
+            if rejection:
+                return [*results, *([ExtenderFailure(text=rejection)] * len(left))]
+            results += self._asked(left[: budget.calls_left(CONCURRENCY_MAX)])
+        return results
 
     def _asked(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
-        """Ask so many questions at once."""
+        """Send one batch concurrently."""
         budget, clock = self._caller.budget, self._caller.clock
         bodies = [self._body(question) for question in questions]
         is_short = budget.seconds_left < self._timeout_s
@@ -136,27 +136,26 @@ class HttpFilter:
 
     def _read(self, data: bytes) -> ExtenderVerdict | ExtenderFailure:
         try:
-            answer = wire.read_filter_response(data, by_name=self.extender.node_cache_capable)
-        except wire.MalformedFilterResponseError as fault:
-            return ExtenderFailure(text=f'Post "{filter_url(self.extender)}": {fault}')
-        if answer.error:
-            return ExtenderFailure(text=answer.error, is_answer=True)
+            result = wire.read_filter_response(data, by_name=self.extender.node_cache_capable)
+        except wire.MalformedFilterResponseError as error:
+            return ExtenderFailure(text=f'Post "{filter_url(self.extender)}": {error}')
+        if result.error:
+            return ExtenderFailure(text=result.error, is_answer=True)
         return ExtenderVerdict(
-            kept=answer.kept, failed=answer.failed, unresolvable=answer.unresolvable
+            kept=result.kept, failed=result.failed, unresolvable=result.unresolvable
         )
 
 
 def filter_url(extender: Extender) -> str:
-    """Return where the extender filters."""
     return f"{extender.url_prefix.rstrip('/')}/{extender.filter_verb}"
 
 
 def http_target(
     index: int, extender: Extender, given: LoadedSchedulerConfig, *, allowed: ExtenderCallOptions
 ) -> HttpTarget:
-    """Return how the extender at this place of the configuration is reached.
+    """Return the connection settings of the extender at `index` in the configuration.
 
-    Raises InvalidDocument for TLS settings that cannot work, or may not.
+    Raises a document error for invalid or forbidden TLS settings.
     """
     if allowed.is_strict_tls and skips_verification(extender):
         reason = f"{_UNCHECKED} That is refused (--extender-strict-tls); {_REMEDY}"
@@ -165,14 +164,13 @@ def http_target(
     settings = _tls_config(extender)
     try:
         context = client_context(settings) if is_secure or settings.insecure else None
-    except HttpConfigError as fault:
-        path = ("extenders", index, "tlsConfig", fault.field)
-        raise given.origin.fault(path, f"The extender cannot be called: {fault.why}") from fault
+    except HttpConfigError as error:
+        path = ("extenders", index, "tlsConfig", error.field)
+        raise given.origin.fault(path, f"The extender cannot be called: {error.why}") from error
     return HttpTarget(url=filter_url(extender), tls=context, name=settings.server_name)
 
 
 def unverified_tls_problem(index: int, given: LoadedSchedulerConfig) -> InputProblem:
-    """Return the warning about a server whose certificate is not checked."""
     return InputProblem(
         source=given.origin.label,
         object=SCHEDULER_KIND,
@@ -189,7 +187,7 @@ _REMEDY = "give the CA in tlsConfig (caFile or caData)."
 
 
 def skips_verification(extender: Extender) -> bool:
-    """Return whether a missing CA lets any server pass for the extender."""
+    """Return whether the server certificate goes unverified because no CA is set."""
     return (
         extender.enable_https
         and not _has_ca(extender.tls_config)
@@ -216,7 +214,7 @@ def log_calls(
     *,
     took_s: float,
 ) -> None:
-    """Tell each call of one round, and from a higher level on its bodies."""
+    """Log each call of a batch, with its bodies at higher verbosity."""
     if not tell.hears(LogLevel.REQUEST):
         return
     for body, outcome in zip(bodies, outcomes, strict=True):
@@ -237,23 +235,23 @@ def log_calls(
 
 
 def redact_body(body: bytes) -> str:
-    """Return a body for people to read, without what may be secret."""
+    """Return a JSON body without the values that may be secret."""
     try:
         return msgspec.json.encode(_redact(msgspec.json.decode(body))).decode()
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        # What cannot be taken apart may hold anything.
+        # A body that cannot be parsed cannot be redacted.
         return NOT_JSON
 
 
 def without_password(url: str) -> str:
-    """Return the address without user and password."""
+    """Remove the user name and password from a URL."""
     scheme, divider, rest = url.partition("://")
     authority, slash, path = rest.partition("/")
     return f"{scheme}{divider}{authority.rpartition('@')[2]}{slash}{path}"
 
 
-def _error_text(fault: HttpError, url: str) -> str:
-    return str(fault).replace(url, without_password(url))
+def _error_text(error: HttpError, url: str) -> str:
+    return str(error).replace(url, without_password(url))
 
 
 def _redact(value: Any) -> Any:

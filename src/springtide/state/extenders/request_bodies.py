@@ -1,7 +1,7 @@
-"""The pods and nodes of a plan as scheduler extenders are sent them, each encoded once.
+"""Encodes pods and nodes for extender requests, each once.
 
-Nodes go by the names that the ledger gives them, templates included; pods by what they look like:
-one of those that look alike is sent for all of them.
+Nodes and templates are keyed by their ledger names. Pods are keyed by *appearance*, everything that
+an extender sees of them, and one pod represents all with the same key.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -16,8 +16,6 @@ Raws = Mapping[str, msgspec.Raw]
 
 
 class RequestBodyCache:
-    """Encoded objects by what stands for them in a question."""
-
     def __init__(
         self,
         raws: Raws,
@@ -26,9 +24,9 @@ class RequestBodyCache:
         templates: Iterable[NodeTemplate],
         concerns: Callable[[PodSpec], bool],
     ) -> None:
-        """Take the objects as they were written; `stored` are the keys of pods that exist.
+        """`raws` are the original objects and `stored` the keys of existing pods.
 
-        `concerns` says whether any extender is interested in a pod.
+        `concerns` returns whether any extender manages a pod.
         """
         self._raws = raws
         self._stored = stored
@@ -41,18 +39,17 @@ class RequestBodyCache:
         self._nodes: dict[str, bytes] = {}
 
     def appearance(self, pod: Pod) -> str:
-        """Return what stands for all that extenders see of the pod, empty if none is interested."""
+        """Return the pod's key, or an empty string if no extender manages it."""
         found = self._appearances.get(pod.uid)
         if found is None:
             found = self._appearances[pod.uid] = self._appearance(pod)
         return found
 
     def pod(self, appearance: str) -> bytes:
-        """Return the first pod that looks like this."""
+        """Return the first pod with this key."""
         return self._pods[appearance]
 
     def node(self, name: str) -> bytes:
-        """Return the node of this name."""
         encoded = self._nodes.get(name)
         if encoded is None:
             encoded = self._nodes[name] = self._encoded(name)
@@ -65,7 +62,7 @@ class RequestBodyCache:
         if not concerned:
             return ""
         raw = self._raws[f"Pod/{pod.key}"]
-        # The pods of one manifest share its template, as the very same object.
+        # The pods of one manifest share the same template object.
         key = (id(raw), pod.namespace, pod.spec)
         known = self._by_template.get(key)
         if known is None:

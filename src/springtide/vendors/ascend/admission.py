@@ -1,7 +1,7 @@
-"""What HAMi's admission webhook makes of a pod that asks for Ascend NPUs, or why it denies the pod.
+"""HAMi's admission mutations and denials for Ascend pods.
 
-Memory is rounded up to the next template, and chips that form modules are given in twos. A pod from a
-file or a workload's template has not been through this; without it, it would ask for something else.
+Memory is rounded up to the next template, and paired chips are allocated in twos. Manifests need
+this step to request what the created pods would.
 """
 
 from springtide.base.quantity import Quantity
@@ -14,7 +14,7 @@ from springtide.vendors.ascend.config import FAMILY_NAME, AscendConfig, Chip
 
 
 def additions_of(pod: Pod, config: AscendConfig) -> AdmissionAdditions:
-    """Return the variables that the containers of a pod with its resources filled in are given."""
+    """Return the environment variables and runtime class to add to an admitted pod."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
     taken = [
         chip
@@ -39,18 +39,18 @@ def mutate_container(
 ) -> Container | Rejection:
     """Return a container as admission stores it, or why the pod is denied."""
     for chip in config.chips:
-        answer = _with_chip(container, chip, is_soft=is_soft)
-        if isinstance(answer, Rejection):
-            return answer
-        container = answer
+        result = _with_chip(container, chip, is_soft=is_soft)
+        if isinstance(result, Rejection):
+            return result
+        container = result
     return container
 
 
 def _with_chip(container: Container, chip: Chip, *, is_soft: bool) -> Container | Rejection:
-    asked = _limit(container, chip.count_name)
-    if asked is None:
+    limit = _limit(container, chip.count_name)
+    if limit is None:
         return container
-    count = asked.value()
+    count = limit.value()
     if chip.is_paired and chip.is_super_pod:
         if count != 1 and count % 2:
             return _denied(f"{chip.word} device request must be 1 or 2*n, got {count}")
@@ -68,15 +68,15 @@ def _with_chip(container: Container, chip: Chip, *, is_soft: bool) -> Container 
 
 
 def _memory(container: Container, chip: Chip, *, is_soft: bool) -> int | Rejection:
-    """Return the memory that is written into the container."""
-    asked = _limit(container, chip.memory_name)
-    if asked is None:
+    """Return the memory limit to set on the container."""
+    limit = _limit(container, chip.memory_name)
+    if limit is None:
         return chip.allocatable_mib
     if is_soft:
-        return asked.value()
-    trimmed = chip.trimmed(asked.value()).memory_mib
+        return limit.value()
+    trimmed = chip.trimmed(limit.value()).memory_mib
     if trimmed <= 0:
-        return _denied(f"{chip.memory_name} {asked.value()} is invalid")
+        return _denied(f"{chip.memory_name} {limit.value()} is invalid")
     return trimmed
 
 

@@ -1,7 +1,7 @@
-"""The `vnpus` section of HAMi's device configuration, as far as scheduling reads it.
+"""The scheduling fields of the `vnpus` section of HAMi's device configuration.
 
-Every kind of chip has a *word* of its own: the resource names, the annotations and the requests of
-one chip carry it. A chip is given whole, or cut by one of its *templates*.
+Each chip type has a `commonWord` (`word`) that appears in its resource names and annotations. A
+chip is allocated whole or partitioned by a template.
 """
 
 from collections.abc import Mapping
@@ -14,31 +14,31 @@ from springtide.engine.devices.config import read_section
 from springtide.engine.devices.standard_request import ChipConfig
 
 FAMILY_NAME: Final = "Ascend"
-"""The family's name: all kinds of chip together."""
+"""One family covers all chip types."""
 
 PAIRED_WORD: Final = "Ascend910C"
-"""The chip of which two form a module."""
+"""The chip type that comes in modules of two."""
 
 NETWORKED_PREFIX: Final = "Ascend910"
-"""The beginning of the words of chips that may be part of fast networks."""
+"""Prefix of the chip types that can have a high-speed interconnect."""
 
 SOFT: Final = "hami-core"
-"""The soft split: shared by memory and cores without templates, if pod and node agree on it."""
+"""Soft splitting: sharing by memory and cores, if both pod and node enable it."""
 
 
 class VnpuTemplate(msgspec.Struct, frozen=True, gc=False):
-    """One shape that a chip can be cut into."""
+    """A vNPU size."""
 
     name: str = ""
     memory_mib: int = msgspec.field(name="memory", default=0)
 
 
 class Chip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
-    """One kind of chip: its resource names, its memory, and its templates, the smallest first.
+    """A chip type with its resource names, memory and templates, smallest first.
 
-    A whole chip counts as `allocatable_mib`; up to `capacity_mib` may be asked for. `memory_factor`
-    multiplies the memory that pods ask for. Admission sets `runtime_class` where a pod has none, and
-    if it `hides_chips`, containers without them see none.
+    A whole chip counts as `allocatable_mib`; requests may go up to `capacity_mib`. `memory_factor`
+    multiplies requested memory. Admission defaults the pod's `runtime_class` and, with
+    `hides_chips`, hides chips from containers that request none.
     """
 
     count_name: str = msgspec.field(name="resourceName", default="")
@@ -56,13 +56,13 @@ class Chip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
 
     @property
     def is_networked(self) -> bool:
-        """Return whether these chips may be part of fast networks."""
+        """Return whether these chips can have a high-speed interconnect."""
         return self.word.startswith(NETWORKED_PREFIX)
 
     def trimmed(self, memory_mib: int) -> VnpuTemplate:
-        """Return the smallest template with so much memory, or a nameless one: the whole chip.
+        """Return the smallest sufficient template, or an unnamed one for the whole chip.
 
-        Its memory is 0 where not even the whole chip has so much.
+        Its memory is 0 if the request exceeds the chip.
         """
         for template in self.templates:
             if memory_mib <= template.memory_mib:
@@ -127,11 +127,11 @@ DEFAULT_CHIPS: Final = (
     ),
     _chip("Ascend910C", _QUARTER, _HALF, mib=65536, is_super_pod=True),
 )
-"""The chips that HAMi's chart knows."""
+"""The chip types in HAMi's chart."""
 
 
 class AscendConfig(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """The kinds of chip, and whether nodes that do not say otherwise support the soft split."""
+    """The chip types, and whether nodes support soft splitting by default."""
 
     chips: tuple[Chip, ...] = msgspec.field(name="configs", default=())
     has_soft_split: bool = msgspec.field(name="hamiVnpuCore", default=False)
@@ -151,9 +151,10 @@ DEFAULT_CONFIG: Final = AscendConfig(chips=DEFAULT_CHIPS)
 
 
 def config_from(document: Mapping[str, object]) -> AscendConfig:
-    """Return the configuration in a decoded device configuration, or raise InvalidConfig.
+    """Validate and return the `vnpus` section.
 
-    Without any configuration the chips of HAMi's chart are taken; one without them has none.
+    Without any configuration, the chart's chips apply. A configuration without the section has
+    none.
     """
     if not document:
         return DEFAULT_CONFIG

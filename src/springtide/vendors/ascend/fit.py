@@ -86,7 +86,7 @@ class AscendFit(StandardFit):
 def _in_pairs(
     cells: DeviceCells, request: ChipRequest, found: Codes, accepts: Bool
 ) -> DeviceResults:
-    """Return which rows have as many chips in whole modules, per distinct inventory."""
+    """Check for enough chips in complete modules, pairing once per distinct inventory."""
     present = sorted_unique(cells.inventory)
     partner: Int32 = np.tile(np.arange(cells.columns.width, dtype=np.int32), (len(present), 1))
     is_clear = np.ones(len(present), np.bool_)

@@ -1,4 +1,4 @@
-"""Which nodes are preferred: how loaded they are, and how close the pod's chips are to each other."""
+"""Node scores from device load and the network locality of the allocated chips."""
 
 from collections.abc import Sequence
 from functools import lru_cache
@@ -35,7 +35,7 @@ def scores(ask: AscendPodRequest, columns: DeviceColumns, rows: Rows, *, loads: 
 
 
 def _closeness(ask: AscendPodRequest, columns: DeviceColumns, rows: Rows) -> Float32:
-    """Return what networks add to the scores: by inventory, or by inventory and use."""
+    """Return each row's network bonus, simulating placement only where usage matters."""
     inventories: Int32 = columns.inventory.take(rows)
     present = sorted_unique(inventories)
     shapes = [
@@ -56,7 +56,7 @@ def _closeness(ask: AscendPodRequest, columns: DeviceColumns, rows: Rows) -> Flo
 def _placement_bonuses(
     ask: AscendPodRequest, columns: DeviceColumns, rows: Rows, shapes: Sequence[Inventory]
 ) -> list[float]:
-    """Return what placements add; nodes with equal devices in equal use are placed on once."""
+    """Return the bonuses by placing the pod once per distinct inventory and usage."""
     is_by_name = any(each.use_ids or each.avoid_ids for each in ask.all_requests())
     uses = np.concatenate(
         [
@@ -82,7 +82,7 @@ def _placement_bonuses(
 
 @lru_cache(maxsize=INVENTORIES_MAX)
 def _shape(inventory: Inventory) -> Inventory:
-    """Return the inventory without names, one object for all that are equal."""
+    """Return the interned inventory without device IDs."""
     return _intern(without_device_ids(inventory))
 
 
@@ -93,7 +93,7 @@ def _intern(shape: Inventory) -> Inventory:
 
 @lru_cache(maxsize=_CACHE_SIZE)
 def _constant_bonus(ask: AscendPodRequest, inventory: Inventory) -> float | None:
-    """Return the addition where it is the same however the pod is placed, else None."""
+    """Return the bonus if it is independent of the placement, or else None."""
     total = 0.0
     by_word: dict[str, list[int]] = {}
     for request in ask.all_requests():
@@ -113,12 +113,12 @@ def _constant_bonus(ask: AscendPodRequest, inventory: Inventory) -> float | None
 
 @lru_cache(maxsize=_CACHE_SIZE)
 def _placement_bonus(ask: AscendPodRequest, view: DeviceView) -> float:
-    answer = AscendFit(ask).place(view)
-    return _SCALE * sum(_by_word(answer, view.inventory)) if isinstance(answer, Allocation) else 0.0
+    result = AscendFit(ask).place(view)
+    return _SCALE * sum(_by_word(result, view.inventory)) if isinstance(result, Allocation) else 0.0
 
 
 def _by_word(allocation: Allocation, inventory: Inventory) -> list[float]:
-    """Return per kind of chip the sum over containers, nothing where a chip is in no network."""
+    """Sum locality over containers per chip type, skipping types with an unlinked chip."""
     network_of = {device.id: device.network for device in inventory.devices}
     networks: dict[str, list[list[int | None]]] = {}
     for grants in allocation.containers:

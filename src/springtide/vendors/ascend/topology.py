@@ -1,6 +1,6 @@
-"""Which of the acceptable chips belong together: the two of a module, those of one fast network.
+"""Chooses chips by module or network.
 
-Modules are numbered by the registered index: chips 0 and 1, 2 and 3, and so on.
+Modules follow the registered index: chips 0 and 1, 2 and 3, and so on.
 """
 
 from collections.abc import Sequence
@@ -13,10 +13,7 @@ _MODULE_SIZE = 2
 
 
 def whole_modules(devices: Sequence[Device], collected: Sequence[int], count: int) -> list[int]:
-    """Return the chips of as many whole modules as `count` needs, or of all that there are.
-
-    The modules come in the order of their numbers; a half module is not touched.
-    """
+    """Take complete modules in index order, until there are `count` chips or none is left."""
     modules: dict[int, list[int]] = {}
     for position in collected:
         modules.setdefault(devices[position].index // _MODULE_SIZE, []).append(position)
@@ -28,9 +25,9 @@ def whole_modules(devices: Sequence[Device], collected: Sequence[int], count: in
 
 
 def nearest(devices: Sequence[Device], collected: Sequence[int], count: int) -> list[int]:
-    """Return so many of at least as many chips: a single one as collected, else by network.
+    """Choose `count` chips, from the networks with the most candidates first.
 
-    The networks with the most chips come first, equal ones in the order of their numbers.
+    Ties go to the lower network ID. A single chip is simply the first candidate.
     """
     if count == 1 or len(collected) == count:
         return list(collected[:count])
@@ -44,15 +41,15 @@ def nearest(devices: Sequence[Device], collected: Sequence[int], count: int) -> 
 
 
 def closeness(networks: Sequence[int | None]) -> float:
-    """Return which part of the chips is in the most frequent network."""
+    """Return the fraction of chips in the most frequent network."""
     return max(networks.count(network) for network in networks) / len(networks)
 
 
 @lru_cache(maxsize=INVENTORIES_MAX)
 def partners(inventory: Inventory) -> tuple[int, ...] | None:
-    """Return per position that of the other chip of its module, its own if there is none.
+    """Return each chip's module partner by position, or its own position without one.
 
-    None if a module has more than two chips, because then it depends on their use who is whose.
+    Returns None if a module has more than two chips, since pairing then depends on usage.
     """
     modules: dict[int, list[int]] = {}
     for position, device in enumerate(inventory.devices):

@@ -1,8 +1,7 @@
-"""NVIDIA cards as HAMi shares them: by memory, cores and slots, or cut into MIG instances.
+"""NVIDIA GPUs as HAMi shares them: by memory, cores and slots, or as MIG instances.
 
-`ask` and `admission` read pods, `codec` nodes and running pods; `fit` places a pod exactly on one
-node, `vector` judges many nodes at once, and a test holds the two together. `topology` and `mig`
-choose among linked cards and among MIG placements, `usage` says what an allocation costs.
+`request` and `admission` parse pods, and `codec` handles annotations. `fit` places a pod exactly on
+one node, `vector` filters many nodes at once, and a test keeps the two consistent.
 """
 
 from typing import Final

@@ -1,7 +1,7 @@
-"""What HAMi's admission webhook adds to a pod that asks for NVIDIA cards.
+"""HAMi's admission defaults for NVIDIA pods.
 
-A pod that exists was admitted already; a pod from a file or a workload's template was not, and
-without these defaults it would ask for something else than it will once it is created.
+Existing pods have already been admitted. Manifests need this step to request what the created pods
+would.
 """
 
 from collections.abc import Iterator
@@ -26,7 +26,7 @@ def admit_spec(spec: PodSpec, config: NvidiaConfig) -> PodSpec | Rejection:
 
 
 def additions_of(pod: Pod, config: NvidiaConfig) -> AdmissionAdditions:
-    """Return the variables that the containers of a pod with its resources filled in are given."""
+    """Return the environment variables and runtime class to add to an admitted pod."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
     found = [_has_cards(each, config) for each in containers]
     pairs = zip(containers, found, strict=True)
@@ -54,7 +54,7 @@ def _variables(
 
 
 def _has_cards(container: Container, config: NvidiaConfig) -> bool:
-    """Return whether cards are limited, or requested and given with all cores by admission."""
+    """Return whether the container has a GPU limit, or a GPU request with a core limit."""
     if not config.count_name or effective_quantity(container, config.count_name) is None:
         return False
     named = (config.count_name, config.cores_name)
@@ -94,7 +94,7 @@ def _misses_count(container: Container, config: NvidiaConfig) -> bool:
 
 
 def _is_exclusive(container: Container, config: NvidiaConfig) -> bool:
-    """Return whether whole cards are asked without a word on cores, which claims all cores."""
+    """Return whether whole cards are requested without cores, which implies all cores."""
     if effective_quantity(container, config.count_name) is None or not config.cores_name:
         return False
     if effective_quantity(container, config.cores_name) is not None:

@@ -1,7 +1,7 @@
-"""The cards of one node during a placement: what never changes, worked out once, and a trial of use.
+"""The state of one node's cards during placement.
 
-`eligibility` holds what an ask and an inventory decide between them whatever runs on the node;
-`CardTrial` holds the use, which fitting a container changes.
+`eligibility` caches the checks that do not depend on usage. `CardTrial` tracks usage as containers
+are placed.
 """
 
 from collections.abc import Sequence
@@ -24,7 +24,7 @@ _ELIGIBILITIES_MAX: Final = 16384
 
 
 class Eligibility(msgspec.Struct, frozen=True, kw_only=True):
-    """One ask against one inventory: candidates, and per position the lasting refusal or 0."""
+    """The candidate positions for a request, and each card's static rejection code or 0."""
 
     in_order: tuple[int, ...]
     codes: tuple[int, ...]
@@ -39,7 +39,7 @@ class Eligibility(msgspec.Struct, frozen=True, kw_only=True):
 
 @lru_cache(maxsize=_ELIGIBILITIES_MAX)
 def eligibility(ask: NvidiaPodRequest, inventory: Inventory) -> Eligibility:
-    """Return which cards may serve the ask as far as nothing but registration counts."""
+    """Run the checks that depend only on the registration."""
     devices = inventory.devices
     candidates = tuple(
         position
@@ -55,7 +55,7 @@ def eligibility(ask: NvidiaPodRequest, inventory: Inventory) -> Eligibility:
 
 
 def static_rejection_code(ask: NvidiaPodRequest, device: Device) -> int:
-    """Return why this card never serves the ask as it is registered, or 0."""
+    """Return the first failing check that is independent of usage, or 0."""
     if not device.is_healthy:
         return checks.UNHEALTHY
     if device.is_cordoned:
@@ -70,12 +70,12 @@ def static_rejection_code(ask: NvidiaPodRequest, device: Device) -> int:
 
 
 def mode_ok(ask: NvidiaPodRequest, mode: str) -> bool:
-    """Return whether the ask's mode annotation, if any, contains the card's mode."""
+    """Return whether the pod's mode annotation, if any, contains the card's mode."""
     return ask.vgpu_mode is None or mode in ask.vgpu_mode
 
 
 class CardTrial(DeviceTrial):
-    """A trial of cards that may be cut into MIG instances, with what a quota allows the pod."""
+    """Tentative card usage, including MIG placements and the pod's quota (`bound`)."""
 
     __slots__ = ("bound", "eligible", "geometries", "kind", "occupied")
 
@@ -98,7 +98,7 @@ class CardTrial(DeviceTrial):
     def tries(
         self, ask: NvidiaPodRequest, request: GpuRequest, *, among: Sequence[int] | None = None
     ) -> list[int]:
-        """Return the candidates, or those among them, in the order in which they are tried."""
+        """Return the candidates, or those in `among`, in preference order."""
         return self.order(
             ask.device_policy,
             partial(_added, request) if self.eligible.has_bare else None,
@@ -126,15 +126,15 @@ class CardTrial(DeviceTrial):
 
 
 def requested_memory(request: GpuRequest, device: Device) -> int:
-    """Return the MiB that a request means on this card; memory wins over a percentage."""
+    """Return the MiB that a request uses on this card."""
     if request.memory_mib:
         return request.memory_mib
     return device.memory_mib * (request.memory_pct or 0) // 100
 
 
 def _added(request: GpuRequest, device: Device) -> AddedUsage | None:
-    # HAMi adds the request only where the registered type is the bare word, which no plugin
-    # writes; real cards are compared by what is used of them.
+    # HAMi adds the request to the score only for the exact type "NVIDIA", which no plugin
+    # registers. Real cards are scored by current usage.
     if device.type != FAMILY_NAME:
         return None
     return AddedUsage(1, request.cores, _scored_memory(request, device))

@@ -1,7 +1,6 @@
-"""NVIDIA's annotations as records and back: registration of nodes, allocations of pods.
+"""Encodes and decodes NVIDIA node registrations and pod allocations.
 
-A registration that cannot be read is a refusal, never a smaller node; an allocation that cannot be
-read is a refusal, never "holds nothing".
+Malformed data is a rejection, never a partial inventory or an empty allocation.
 """
 
 from collections.abc import Mapping, Sequence
@@ -44,7 +43,7 @@ Grants = tuple[DeviceGrant, ...]
 
 
 def inventory_of(node: Node) -> Inventory | Rejection | None:
-    """Return the cards that the node registers; a Refusal if malformed, None if there are none."""
+    """Return the node's cards, None without any, or a `Rejection` if malformed."""
     registration = node.annotations.get(REGISTER)
     if registration is None:
         return None
@@ -52,14 +51,14 @@ def inventory_of(node: Node) -> Inventory | Rejection | None:
     decode_devices = colon.decode if colon.matches(registration) else register.decode
     try:
         devices = decode_devices(registration)
-    except MalformedAnnotationError as fault:
-        return malformed_registration(FAMILY_NAME, f"{REGISTER}: {fault}")
+    except MalformedAnnotationError as error:
+        return malformed_registration(FAMILY_NAME, f"{REGISTER}: {error}")
     if not devices:
         return None
     try:
         scores = links.decode(node.annotations.get(PAIR_SCORES, "null"))
-    except MalformedAnnotationError as fault:
-        return malformed_registration(FAMILY_NAME, f"{PAIR_SCORES}: {fault}")
+    except MalformedAnnotationError as error:
+        return malformed_registration(FAMILY_NAME, f"{PAIR_SCORES}: {error}")
     return Inventory(FAMILY_NAME, _with_links_and_cordons(devices, scores, _cordoned(node)))
 
 
@@ -77,23 +76,23 @@ def encode(allocation: Allocation) -> dict[str, str]:
 def decode(
     pod: Pod, config: NvidiaConfig, *, is_strict: bool = False
 ) -> Allocation | Rejection | None:
-    """Return what the pod holds; a Refusal if it cannot be read, None if nothing is written.
+    """Return the pod's allocation, None without one, or a `Rejection` if malformed.
 
-    A pod that fell back to waiting after a failed bind holds nothing, whatever is still written.
+    A pod that is pending again after a failed bind has none, despite stale annotations.
     """
     text = pod.annotations.get(ALLOCATED)
     if text is None or has_failed_bind(pod):
         return None
     try:
         written = containers.entries(text)
-    except MalformedAnnotationError as fault:
-        return unreadable_allocation(FAMILY_NAME, pod, f"{ALLOCATED}: {fault}")
+    except MalformedAnnotationError as error:
+        return unreadable_allocation(FAMILY_NAME, pod, f"{ALLOCATED}: {error}")
     if "[" in text:
         written = tuple(tuple(map(decode_instance, grants)) for grants in written)
     reservations = _read_reservations(pod)
     granted = _with_instances(written, reservations) if reservations else written
-    is_asking = _requests_gpus(pod.spec, config)
-    aligned = without_finished_init(realign_grants(granted, is_asking), pod, is_strict=is_strict)
+    has_request = _requests_gpus(pod.spec, config)
+    aligned = without_finished_init(realign_grants(granted, has_request), pod, is_strict=is_strict)
     return Allocation(
         family=FAMILY_NAME,
         containers=aligned,
@@ -122,7 +121,7 @@ def _with_links_and_cordons(
     by_id = dict(scores)
     noted: list[Device] = []
     for device in devices:
-        # Of cards that share an id only the first gets the scores.
+        # With duplicate IDs, only the first card gets the scores.
         pairs = by_id.pop(device.id, ())
         is_cordoned = device.id in cordoned
         if pairs or is_cordoned:
@@ -132,7 +131,7 @@ def _with_links_and_cordons(
 
 
 def created_mig_instances(pod: Pod) -> tuple[mig.MigReservation, ...]:
-    """Return the MIG instances of a pod that its plugin has made; none if they cannot be read."""
+    """Return the MIG instances that the plugin has created; none if malformed."""
     return tuple(each for each in _read_reservations(pod) if each.is_realised)
 
 
@@ -152,7 +151,7 @@ def _reservations(allocated: Sequence[Grants]) -> Sequence[mig.MigReservation]:
 
 
 def _read_reservations(pod: Pod) -> tuple[mig.MigReservation, ...]:
-    """Return the MIG reservations; unreadable ones count as none, which closes the card."""
+    """Return the MIG reservations. Malformed ones are dropped, making the card unusable."""
     try:
         return mig.decode(pod.annotations.get(MIG_ALLOCATIONS, ""))
     except MalformedAnnotationError:

@@ -1,4 +1,4 @@
-"""The `nvidia` section of HAMi's device configuration, as far as scheduling reads it."""
+"""The scheduling fields of the `nvidia` section of HAMi's device configuration."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -13,13 +13,12 @@ FAMILY_NAME: Final = "NVIDIA"
 
 
 class NvidiaConfig(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """Resource names and defaults; an empty name means that the resource is not managed.
+    """Resource names and defaults. An empty name disables the resource.
 
-    `default_memory_mib` 0 means the whole card when a pod gives neither memory nor percentage.
-    `default_count` is the number of cards injected where only other resources are given; 0 or less
-    injects none. `memory_factor` multiplies the memory that pods ask for. Admission sets
-    `runtime_class` where a pod has none, tells containers about a `core_policy` other than `default`,
-    and if it `hides_cards`, those without cards not to see any.
+    `default_memory_mib` 0 means the whole card. A positive `default_count` is injected if a
+    container requests only memory or cores. `memory_factor` multiplies requested memory. Admission
+    defaults the pod's `runtime_class`, exports a non-default `core_policy` and, with `hides_cards`,
+    hides GPUs from containers that request none.
     """
 
     count_name: str = msgspec.field(name="resourceCountName", default="nvidia.com/gpu")
@@ -55,7 +54,7 @@ class NvidiaConfig(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
 
 
 def config_from(document: Mapping[str, object]) -> NvidiaConfig:
-    """Return the configuration in a decoded device configuration, or raise InvalidConfig."""
+    """Validate and return the `nvidia` section."""
     section = document.get("nvidia")
     return read_section(
         section if isinstance(section, Mapping) else {}, NvidiaConfig, name="nvidia"

@@ -1,4 +1,4 @@
-"""The numbers behind a refusal, for people: what was asked, and what the node's cards are."""
+"""Details for rejection messages: the request compared with the node's cards."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -15,7 +15,7 @@ from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
 
 
 def detail_of(ask: NvidiaPodRequest, inventory: Inventory, refusal: Rejection) -> str:
-    """Return a sentence part with the numbers, empty where there are none to tell."""
+    """Return the figures behind a rejection, or an empty string."""
     return describe_reasons(refusal, inventory.devices, _descriptions(ask))
 
 
@@ -40,20 +40,20 @@ def _descriptions(ask: NvidiaPodRequest) -> Mapping[str, Describe]:
 def _memory(ask: NvidiaPodRequest, devices: Devices) -> str:
     largest = max(devices, key=lambda device: device.memory_mib)
     request = max(_requests(ask), key=lambda request: requested_memory(request, largest))
-    asked = requested_memory(request, largest)
-    if request.memory_mib or asked > largest.memory_mib:
-        return detail.memory(asked, devices)
+    requested = requested_memory(request, largest)
+    if request.memory_mib or requested > largest.memory_mib:
+        return detail.memory(requested, devices)
     sizes = detail.sizes_of(devices)
     return f"{request.memory_pct} % of a card's memory asked, less is free of {sizes} a card"
 
 
 def _cores(ask: NvidiaPodRequest, devices: Devices) -> str:
-    asked = max(request.cores for request in _requests(ask))
-    return detail.cores(asked, max(device.cores for device in devices))
+    requested = max(request.cores for request in _requests(ask))
+    return detail.cores(requested, max(device.cores for device in devices))
 
 
 def _totals(ask: NvidiaPodRequest, devices: Devices) -> str:
-    """Return what all requests together take; of cards of several sizes, on the largest."""
+    """Describe the pod's total request, resolving percentages on the largest card."""
     largest = max(devices, key=lambda device: device.memory_mib)
     memory = sum(each.count * requested_memory(each, largest) for each in _requests(ask))
     cores = sum(each.count * min(each.cores, PERCENT) for each in _requests(ask))
@@ -63,10 +63,16 @@ def _totals(ask: NvidiaPodRequest, devices: Devices) -> str:
 def _types(ask: NvidiaPodRequest, devices: Devices) -> str:
     present = detail.types_of(devices)
     modes = ", ".join(sorted({device.mode for device in devices if device.mode}))
-    asked = [f"type {', '.join(ask.use_types)} asked"] if ask.use_types else []
-    asked += [f"type {', '.join(ask.avoid_types)} unwanted"] if ask.avoid_types else []
-    asked += [f"mode {ask.vgpu_mode} asked, {modes or 'none'} registered"] if ask.vgpu_mode else []
-    return f"{', '.join(asked)}; the node has {present}" if asked else f"the node has {present}"
+    requested = [f"type {', '.join(ask.use_types)} asked"] if ask.use_types else []
+    requested += [f"type {', '.join(ask.avoid_types)} unwanted"] if ask.avoid_types else []
+    requested += (
+        [f"mode {ask.vgpu_mode} asked, {modes or 'none'} registered"] if ask.vgpu_mode else []
+    )
+    return (
+        f"{', '.join(requested)}; the node has {present}"
+        if requested
+        else f"the node has {present}"
+    )
 
 
 def _geometries(ask: NvidiaPodRequest, devices: Devices) -> str:

@@ -1,4 +1,4 @@
-"""How much of each card may be in use for it to serve a request: the checks of `fit` as ceilings."""
+"""The checks of `fit`, precomputed as the maximum usage at which each card still fits."""
 
 from functools import lru_cache
 from typing import Final
@@ -16,25 +16,22 @@ _CEILINGS_MAX: Final = 65_536
 
 
 def build_fast_filter(ask: NvidiaPodRequest) -> FastFilter | None:
-    """Return what judges nodes of any kind; None where cards of one kind may differ.
-
-    Where a quota bounds the ask, one card's use is not all that counts.
-    """
+    """Return the fast filter, or None if the result depends on device IDs or a quota."""
     if ask.reads_ids or ask.allowance is not None:
         return None
-    judged = independent_requests(ask)
+    requests = independent_requests(ask)
 
     def needed_of(inventory: Inventory) -> tuple[RequestCeilings, ...]:
         return tuple(
             RequestCeilings(count=request.count, ceilings=ceilings(ask, request, inventory))
-            for request in judged
+            for request in requests
         )
 
     return FastFilter(needed_of)
 
 
 def independent_requests(ask: NvidiaPodRequest) -> tuple[GpuRequest, ...]:
-    """Return the distinct requests that meet the node as it is."""
+    """Return the distinct requests that do not depend on earlier containers."""
     independent, _ = split_independent(ask.requests, ask.init_count, ask.sidecars)
     return tuple(dict.fromkeys(independent))
 
@@ -43,7 +40,7 @@ def independent_requests(ask: NvidiaPodRequest) -> tuple[GpuRequest, ...]:
 def ceilings(
     ask: NvidiaPodRequest, request: GpuRequest, inventory: Inventory
 ) -> tuple[UsageCeiling | None, ...]:
-    """Return up to what use each card serves one request of an ask, None where never."""
+    """Return each card's usage ceiling for a request, or None if it can never fit."""
     eligible = eligibility(ask, inventory)
     is_short = request.count > len(eligible.in_order)
     if is_short and not (eligible.has_mig and ask.accepts_mig):
@@ -60,7 +57,7 @@ def ceilings(
 def _ceiling(request: GpuRequest, device: Device, *, is_mutex: bool) -> UsageCeiling | None:
     cores = min(request.cores, PERCENT)
     is_alone = is_mutex or (cores == PERCENT and device.cores == PERCENT)
-    # A request without cores takes any card whose cores are not all in use.
+    # A request without cores fits any card that has some cores free.
     cores_below = device.cores - (cores or min(device.cores, 1))
     ceiling = UsageCeiling(
         memory_mib=device.memory_mib - requested_memory(request, device),

@@ -1,10 +1,11 @@
-"""Whether and where a pod fits on the cards of one node, exactly.
+"""Exact placement of a pod on one node's cards.
 
-Cards are tried from the most preferred one; each refuses for the first check that fails or is picked.
-Refusals are counted, and picks that were not enough count as a reason too. One difference from HAMi is
-deliberate: a MIG card counts once under the topology policy (unless too few cards remain, then its
-instances count one by one), so that a pod's instances spread over cards as the policy promises. A
-strict ask gets them as HAMi gives them: every instance that is free is a candidate of its own.
+Cards are tried in preference order, and each is picked or rejected by its first failing check. Too
+few picks also count as a rejection reason.
+
+Unlike in HAMi, the topology policy counts a MIG card once, so that instances spread across cards;
+it counts instances only if too few cards remain. In strict mode every free instance is a candidate,
+as in HAMi.
 """
 
 from collections.abc import Sequence
@@ -29,7 +30,7 @@ Grants = tuple[DeviceGrant, ...]
 def place(
     ask: NvidiaPodRequest, view: DeviceView, *, ranks: tuple[int, ...] = ()
 ) -> Allocation | Rejection:
-    """Return what each container of the pod gets on this node, or why the pod does not fit."""
+    """Return the pod's allocation on this node, or the rejection."""
     kind = view.inventory if ask.reads_ids else view.but_for_ids
     bound = None if ask.allowance is None else PodQuotaTracker(ask, ask.allowance)
 
@@ -68,7 +69,7 @@ def _additive_init(ask: NvidiaPodRequest, inventory: Inventory) -> Sequence[int]
 def fit_container(
     ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
 ) -> Grants | Rejection:
-    """Return the cards that one container gets, charged to the trial, or why it gets none."""
+    """Allocate one container's cards and charge them to the trial."""
     eligible = trial.eligible
     may_share_cards = eligible.has_mig and ask.accepts_mig
     if request.count > len(eligible.in_order) and not may_share_cards:
@@ -77,52 +78,54 @@ def fit_container(
 
 
 def fit_cards(ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> Grants | Rejection:
-    """Return the cards that one container gets, as if nobody had counted the candidates first."""
+    """Like `fit_container`, without the initial check of the card count."""
     picked = _pick_fast(ask, request, trial)
     if picked is not None:
         return _grant_all(picked, request, trial)
-    walk = _search(ask, request, trial)
-    if len(walk.picked) < request.count:
+    search = _search(ask, request, trial)
+    if len(search.picked) < request.count:
         total = len(trial.eligible.in_order)
-        return checks.rejection_of(FAMILY_NAME, walk.counts, picked=len(walk.picked), total=total)
-    return _grant_all(walk.picked, request, trial)
+        return checks.rejection_of(
+            FAMILY_NAME, search.counts, picked=len(search.picked), total=total
+        )
+    return _grant_all(search.picked, request, trial)
 
 
 def _pick_fast(
     ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
 ) -> Sequence[int] | None:
-    """Return what a walk would pick where no pick depends on another; None if it has to be walked."""
+    """Pick cards if the picks are independent; return None if a search is needed."""
     if ask.numa_bind or trial.eligible.has_mig or has_token(ask.device_policy, TOPOLOGY_AWARE):
         return None
     if trial.bound is not None:
         return None
-    serving = trial.serving(ceilings(ask, request, trial.kind))
-    if len(serving) < request.count:
+    feasible = trial.serving(ceilings(ask, request, trial.kind))
+    if len(feasible) < request.count:
         return None
-    if len(serving) > 1:
-        serving = trial.tries(ask, request, among=serving)
-    return serving[: request.count]
+    if len(feasible) > 1:
+        feasible = trial.tries(ask, request, among=feasible)
+    return feasible[: request.count]
 
 
 def _search(ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> "_CardSearch":
     tries = trial.tries(ask, request)
     if has_token(ask.device_policy, TOPOLOGY_AWARE):
-        walk = _CardSearch(ask, request, trial, wants_all=True)
-        walk.along(tries)
-        if len(walk.picked) >= request.count:
-            scores = pair_scores(trial.inventory, walk.picked)
-            taken = topology.select_cards(scores, request.count, alike=_repeats(walk.picked))
-            walk.picked = [walk.picked[index] for index in taken]
-            return walk
+        search = _CardSearch(ask, request, trial, wants_all=True)
+        search.along(tries)
+        if len(search.picked) >= request.count:
+            scores = pair_scores(trial.inventory, search.picked)
+            taken = topology.select_cards(scores, request.count, alike=_repeats(search.picked))
+            search.picked = [search.picked[index] for index in taken]
+            return search
         if ask.is_strict or not trial.eligible.has_mig:
-            return walk
-    walk = _CardSearch(ask, request, trial, wants_all=False)
-    walk.along(tries)
-    return walk
+            return search
+    search = _CardSearch(ask, request, trial, wants_all=False)
+    search.along(tries)
+    return search
 
 
 class _CardSearch:
-    """One walk over the cards for one request: what was picked, and why others refused."""
+    """One pass over the cards for a request, recording picks and rejection counts."""
 
     __slots__ = (
         "_cores",
@@ -150,7 +153,7 @@ class _CardSearch:
         self.picked: list[int] = []
 
     def along(self, tries: Sequence[int]) -> None:
-        """Try these cards in turn, until there are enough unless all are wanted."""
+        """Try the cards in order, stopping when there are enough unless `wants_all`."""
         trial = self._trial
         numa = -1
         for position in tries:
@@ -167,7 +170,7 @@ class _CardSearch:
                 return
 
     def _try(self, position: int) -> bool:
-        """Pick this card as often as it serves; return whether the request is satisfied."""
+        """Pick this card, repeatedly for MIG; return whether the request is satisfied."""
         is_mig = self._trial.devices[position].mode == mig.MODE
         while True:
             code = self._check(position, is_mig=is_mig)
@@ -183,7 +186,7 @@ class _CardSearch:
                 return False
 
     def _check(self, position: int, *, is_mig: bool) -> int:
-        """Return the first check of use that refuses this card, or 0."""
+        """Return the code of the first failing usage check, or 0."""
         trial = self._trial
         device = trial.devices[position]
         memory_mib = requested_memory(self._request, device)
@@ -200,7 +203,7 @@ class _CardSearch:
         return checks.MIG_INFEASIBLE if instance is None else 0
 
     def _check_quota(self, position: int) -> int:
-        """Return the check of the namespace's quota, which all cards of the pod count for, or 0."""
+        """Check the namespace quota across all of the pod's cards; return the code or 0."""
         trial = self._trial
         if trial.bound is None:
             return 0
@@ -208,7 +211,7 @@ class _CardSearch:
         return 0 if trial.bound.allows(grants) else checks.QUOTA_EXCEEDED
 
     def _asked(self, position: int) -> DeviceGrant:
-        """Return what the request takes of this card, before any instance is cut."""
+        """Return the grant on this card, before rounding up to a MIG profile."""
         device = self._trial.devices[position]
         return DeviceGrant(
             device_id=device.id,
@@ -221,7 +224,7 @@ class _CardSearch:
         self.counts[code] = self.counts.get(code, 0) + number
 
     def _give_up_picks(self) -> None:
-        # Where every card is collected HAMi gives up picks of another NUMA node without a reason.
+        # When collecting all cards, HAMi drops picks on another NUMA node without a reason.
         if self.picked and not self._wants_all:
             self._count(checks.NUMA_LEFT, len(self.picked))
         self.picked.clear()
@@ -235,7 +238,7 @@ def pair_scores(inventory: Inventory, positions: Sequence[int]) -> list[list[int
 
 
 def _repeats(picked: Sequence[int]) -> list[bool]:
-    """Return which picks are another instance of the card before them."""
+    """Mark the picks that are on the same card as the previous pick."""
     return [index > 0 and picked[index - 1] == position for index, position in enumerate(picked)]
 
 
@@ -264,8 +267,8 @@ def _instance_grant(position: int, memory_mib: int, trial: CardTrial) -> DeviceG
     device = trial.devices[position]
     instance = trial.instance(position, (), memory_mib=memory_mib)
     if instance is None:
-        fault = "MIG profile and placement allocation failed"
-        reason = f"AddResourceUsage failed for device {device.id}: {fault}"
+        error = "MIG profile and placement allocation failed"
+        reason = f"AddResourceUsage failed for device {device.id}: {error}"
         return Rejection(rule=FAMILY_NAME, reasons=(reason,))
     profile = instance.profile
     trial.charge(position, memory_mib=profile.memory_mib, cores=profile.cores)

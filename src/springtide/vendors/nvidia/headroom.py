@@ -1,8 +1,9 @@
-"""How many equal pods many nodes take, for pods one of whose containers takes cards.
+"""Vectorized headroom for pods with a single GPU request.
 
-Where cards of a set may serve more than once, sets are taken in rounds (`rounds`). What is left to
-placing one by one: pods with several containers that take cards, MIG cards, NUMA binding across NUMA
-nodes, the topology policy and chains of policies for several cards, and nodes that register an id twice.
+Multi-card requests that can share cards are simulated in rounds: each round places one pod on every
+node, on the cards that the policy would pick. Sequential placement handles the rest: several GPU
+containers, MIG, NUMA binding across NUMA nodes, topology or chained policies for several cards, and
+duplicate IDs.
 """
 
 from typing import Final
@@ -31,10 +32,10 @@ _FIELD_MAX: Final = 1 << _FIELD_BITS
 
 
 def supports_rounds(ask: NvidiaPodRequest, cells: NvidiaCells) -> Bool:
-    """Return in which rows the order of cards can be followed.
+    """Return the rows on which `_CardOrder` reproduces the policy's order.
 
-    That of chains and of the topology policy cannot, and cards of the bare type are compared with
-    the request added.
+    It does not for chained, NUMA and topology policies, or for cards of the exact type "NVIDIA",
+    whose score includes the request.
     """
     if "," in ask.device_policy or ask.device_policy in {NUMA, TOPOLOGY_AWARE}:
         return np.zeros(len(cells.rows), np.bool_)
@@ -47,7 +48,7 @@ def supports_rounds(ask: NvidiaPodRequest, cells: NvidiaCells) -> Bool:
 def fill_in_rounds(
     cells: NvidiaCells, portions: PerDeviceUsage, room: Int64, *, rows: Bool, size: int
 ) -> Int64:
-    """Return how often each card is taken on the rows under the mask, and nothing on others."""
+    """Return the number of pods per card on the masked rows, and 0 elsewhere."""
     taken = np.zeros_like(room)
     memory = np.broadcast_to(np.asarray(portions.memory, np.int64), room.shape)
     cards = _CardOrder(cells, memory, cores=portions.cores)
@@ -65,7 +66,7 @@ def fill_in_rounds(
 
 
 class _CardOrder:
-    """What the order of cards depends on, and how much of it one request takes."""
+    """Computes the cards' preference order as usage grows."""
 
     def __init__(self, cells: NvidiaCells, memory: Int64, *, cores: int) -> None:
         self._cells = cells
@@ -79,7 +80,7 @@ class _CardOrder:
         self._positions = np.arange(cells.numa.shape[1], dtype=np.int64)
 
     def keys(self, rows: Int64, taken: Int64) -> Int64:
-        """Return a number a card: the largest is tried first."""
+        """Return a sort key per card; the largest is preferred."""
         places = (self._cells.numa[rows].astype(np.int64) << _FIELD_BITS) + self._positions
         return (self._ranks(rows, taken) << (2 * _FIELD_BITS)) + places
 
@@ -87,7 +88,7 @@ class _CardOrder:
         if self._policy == MUTEX:
             slots: Int64 = self._cells.slots_used[rows] + taken
             return -slots
-        # Bits of floats that are not negative are in the order of the floats.
+        # Non-negative floats sort like their bit patterns.
         ranks = self._scores(rows, taken).view(np.int32).astype(np.int64)
         return ranks if self._policy == BINPACK else -ranks
 
@@ -106,7 +107,7 @@ class _CardOrder:
 
 
 def _weighted_usage(used: Int64, total: Int32, weight: int) -> Float32:
-    """Return the weighted part in use, rounded to single precision at every step."""
+    """Return the weighted usage ratio, rounded to float32 at every step."""
     whole = np.maximum(total, 1).astype(np.float32)
     part = used.astype(np.float32) / whole
     weighted: Float32 = (float(weight) * part.astype(np.float64)).astype(np.float32)
@@ -114,7 +115,7 @@ def _weighted_usage(used: Int64, total: Int32, weight: int) -> Float32:
 
 
 def fill(ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
-    """Return how many such pods these rows take until they refuse one."""
+    """Return how many such pods fit on each row."""
     request = _only_request(ask)
     if request is None:
         return unknown_headroom(columns, rows)
@@ -130,10 +131,10 @@ def fill(ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> DeviceHea
     if request.count > 1 or has_token(ask.device_policy, TOPOLOGY_AWARE):
         is_known &= ~cells.spans_numa
     if request.count > 1:
-        room = taken
-        taken, is_even = in_sets(room, accepts, size=request.count)
+        capacity = taken
+        taken, is_even = in_sets(capacity, accepts, size=request.count)
         left = is_known & ~is_even & supports_rounds(ask, cells)
-        in_rounds = fill_in_rounds(cells, portions, room, rows=left, size=request.count)
+        in_rounds = fill_in_rounds(cells, portions, capacity, rows=left, size=request.count)
         taken = np.where(left[:, None], in_rounds, taken)
         is_known &= is_even | left
     return DeviceHeadroom(
@@ -144,7 +145,7 @@ def fill(ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> DeviceHea
 
 
 def _only_request(ask: NvidiaPodRequest) -> GpuRequest | None:
-    """Return the one request of a pod whose other containers ask for nothing."""
+    """Return the pod's only request, or None if the fast path does not apply."""
     requests = [request for request in ask.requests if request is not None]
     is_app = not any(ask.requests[: ask.init_count])
     return requests[0] if len(requests) == 1 and is_app and requests[0].count > 0 else None

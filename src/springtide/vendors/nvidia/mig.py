@@ -1,8 +1,8 @@
-"""MIG: which profile a request gets on a card, and where it sits.
+"""Selects the MIG profile and placement for a request.
 
-The smallest profile with enough memory that still has a free legal placement is taken. Small shapes
-are placed from the high end, others from the low end, which keeps room for the large ones.
-Profiles that come from `geometries` are tried in configured order instead.
+The smallest sufficient profile with a free placement wins. 1g and 3g profiles are placed from the
+high end and others from the low end, which leaves space for large ones. Profiles from `geometries`
+are tried in configured order instead.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""How a pod writes down that it wants cards: container resources and annotations."""
+"""Converts between NVIDIA pod resources and the engine's vendor-neutral amounts."""
 
 from collections.abc import Iterator
 
@@ -23,28 +23,28 @@ from springtide.vendors.nvidia.request import AVOID_TYPES, USE_TYPES, NvidiaPodR
 
 
 def to_pod_resources(portion: DevicePortion, config: NvidiaConfig) -> PodResources | Rejection:
-    """Return how a pod asks for these cards; a Refusal if the configuration has no name for it."""
-    # Rounded up, so that no less is asked than is meant.
+    """Return resources and annotations, or a `Rejection` if a resource is not configured."""
+    # Round up, so that the request is never too small.
     memory = -(-portion.memory_mib // max(config.memory_factor, 1))
-    asked = (
+    amounts = (
         ("devices", config.count_name, portion.count),
         ("device memory", config.memory_name, memory),
         ("device cores", config.cores_name, portion.cores),
     )
-    for what, name, amount in asked:
+    for what, name, amount in amounts:
         if amount and not name:
             return Rejection(
                 rule=FAMILY_NAME,
                 reasons=(f"the device configuration of {FAMILY_NAME} has no resource for {what}",),
                 is_unresolvable=True,
             )
-    requests = tuple(sorted((name, from_int(amount)) for _, name, amount in asked if amount))
+    requests = tuple(sorted((name, from_int(amount)) for _, name, amount in amounts if amount))
     return PodResources(requests=requests, annotations=_type_annotations(portion))
 
 
 def _type_annotations(portion: DevicePortion) -> tuple[tuple[str, str], ...]:
-    """Return what keeps other cards away: a name also matches every longer one that contains it."""
-    # Where there are no others, no pod has to say which.
+    """Select the types, and exclude longer names that would match as substrings."""
+    # With no other types in the cluster, no annotation is needed.
     if not portion.types or not portion.other_types:
         return ()
     names = [name.upper() for name in portion.types]
@@ -56,10 +56,9 @@ def _type_annotations(portion: DevicePortion) -> tuple[tuple[str, str], ...]:
 
 
 def reducible_requests_of(pod: Pod, config: NvidiaConfig) -> tuple[ReducibleRequest, ...]:
-    """Return the wishes of a pod whose ask makes sense.
+    """Return the requests of a valid pod that `why` can suggest reducing.
 
-    Whoever asks for a whole card gets all its cores (admission sees to it), and no longer does once
-    a part of the card is asked for.
+    Admission gives all cores to a request for a whole card, but not once it is reduced.
     """
     found = find_reducible(pod, _reducible_resources(config))
     return tuple(replace(each, whole_only="") if _is_partial_card(each) else each for each in found)
@@ -70,7 +69,6 @@ def _is_partial_card(wish: ReducibleRequest) -> bool:
 
 
 def _reducible_resources(config: NvidiaConfig) -> Iterator[ReducibleRequest]:
-    """Yield the wishes that can be made."""
     marker = config.count_name
     yield ReducibleRequest(
         kind=ReducibleKind.MEMORY,
@@ -98,7 +96,7 @@ def _reducible_resources(config: NvidiaConfig) -> Iterator[ReducibleRequest]:
 
 
 def portion_of(ask: NvidiaPodRequest, device: Device) -> DevicePortion | None:
-    """Return what the ask takes of each card like this one, None if it takes none like it."""
+    """Return the request per card of this type, ignoring IDs, or None if it cannot use one."""
     if not _suits(ask, device):
         return None
     init = [each for each in ask.requests[: ask.init_count] if each is not None]

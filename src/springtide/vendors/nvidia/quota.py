@@ -1,7 +1,6 @@
-"""What NVIDIA cards count for against the quota of a namespace, and how a quota bounds an ask.
+"""Namespace quota accounting for NVIDIA GPUs.
 
-Memory and cores are limited, each under its resource name. A pod counts as it is charged: its peak
-usage of each card.
+Memory and cores are limited separately. A pod is charged its peak usage of each card.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,23 +20,20 @@ from springtide.vendors.nvidia.config import NvidiaConfig
 from springtide.vendors.nvidia.request import GpuAllowance, GpuRequest, NvidiaPodRequest, request_of
 
 _NOTHING = -1
-"""Less than any pod takes, even one that asks for nothing of the resource."""
+"""An allowance that rejects even a request for zero."""
 
 Grants = Sequence[DeviceGrant]
 
 
 class GpuTotals(msgspec.Struct, frozen=True, gc=False):
-    """Memory and cores of all cards together."""
+    """Memory and cores summed over cards."""
 
     memory_mib: int
     cores: int
 
 
 class PodQuotaTracker:
-    """A pod while its containers are placed: what they got so far, and whether more is allowed.
-
-    Init containers come first; every container is told by what it was granted.
-    """
+    """Tracks a pod's quota usage as its containers are placed, init containers first."""
 
     __slots__ = ("_allowance", "_granted", "_init_count", "_sidecars")
 
@@ -49,23 +45,23 @@ class PodQuotaTracker:
         self._granted: list[Grants] = []
 
     def note(self, grants: Grants) -> None:
-        """Take in what the next container got."""
+        """Record the next container's grants."""
         self._granted.append(grants)
 
     def allows(self, grants: Grants) -> bool:
-        """Return whether the next container may have so much on top."""
+        """Return whether the quota allows these grants for the next container."""
         sums = total_usage([*self._granted, grants], self._init_count, self._sidecars)
         return self._allowance.covers(sums.memory_mib, sums.cores)
 
 
 def factors_of(config: NvidiaConfig) -> Mapping[str, int]:
-    """Return the resources that a quota may limit, with what its limits are multiplied by."""
+    """Return the quota resources and the multiplier of each limit."""
     found = {config.memory_name: max(config.memory_factor, 1), config.cores_name: 1}
     return {name: factor for name, factor in found.items() if name}
 
 
 def charges_of(allocation: Allocation, config: NvidiaConfig) -> AmountList:
-    """Return what an allocation counts for."""
+    """Return an allocation's quota usage."""
     return _by_resource(
         total_usage(allocation.containers, allocation.init_count, allocation.sidecars), config
     )
@@ -83,22 +79,22 @@ def explicit_usage(pod: Pod, config: NvidiaConfig, *, is_strict: bool = False) -
 
 
 def max_usage(ask: NvidiaPodRequest, columns: DeviceColumns, *, config: NvidiaConfig) -> AmountList:
-    """Return the most that a pod could take of these cards."""
+    """Return an upper bound on a pod's quota usage on these cards."""
     largest = columns.largest_mib
-    may_be_cut = ask.accepts_mig and columns.modes.known(mig.MODE) is not None
+    may_use_mig = ask.accepts_mig and columns.modes.known(mig.MODE) is not None
     memory_mib = cores = 0
     for request in _requests(ask):
         mib = request.memory_mib or largest * (request.memory_pct or 0) // PERCENT
-        # An instance may be larger than what was asked for.
-        memory_mib += request.count * (max(mib, largest) if may_be_cut else mib)
-        cores += request.count * (PERCENT if may_be_cut else min(request.cores, PERCENT))
+        # A MIG instance may be larger than the request.
+        memory_mib += request.count * (max(mib, largest) if may_use_mig else mib)
+        cores += request.count * (PERCENT if may_use_mig else min(request.cores, PERCENT))
     return _by_resource(GpuTotals(memory_mib, cores), config)
 
 
 def with_allowance(
     ask: NvidiaPodRequest, left: Mapping[str, int], *, config: NvidiaConfig
 ) -> NvidiaPodRequest:
-    """Return the ask as it is where no more than this is left of these resources."""
+    """Return the request, limited to the remaining quota."""
     least_mib = min(request.memory_mib for request in _requests(ask))
     least_cores = min(min(request.cores, PERCENT) for request in _requests(ask))
     allowance = GpuAllowance(
@@ -111,13 +107,13 @@ def with_allowance(
 def total_usage(
     containers: Sequence[Grants], init_count: int, sidecars: Sequence[int] = ()
 ) -> GpuTotals:
-    """Return what these containers hold; the first `init_count` of them are init containers."""
+    """Sum the peak usage. The first `init_count` containers are init containers."""
     charges = collapse(containers, init_count, sidecars)
     return GpuTotals(sum(each.memory_mib for each in charges), sum(each.cores for each in charges))
 
 
 def _usable(left: int | None, least: int) -> int | None:
-    """Return what is left; what is less than enough for one card is as good as nothing."""
+    """Normalize all remainders that are too small for one card to `_NOTHING`."""
     return _NOTHING if left is not None and left < least else left
 
 

@@ -1,4 +1,4 @@
-"""What a pod asks of NVIDIA cards, read from its containers and annotations."""
+"""Parses a pod's NVIDIA request from its containers and annotations."""
 
 from typing import Final
 
@@ -31,9 +31,9 @@ ANNOTATIONS: Final = frozenset(
 
 
 class GpuRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What one container asks: a number of cards, and per card memory and cores.
+    """A container's request. Memory and cores are per card.
 
-    Memory in MiB wins over a percentage; 0 and None mean that it is not given.
+    `memory_mib` overrides `memory_pct`; 0 and None mean unset.
     """
 
     count: int
@@ -43,22 +43,21 @@ class GpuRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class GpuAllowance(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What a namespace's quota leaves to a pod of all cards together; None where it does not matter."""
+    """The remaining namespace quota across all cards; None means unlimited."""
 
     memory_mib: int | None = None
     cores: int | None = None
 
     def covers(self, memory_mib: int, cores: int) -> bool:
-        """Return whether a pod may have so much."""
+        """Return whether these totals are within the quota."""
         is_enough = self.memory_mib is None or memory_mib <= self.memory_mib
         return is_enough and (self.cores is None or cores <= self.cores)
 
 
 class NvidiaPodRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """What a pod asks: a request or None per container, init containers first, and its policies.
+    """A pod's policies and its request per container, init containers first.
 
-    `allowance` is there where a quota may keep the pod from what it asks. `is_strict` asks for HAMi's
-    peculiarities of placement.
+    `allowance` is set if a quota may limit the pod. `is_strict` reproduces HAMi's placement quirks.
     """
 
     requests: tuple[GpuRequest | None, ...]
@@ -79,22 +78,20 @@ class NvidiaPodRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=Tru
 
     @property
     def family(self) -> str:
-        """Return the name of the family that understands this ask."""
         return FAMILY_NAME
 
     @property
     def names_devices(self) -> bool:
-        """Return whether the ask requires devices by id, which no future node can have."""
+        """Return whether the pod requires device IDs, which no new node can have."""
         return self.use_ids is not None
 
     @property
     def reads_ids(self) -> bool:
-        """Return whether cards that are equal but for their ids may be answered differently."""
+        """Return whether the result depends on device IDs."""
         return self.use_ids is not None or self.avoid_ids is not None
 
     @property
     def accepts_mig(self) -> bool:
-        """Return whether MIG cards may serve the ask."""
         return self.vgpu_mode is None or "mig" in self.vgpu_mode
 
 
@@ -106,7 +103,7 @@ def parse_pod_request(
     device_policy: str,
     is_strict: bool = False,
 ) -> NvidiaPodRequest | Rejection | None:
-    """Return what the pod asks; None if it asks nothing, a Refusal if the ask makes no sense."""
+    """Return the pod's request, None without one, or a `Rejection` if it is invalid."""
     requests: list[GpuRequest | None] = []
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         request = request_of(container, config)
@@ -115,31 +112,31 @@ def parse_pod_request(
         requests.append(request)
     if not any(requests):
         return None
-    notes = pod.annotations
+    annotations = pod.annotations
     key = keys.SCORING_WEIGHTS
-    weights = read_weights(notes.get(key), key=key, family=FAMILY_NAME)
+    weights = read_weights(annotations.get(key), key=key, family=FAMILY_NAME)
     if isinstance(weights, Rejection):
         return weights
     return NvidiaPodRequest(
         requests=tuple(requests),
         init_count=len(pod.spec.init_containers),
         sidecars=sidecar_positions(pod, requests, is_strict=is_strict),
-        node_policy=notes.get(keys.NODE_POLICY, node_policy),
-        device_policy=notes.get(keys.DEVICE_POLICY, device_policy),
+        node_policy=annotations.get(keys.NODE_POLICY, node_policy),
+        device_policy=annotations.get(keys.DEVICE_POLICY, device_policy),
         weights=weights,
-        use_types=names_in(notes.get(USE_TYPES)),
-        avoid_types=names_in(notes.get(AVOID_TYPES)),
-        use_ids=names_in(notes.get(USE_IDS)),
-        avoid_ids=names_in(notes.get(AVOID_IDS)),
-        numa_bind=parse_bool(notes.get(keys.NUMA_BIND, "")) is True,
-        vgpu_mode=notes.get(VGPU_MODE),
+        use_types=names_in(annotations.get(USE_TYPES)),
+        avoid_types=names_in(annotations.get(AVOID_TYPES)),
+        use_ids=names_in(annotations.get(USE_IDS)),
+        avoid_ids=names_in(annotations.get(AVOID_IDS)),
+        numa_bind=parse_bool(annotations.get(keys.NUMA_BIND, "")) is True,
+        vgpu_mode=annotations.get(VGPU_MODE),
         is_strict=is_strict,
         geometries=config.geometries or (),
     )
 
 
 def request_of(container: Container, config: NvidiaConfig) -> GpuRequest | Rejection | None:
-    """Return what one container asks; None if nothing, a Refusal if it makes no sense."""
+    """Return a container's request, None without one, or a `Rejection` if it is invalid."""
     factor = max(config.memory_factor, 1)
     count = _amount(container, config.count_name)
     if isinstance(count, Rejection) or not count:
@@ -147,9 +144,9 @@ def request_of(container: Container, config: NvidiaConfig) -> GpuRequest | Rejec
     memory = _amount(container, config.memory_name, maximum=INT32_MAX // factor)
     pct = _amount(container, config.percentage_name)
     cores = _amount(container, config.cores_name)
-    for answer in (memory, pct, cores):
-        if isinstance(answer, Rejection):
-            return answer
+    for result in (memory, pct, cores):
+        if isinstance(result, Rejection):
+            return result
     assert not isinstance(memory, Rejection)
     assert not isinstance(pct, Rejection)
     assert not isinstance(cores, Rejection)

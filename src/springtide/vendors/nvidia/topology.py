@@ -1,20 +1,19 @@
-"""Which of the acceptable cards belong together, by the node's pair scores.
+"""Chooses cards by the node's pairwise link scores.
 
-A single card is taken where it is linked worst, so that good pairs stay whole; several cards are the
-combination with the highest sum of scores. Among equals the first in the order of the walk wins. Of
-candidates that are one and the same card the first ones are taken, so that nothing is tried twice.
+A single card is the least connected one, which preserves good pairs. Several cards are the
+combination with the highest total. Ties go to the first in candidate order.
 """
 
 from collections.abc import Sequence
 
 Scores = Sequence[Sequence[int]]
-"""`scores[a][b]`: how well candidate a is linked towards candidate b."""
+"""`scores[a][b]` is the link score from candidate a to candidate b."""
 
 
 def select_cards(scores: Scores, count: int, *, alike: Sequence[bool] = ()) -> list[int]:
-    """Return which candidates to take, ascending; there are at least `count` of them.
+    """Return the indices of `count` candidates, ascending.
 
-    `alike` says of each candidate whether it is the same card as the one before it.
+    `alike` marks candidates on the same card as their predecessor, to skip equivalent combinations.
     """
     if len(scores) == count:
         return list(range(count))
@@ -29,10 +28,9 @@ def _least_connected(scores: Scores) -> int:
 
 
 class _CombinationSearch:
-    """The first combination, in lexicographic order, with the highest sum.
+    """Branch-and-bound search for the lexicographically first best combination.
 
-    The walk is depth first with sums carried along, and leaves a branch when even the best scores
-    for every missing pair could not beat the best sum so far.
+    A branch is pruned if the highest score for every remaining pair could not beat the best total.
     """
 
     def __init__(self, scores: Scores, count: int, alike: Sequence[bool]) -> None:
@@ -54,14 +52,14 @@ class _CombinationSearch:
 
     def _extend(self, picked: list[int], *, total: int) -> None:
         if len(picked) == self._count:
-            # Whatever gets here beats the best so far: nothing else was followed.
+            # Pruning guarantees that this beats the best so far.
             self._found, self._sum = list(picked), total
             return
         missing = self._count - len(picked)
         start = picked[-1] + 1 if picked else 0
         for candidate in range(start, len(self._scores) - missing + 1):
             if self._alike[candidate] and candidate > start:
-                # Its twin before it has just been tried in this place, with all that follows.
+                # The previous, identical candidate has covered this branch.
                 continue
             grown = total + sum(self._scores[other][candidate] for other in picked)
             if self._can_beat(grown, size=len(picked) + 1):

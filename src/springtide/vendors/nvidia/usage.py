@@ -1,7 +1,7 @@
-"""What the ledger charges for an allocation on a node's cards.
+"""Converts an allocation to the ledger's per-card usage.
 
-A card whose MIG instances are not known must not look free: without a readable reservation, or with
-one for a card that is not in MIG mode, the card counts as unhealthy while the pod holds it.
+A card with unknown MIG instances must not look free. It counts as unhealthy while a pod holds it
+without a valid reservation, or with one although the card is not in MIG mode.
 """
 
 from collections.abc import Iterator, Sequence
@@ -72,7 +72,7 @@ def _charged(
 
 
 def _left_over(reserved: Reserved, inventory: Inventory) -> Iterator[DeviceShare]:
-    """Yield shares for reservations beyond one a card."""
+    """Yield shares for the reservations beyond the first of each card."""
     for device_id, placements in reserved.items():
         if not placements:
             continue

@@ -1,9 +1,8 @@
-"""Verdicts over many nodes at once: the checks of `fit`, in the same order, as array operations.
+"""The checks of `fit`, in the same order, vectorized across nodes.
 
-Containers up to the first sidecar or app container are evaluated against the node as it is, so their
-refusals are exact. Later containers see what earlier ones took, which only `fit` can follow: a
-row that passes is then an upper bound. The same holds for MIG cards, whose geometry is not looked
-at here, and for NUMA binding across several NUMA nodes.
+Containers up to the first sidecar or app container see the node's current usage, so their
+rejections are exact. `fit` must confirm a pass for later containers, MIG cards, and NUMA binding
+across NUMA nodes.
 """
 
 from functools import lru_cache
@@ -44,15 +43,15 @@ _TABLES_MAX: Final = 4096
 
 @ignore_invalid
 def evaluate(ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> DeviceResults:
-    """Return the verdicts over these rows: the first refusing request's, or that all pass."""
+    """Filter the rows; the first failing request determines the reason."""
     cells = NvidiaCells(ask, columns, rows)
     _, dependent = split_independent(ask.requests, ask.init_count, ask.sidecars)
     verdicts: DeviceResults | None = None
     for request in independent_requests(ask):
-        answer = _evaluate_request(cells, request)
+        result = _evaluate_request(cells, request)
         if ask.allowance is not None:
-            apply_quota(answer, cells, request=request, ask=ask, allowance=ask.allowance)
-        verdicts = answer if verdicts is None else merge_results(verdicts, answer)
+            apply_quota(result, cells, request=request, ask=ask, allowance=ask.allowance)
+        verdicts = result if verdicts is None else merge_results(verdicts, result)
     assert verdicts is not None
     if dependent:
         np.logical_and(verdicts.is_exact, ~verdicts.fits, out=verdicts.is_exact)
@@ -62,7 +61,7 @@ def evaluate(ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> Devic
 
 
 class NvidiaCells(DeviceCells):
-    """The cells of the rows in question, and what does not depend on the request."""
+    """The device arrays of the evaluated rows, with the checks common to all containers."""
 
     def __init__(self, ask: NvidiaPodRequest, columns: DeviceColumns, rows: Rows) -> None:
         super().__init__(columns, rows)
@@ -79,7 +78,7 @@ class NvidiaCells(DeviceCells):
         self.spans_numa = self._spans_numa()
 
     def _lasting_codes(self, allowed: Bool) -> Codes:
-        """Return per cell the first check that no request changes."""
+        """Return each device's first failing check among those common to all containers."""
         ask, columns, rows = self.ask, self.columns, self.rows
         found = self.unhealthy()
         record_check(found, columns.opaque.take(rows, axis=0) > 0, checks.OPAQUE)
@@ -99,7 +98,7 @@ class NvidiaCells(DeviceCells):
 
 
 class _TypeTables(msgspec.Struct, frozen=True):
-    """What an ask makes of registered types and modes, by their codes."""
+    """Lookup tables for a request, indexed by interned type or mode."""
 
     is_nvidia: Bool
     is_bare: Bool
@@ -138,7 +137,7 @@ def _evaluate_request(cells: NvidiaCells, request: GpuRequest) -> DeviceResults:
 
 
 def codes_of(cells: NvidiaCells, request: GpuRequest) -> Codes:
-    """Return per cell the first check that refuses it."""
+    """Return the code of the first failing check per device."""
     found = cells.lasting.copy()
     cells.check_memory(found, cells.memory_asked(request.memory_mib, request.memory_pct or 0))
     cells.check_cores(found, min(request.cores, PERCENT), total=cells.cores_total)
@@ -150,11 +149,11 @@ def codes_of(cells: NvidiaCells, request: GpuRequest) -> Codes:
 def mark_over_quota(
     found: Codes, cells: DeviceCells, *, request: GpuRequest, allowance: GpuAllowance
 ) -> None:
-    """Note the check of the quota."""
+    """Reject the cards on which the request alone exceeds the remaining quota."""
     left_mib, left_cores = allowance.memory_mib, allowance.cores
     if left_mib is not None:
-        refuses = np.greater(_memory(cells, request), left_mib)
-        record_check(found, np.broadcast_to(refuses, found.shape), checks.QUOTA_EXCEEDED)
+        exceeds = np.greater(_memory(cells, request), left_mib)
+        record_check(found, np.broadcast_to(exceeds, found.shape), checks.QUOTA_EXCEEDED)
     if left_cores is not None and min(request.cores, PERCENT) > left_cores:
         record_check(found, np.ones(found.shape, np.bool_), checks.QUOTA_EXCEEDED)
 
@@ -167,13 +166,17 @@ def apply_quota(
     ask: NvidiaPodRequest,
     allowance: GpuAllowance,
 ) -> None:
-    """Refuse rows that the quota cannot serve, and call inexact what only placing can tell."""
+    """Apply the quota to requests that span several cards or containers.
+
+    A row fails if even its smallest shares exceed the quota. Where the picks matter, it is marked
+    inexact for `fit`.
+    """
     requests = [each for each in ask.requests if each is not None]
     if len(requests) > 1:
-        # The cards of one container count for the next one too.
+        # Each container reduces the quota left for the next.
         verdicts.is_exact[verdicts.fits | (request != requests[0])] = False
     if request.count > 1:
-        # Of one init container a card is charged once, however often it serves.
+        # An init container is charged once per card, however often it uses it.
         is_summed = request not in ask.requests[: ask.init_count]
         _apply_total_quota(
             verdicts, cells, request=request, allowance=allowance, is_summed=is_summed
@@ -200,7 +203,7 @@ def _apply_total_quota(
 
 
 def _exceeds(memory: Int64, cores: int, allowance: GpuAllowance) -> Bool:
-    """Return which rows take more than is left, if they take so much."""
+    """Return the rows on which these totals exceed the remaining quota."""
     found: Bool = np.zeros(len(memory), np.bool_)
     if allowance.memory_mib is not None:
         found |= memory > allowance.memory_mib

@@ -1,4 +1,4 @@
-"""The bodies of a webhook's calls as types: for documents of the API. Nothing is read by them."""
+"""Webhook body types for the OpenAPI document; they are not used for decoding."""
 
 from typing import Literal, TypeAlias
 
@@ -11,7 +11,7 @@ Version: TypeAlias = Literal["admission.k8s.io/v1", "admission.k8s.io/v1beta1"]
 
 
 class ObjectSubmittedMeta(Struct, frozen=True, rename="camel"):
-    """What is said of an object that is not stored yet: it may have no name, only what one begins with."""
+    """Metadata of an object being created; it may have `generateName` instead of `name`."""
 
     name: str = ""
     generate_name: str = ""
@@ -21,14 +21,14 @@ class ObjectSubmittedMeta(Struct, frozen=True, rename="camel"):
 
 
 class PodSubmitted(Struct, frozen=True):
-    """A pod that is to be created; fields that are not named here are passed over."""
+    """A pod being created. Unknown fields are ignored."""
 
     metadata: ObjectSubmittedMeta = ObjectSubmittedMeta()
     spec: PodSpec = PodSpec()
 
 
 class GroupVersionKind(Struct, frozen=True):
-    """What kind of object it is."""
+    """The type of the object under review."""
 
     group: str = ""
     version: str = ""
@@ -36,7 +36,7 @@ class GroupVersionKind(Struct, frozen=True):
 
 
 class AdmissionRequest(Struct, frozen=True, kw_only=True):
-    """The question: whether the object may be created. What is no creation of a pod is allowed."""
+    """An admission request. Anything other than pod creation is allowed unchanged."""
 
     uid: Name
     namespace: str = ""
@@ -46,7 +46,7 @@ class AdmissionRequest(Struct, frozen=True, kw_only=True):
 
 
 class AdmissionReviewRequest(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A review that the API server asks for."""
+    """An AdmissionReview sent by the API server."""
 
     api_version: Version
     kind: Literal["AdmissionReview"]
@@ -54,7 +54,7 @@ class AdmissionReviewRequest(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class AdmissionReviewResponse(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A review that is answered, in the version of the question."""
+    """An AdmissionReview response, in the API version of the request."""
 
     api_version: Version
     kind: Literal["AdmissionReview"]

@@ -1,8 +1,4 @@
-"""The changes to a pod as a JSON patch (RFC 6902): only what is to change is named.
-
-So fields that nobody here knows stay as they are. A map that a value is to go into is made first where
-the pod lacks it; setting a member that exists replaces it.
-"""
+"""Builds a minimal JSON Patch (RFC 6902) for a pod, which preserves unknown fields."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeAlias
@@ -18,14 +14,14 @@ Step: TypeAlias = str | int
 
 
 class JsonPatch:
-    """Collects the operations that change an object, beside what it is like after them."""
+    """Collects patch operations while applying them to a copy of the object."""
 
     def __init__(self, raw: bytes | msgspec.Raw) -> None:
         self._object: Any = decode_untyped(raw)
         self.operations: list[Operation] = []
 
     def set(self, path: Sequence[Step], value: object) -> None:
-        """Set a member, and make the maps on the way to it."""
+        """Add or replace a member, creating missing parent objects."""
         at = self._object
         for depth, step in enumerate(path[:-1]):
             if not isinstance(step, int) and not isinstance(at.get(step), dict | list):
@@ -36,10 +32,10 @@ class JsonPatch:
         self._add(path, value)
 
     def append(self, path: Sequence[Step], value: object) -> None:
-        """Append to a list, and make it where there is none."""
-        *above, last = path
+        """Append to a list, creating it if needed."""
+        *parents, last = path
         at = self._object
-        for step in above:
+        for step in parents:
             at = at[step]
         if not isinstance(at.get(last), list):
             at[last] = []
@@ -48,7 +44,7 @@ class JsonPatch:
         self._add((*path, "-"), value)
 
     def remove(self, path: Sequence[Step]) -> None:
-        """Remove a member, if it is there."""
+        """Remove a member if it exists."""
         at = self._object
         for step in path[:-1]:
             at = at.get(step) if isinstance(at, dict) else None
@@ -61,7 +57,7 @@ class JsonPatch:
 
 
 def patch_resources(patch: JsonPatch, *, before: PodSpec, after: PodSpec) -> None:
-    """Set what containers ask for after admission and did not before."""
+    """Patch the container requests and limits that differ in `after`."""
     for kind, old, new in (
         ("initContainers", before.init_containers, after.init_containers),
         ("containers", before.containers, after.containers),
@@ -74,8 +70,8 @@ def patch_resources(patch: JsonPatch, *, before: PodSpec, after: PodSpec) -> Non
 def add_environment(
     patch: JsonPatch, spec: PodSpec, environment: Iterable[tuple[str, str, str]]
 ) -> None:
-    """Append variables to containers, each by (container, name, value)."""
-    places = {
+    """Append environment variables, given as (container, name, value)."""
+    paths = {
         each.name: ("spec", kind, index)
         for kind, containers in (
             ("containers", spec.containers),
@@ -84,7 +80,7 @@ def add_environment(
         for index, each in enumerate(containers)
     }
     for container, name, text in environment:
-        patch.append((*places[container], "env"), {"name": name, "value": text})
+        patch.append((*paths[container], "env"), {"name": name, "value": text})
 
 
 def _amounts(was: Container, now: Container) -> Iterator[tuple[str, str, str]]:

@@ -1,4 +1,4 @@
-"""What a webhook answers: allowed as it is, allowed with changes, denied, or an error of its own."""
+"""Encodes AdmissionReview responses."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -13,7 +13,7 @@ _REASONS: Final = {FORBIDDEN: "Forbidden"}
 
 
 class AdmissionStatus(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Why it may not be created, or what is to be said of it."""
+    """The reason for a denial, or an informational message."""
 
     code: int = 0
     reason: str = ""
@@ -21,12 +21,12 @@ class AdmissionStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class AdmissionResponse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The answer to the request with this uid; a patch is a list of JSON patch operations."""
+    """The response to the request with this UID; `patch` is a JSON Patch."""
 
     uid: str
     allowed: bool
     status: AdmissionStatus | msgspec.UnsetType = msgspec.UNSET
-    # Encoded as base64, which is how the API wants it.
+    # Encoded as base64, as the API requires.
     patch: bytes | msgspec.UnsetType = msgspec.UNSET
     patch_type: str | msgspec.UnsetType = msgspec.UNSET
 
@@ -37,7 +37,7 @@ _ENCODER: Final = msgspec.json.Encoder()
 def allow_response(
     review: PodReview, operations: Sequence[Operation] = (), *, message: str = ""
 ) -> bytes:
-    """Return the answer that the pod may be created, once it is changed like this."""
+    """Encode a response that admits the pod with these patch operations."""
     status = AdmissionStatus(message=message) if message else msgspec.UNSET
     if not operations:
         return _encode(
@@ -56,12 +56,12 @@ def allow_response(
 
 
 def deny_response(review: PodReview | None, message: str, *, code: int = FORBIDDEN) -> bytes:
-    """Return the answer that the pod may not be created; without a review, it was not even readable."""
+    """Encode a denial; `review` is None if the request could not be decoded."""
     status = AdmissionStatus(code=code, reason=_REASONS.get(code, ""), message=message)
     version, uid = (VERSIONS[0], "") if review is None else (review.version, review.uid)
     return _encode(version, AdmissionResponse(uid=uid, allowed=False, status=status))
 
 
 def _encode(version: str, response: AdmissionResponse) -> bytes:
-    said: dict[str, Any] = {"apiVersion": version, "kind": KIND, "response": response}
-    return _ENCODER.encode(said)
+    body: dict[str, Any] = {"apiVersion": version, "kind": KIND, "response": response}
+    return _ENCODER.encode(body)

@@ -1,7 +1,6 @@
-"""What the API server asks a webhook: an AdmissionReview, of either version.
+"""Decodes AdmissionReview requests.
 
-The pod in it is not stored yet: it may have no name, only what one will begin with, and no namespace but
-the one of the request.
+The pod is not stored yet, so it may have only `generateName` and the namespace of the request.
 """
 
 from functools import partial
@@ -21,18 +20,18 @@ GROUP: Final = "admission.k8s.io"
 VERSIONS: Final = (f"{GROUP}/v1", f"{GROUP}/v1beta1")
 KIND: Final = "AdmissionReview"
 UNNAMED: Final = "pod"
-"""What a pod is called here that says nothing of its name."""
+"""The placeholder for a pod with neither `name` nor `generateName`."""
 
 _BODY: Final = "the body"
 _POD: Final = msgspec.json.Decoder(schema.Pod)
 
 
 class MalformedReviewError(DocumentError):
-    """A review cannot be understood; the message says what is wrong with it."""
+    """An AdmissionReview cannot be decoded."""
 
 
 class PodReview(msgspec.Struct, frozen=True, kw_only=True):
-    """One question: `version` and `uid` come back with the answer, `raw` is the pod as it was sent."""
+    """An admission request; the response echoes `version` and `uid`. `raw` is the pod."""
 
     version: str
     uid: str
@@ -42,10 +41,10 @@ class PodReview(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodCreation(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod that is to be created, and what else admission looks at.
+    """A pod being created, with the extra fields that admission checks.
 
-    `scheduler_name` is as it is written, empty if it is not. `privileged` names the first privileged
-    container, init containers first.
+    `scheduler_name` is not defaulted. `privileged` is the name of the first privileged container,
+    checking init containers first.
     """
 
     pod: Pod
@@ -55,11 +54,11 @@ class PodCreation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HasUid(Protocol):
-    """A request, as far as every one is read."""
+    """Any admission request."""
 
     @property
     def uid(self) -> str:
-        """What the answer has to name."""
+        """The UID that the response must echo."""
 
 
 R = TypeVar("R", bound=HasUid)
@@ -112,7 +111,7 @@ _value: Final = partial(reading.decode_member, complain=MalformedReviewError)
 
 
 def read_review(data: bytes) -> PodReview:
-    """Return what is asked, or raise MalformedReview."""
+    """Decode a pod review, or raise MalformedReviewError."""
     version, request = decode_review_request(data, _Request)
     return PodReview(
         version=version,
@@ -124,13 +123,15 @@ def read_review(data: bytes) -> PodReview:
 
 
 def decode_review_request(data: bytes, of: type[R]) -> tuple[str, R]:
-    """Return the version of a review and its request as this type, or raise MalformedReview."""
+    """Return the API version and typed request, or raise MalformedReviewError."""
     first = reading.first_value(data, _BODY, complain=MalformedReviewError)
     members = reading.decode_object(first, _BODY, complain=MalformedReviewError)
     version, kind = _value(members, "apiVersion", str) or "", _value(members, "kind", str) or ""
     if version not in VERSIONS or kind != KIND:
-        said = f"{version or 'no version'} {kind or 'no kind'}"
-        raise MalformedReviewError(f"the body is no {KIND} of {' or '.join(VERSIONS)}, but {said}")
+        actual = f"{version or 'no version'} {kind or 'no kind'}"
+        raise MalformedReviewError(
+            f"the body is no {KIND} of {' or '.join(VERSIONS)}, but {actual}"
+        )
     request = reading.decode_member(members, "request", of, complain=MalformedReviewError)
     if request is None or not request.uid:
         raise MalformedReviewError("the review has no request with a uid")
@@ -138,7 +139,7 @@ def decode_review_request(data: bytes, of: type[R]) -> tuple[str, R]:
 
 
 def read_creation(review: PodReview, parts: DecodeCache) -> PodCreation:
-    """Return the pod that is to be created, or raise MalformedObject."""
+    """Decode the pod being created, or raise MalformedObjectError."""
     if not bytes(review.raw) or reading.is_null(review.raw):
         raise MalformedObjectError("request.object", "there is no pod to look at.")
     read, seen = decode_typed(review.raw, _POD), decode_typed(review.raw, _ADMISSION_FIELDS)

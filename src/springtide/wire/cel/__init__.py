@@ -1,13 +1,11 @@
-"""Device selectors: Kubernetes' CEL expressions about one device, as the DRA scheduler reads them.
+"""Evaluation of DRA device selectors written in CEL.
 
-The language itself is Google's implementation; this package gives it the device, the types and
-functions that Kubernetes adds, and limits. It does no I/O. The library is loaded with the first
-expression, because a plan without selectors should not wait for it.
+This package adds the `device` variable, the Kubernetes extensions and cost limits to Google's CEL
+library, which is imported on first use.
 
-An expression is compiled twice. First it is checked against typed declarations (`declarations`),
-which finds what an API server would refuse. The checked tree is then rewritten (`rewriting`) for an
-environment that computes (`environment`): the library can carry no value of a type of ours from
-Python into an expression, so quantities and versions travel as tagged bytes (`values`).
+An expression is first type-checked against `declarations`, as the API server does. `rewriter` then
+adapts the tree for evaluation: the library cannot accept custom Python types, so quantities and
+versions are encoded as tagged bytes (`values`).
 """
 
 from springtide.wire.cel.selectors import CelEvaluator

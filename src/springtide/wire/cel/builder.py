@@ -1,4 +1,4 @@
-"""Builds nodes that were not in the text of an expression."""
+"""Builds synthetic nodes for a CEL syntax tree."""
 
 from itertools import count
 from typing import Final
@@ -10,17 +10,15 @@ ERROR_FUNCTION: Final = "@fault"
 
 
 class AstBuilder:
-    """Makes nodes whose ids no node of the given tree has, because the library tells them by id."""
+    """Creates nodes with IDs that are unique in the tree, as the library requires."""
 
     def __init__(self, root: Node) -> None:
         self._ids = count(1 + max(node.id for node in tree.walk(root)))
 
     def new_id(self) -> int:
-        """Return an id that no node has."""
         return next(self._ids)
 
     def call(self, function: str, *arguments: Node, target: Node | None = None) -> Call:
-        """Return a call of a function, or of a method."""
         return Call(id=next(self._ids), function=function, arguments=arguments, target=target)
 
     def name(self, name: str) -> Node:
@@ -32,11 +30,9 @@ class AstBuilder:
         return tree.Constant(next(self._ids), tree.text(text))
 
     def number(self, number: int) -> Node:
-        """Return a literal of a whole number."""
         return tree.Constant(next(self._ids), tree.integer(number))
 
     def data(self, data: bytes) -> Node:
-        """Return a literal of bytes."""
         return tree.Constant(next(self._ids), tree.data(data))
 
     def empty_map(self) -> Node:
@@ -48,7 +44,7 @@ class AstBuilder:
         return self.call("_?_:_", condition, first, second)
 
     def fault(self, reason: str) -> Call:
-        """Return what has no value, for this reason."""
+        """Return a call that fails with this message."""
         return self.call(ERROR_FUNCTION, self.text(reason))
 
     def has_type(self, node: Node, name: str) -> Call:

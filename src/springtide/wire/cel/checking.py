@@ -14,7 +14,7 @@ _LITERAL_FUNCTIONS: Final = ("duration", "timestamp", "int", "uint", "double", "
 
 
 def validate_expression(text: str, expression: CheckedExpression) -> str | None:
-    """Return the first fault of a checked expression, with its place where it has one."""
+    """Return the first error that the API server reports but the library does not."""
     kind = expression.kind(expression.root)
     if kind not in _RESULTS:
         return f"it must evaluate to bool, not {kind}"
@@ -37,7 +37,7 @@ def _node_errors(
             yield from _literal_errors(expression, node)
         case _:
             pass
-    # What `format` is given is mixed by nature.
+    # The arguments of `format` may have mixed types.
     below_is_mixed = isinstance(node, tree.Call) and node.function == "format"
     for child in tree.children(node):
         yield from _node_errors(expression, child, is_mixed=below_is_mixed)
@@ -57,13 +57,13 @@ def _literal_errors(expression: CheckedExpression, call: tree.Call) -> Iterator[
     if literal is None or literal.text is None:
         return
     if call.function in _PATTERN_FUNCTIONS and call.arguments[0] is literal:
-        why = patterns.pattern_error(literal.text) or _evaluation_error(_on_empty_text(call))
+        reason = patterns.pattern_error(literal.text) or _evaluation_error(_on_empty_text(call))
     elif call.function in _LITERAL_FUNCTIONS:
-        why = _evaluation_error(call)
+        reason = _evaluation_error(call)
     else:
         return
-    if why is not None:
-        message = f"invalid {call.function} argument: {why}"
+    if reason is not None:
+        message = f"invalid {call.function} argument: {reason}"
         yield _offset(expression, literal), message
 
 

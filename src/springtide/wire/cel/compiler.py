@@ -1,4 +1,4 @@
-"""Compiles an expression: into a program, or into the reason why there is none."""
+"""Compiles CEL expressions, with the additional validation of the API server."""
 
 import re
 from collections.abc import Mapping
@@ -13,12 +13,11 @@ from springtide.wire.cel.declarations import DEVICE_FIELDS
 from springtide.wire.cel.program import CelProgram, CompileFailure
 from springtide.wire.cel.rewriter import rewrite_expression
 
-# The checker knows the fields of a device as variables, and a variable cannot be asked for.
+# Device fields are declared as variables, to which `has()` cannot be applied.
 _PRESENCE: Final = re.compile(rf"\bhas\(\s*device\s*\.\s*(?:{'|'.join(DEVICE_FIELDS)})\s*\)")
 
 
 def compile_expression(text: str) -> CelProgram | CompileFailure:
-    """Compile an expression."""
     reason = limits.length_error(text)
     if reason is not None:
         return CompileFailure(reason)

@@ -1,7 +1,6 @@
-"""What an expression may use, for the checker: the device and the functions of Kubernetes.
+"""Type declarations of the `device` variable and the Kubernetes CEL functions.
 
-A signature is written as the library writes it. Some functions of ours have names that the library
-knows already, for other types; these are merged in `environment`.
+Signatures use the library's notation. Overloads of built-in functions are in `environment`.
 """
 
 from collections.abc import Mapping
@@ -14,7 +13,7 @@ DEVICE_FIELDS: Final[Mapping[str, str]] = {
     "allowMultipleAllocations": "bool",
 }
 
-# Of the library's own: what Kubernetes 1.37 has, and `regex`, to which `find` is reduced.
+# The extensions enabled in Kubernetes 1.37. Evaluation also needs `regex` to implement `find`.
 CHECKER_EXTENSIONS: Final = (
     "bindings", "lists", "optional", "sets", ("strings", 2), "two-var-comprehensions",
 )  # fmt: skip
@@ -72,7 +71,7 @@ def checker_config() -> str:
 
 
 def runtime_config() -> str:
-    """Return the extensions of the environment that computes, as the library's YAML."""
+    """Return the evaluator's extensions as the library's YAML."""
     return "\n".join(_extensions(RUNTIME_EXTENSIONS))
 
 

@@ -16,32 +16,31 @@ _COMPLEMENT: Final = bytes.maketrans(b"0123456789", b"9876543210")
 
 _PART_DIGITS: Final = 20
 _RELEASE: Final = b"2"
-# Below each character that an identifier may have, so that `a` is before `ab`.
+# Sorts below every identifier character, so that `a` precedes `ab`.
 _END: Final = b" "
 
 
 def encode_number(number: int) -> bytes:
-    """Return a number: its sign, how many digits it has, and these; a negative one inside out."""
+    """Encode sign, digit count and digits; negative numbers are complemented."""
     digits = str(abs(number)).encode()
-    written = str(len(digits)).zfill(_LENGTH_DIGITS).encode() + digits
-    return _POSITIVE + written if number >= 0 else _NEGATIVE + written.translate(_COMPLEMENT)
+    encoded = str(len(digits)).zfill(_LENGTH_DIGITS).encode() + digits
+    return _POSITIVE + encoded if number >= 0 else _NEGATIVE + encoded.translate(_COMPLEMENT)
 
 
 def decode_number(written: bytes) -> int:
-    """Return the number that was written."""
     digits = bytes(written[_SIGN_LENGTH + _LENGTH_DIGITS :])
     is_negative = written[:_SIGN_LENGTH] == _NEGATIVE
     return -int(digits.translate(_COMPLEMENT)) if is_negative else int(digits)
 
 
 def encode_semver(version: SemanticVersion) -> bytes:
-    """Return a version: its numbers, and after them what a release has above all candidates."""
+    """Encode a version so that a release sorts above its pre-releases."""
     numbers = "".join(str(part).zfill(_PART_DIGITS) for part in version.numbers).encode()
     return numbers + (b"".join(map(_identifier, version.pre)) or _RELEASE)
 
 
 def decode_version_part(written: bytes, index: int) -> int:
-    """Return the major, minor or patch number of a version that was written."""
+    """Decode the major (0), minor (1) or patch (2) number."""
     return int(written[index * _PART_DIGITS : (index + 1) * _PART_DIGITS])
 
 

@@ -1,6 +1,6 @@
-"""The library's two environments: one that checks expressions, one that computes them.
+"""The CEL environments for type checking and for evaluation.
 
-Importing this module loads the library, so nothing may import it before there is an expression.
+This module loads the CEL library, so import it only when there is an expression.
 """
 
 from collections.abc import Callable
@@ -26,7 +26,7 @@ _COMPARISONS: Final = ("_<_", "_<=_", "_>_", "_>=_")
 
 @lru_cache(maxsize=1)
 def checker() -> cel.Env:
-    """Return the environment that says whether an expression makes sense; it computes nothing."""
+    """Return the environment that only type-checks expressions."""
     return cel.NewEnv(
         config=cel.NewEnvConfigFromYaml(declarations.checker_config()),
         extensions=[cel.CelExtension("kubernetes", _merged_declarations())],
@@ -35,7 +35,7 @@ def checker() -> cel.Env:
 
 @lru_cache(maxsize=1)
 def evaluator() -> cel.Env:
-    """Return the environment that computes rewritten trees; it checks nothing."""
+    """Return the environment that evaluates rewritten trees without checking them."""
     return cel.NewEnv(
         config=cel.NewEnvConfigFromYaml(declarations.runtime_config()),
         extensions=[cel.CelExtension("kubernetes", _implementations())],
@@ -43,7 +43,6 @@ def evaluator() -> cel.Env:
 
 
 def is_error(value: cel.Value) -> bool:
-    """Return whether the evaluation ended with an error."""
     return bool(value.type() == _T.ERROR)
 
 
@@ -64,7 +63,7 @@ def _merged_declarations() -> list[cel.FunctionDecl]:
 
 
 def _mixed_overloads(name: str) -> list[cel.Overload]:
-    """Let numbers of different types be compared, which the library computes but does not declare."""
+    """Declare cross-type numeric comparisons, which the library only implements."""
     pairs = [(left, right) for left in _NUMBERS for right in _NUMBERS if left != right]
     return [
         cel.Overload(f"mixed_{name}_{index}", _T.BOOL, list(pair), is_member=False)
@@ -84,28 +83,28 @@ _Row = tuple[str, bool, tuple[cel.Type, ...], cel.Type, Callable[..., Any]]
 
 
 def _table() -> list[_Row]:
-    carried = _T.BYTES
+    encoded = _T.BYTES
     return [
-        ("quantity", False, (_T.STRING,), carried, values.quantity),
+        ("quantity", False, (_T.STRING,), encoded, values.quantity),
         ("isQuantity", False, (_T.STRING,), _T.BOOL, values.is_quantity),
-        ("semver", False, (_T.STRING,), carried, values.encode_version),
-        ("semver", False, (_T.STRING, _T.BOOL), carried, values.encode_version),
+        ("semver", False, (_T.STRING,), encoded, values.encode_version),
+        ("semver", False, (_T.STRING, _T.BOOL), encoded, values.encode_version),
         ("isSemver", False, (_T.STRING,), _T.BOOL, values.is_version),
         ("isSemver", False, (_T.STRING, _T.BOOL), _T.BOOL, values.is_version),
-        ("sign", False, (carried,), _T.INT, values.sign),
-        ("compareTo", True, (carried, carried), _T.INT, values.compare),
-        ("isGreaterThan", True, (carried, carried), _T.BOOL, values.is_greater),
-        ("isLessThan", True, (carried, carried), _T.BOOL, values.is_less),
-        ("isInteger", True, (carried,), _T.BOOL, values.is_integer),
-        ("asInteger", True, (carried,), _T.INT, values.as_integer),
-        ("asApproximateFloat", True, (carried,), _T.DOUBLE, values.as_float),
-        ("add", True, (carried, carried), carried, values.add),
-        ("add", True, (carried, _T.INT), carried, values.add),
-        ("sub", True, (carried, carried), carried, values.subtract),
-        ("sub", True, (carried, _T.INT), carried, values.subtract),
-        ("major", True, (carried,), _T.INT, values.major),
-        ("minor", True, (carried,), _T.INT, values.minor),
-        ("patch", True, (carried,), _T.INT, values.patch),
+        ("sign", False, (encoded,), _T.INT, values.sign),
+        ("compareTo", True, (encoded, encoded), _T.INT, values.compare),
+        ("isGreaterThan", True, (encoded, encoded), _T.BOOL, values.is_greater),
+        ("isLessThan", True, (encoded, encoded), _T.BOOL, values.is_less),
+        ("isInteger", True, (encoded,), _T.BOOL, values.is_integer),
+        ("asInteger", True, (encoded,), _T.INT, values.as_integer),
+        ("asApproximateFloat", True, (encoded,), _T.DOUBLE, values.as_float),
+        ("add", True, (encoded, encoded), encoded, values.add),
+        ("add", True, (encoded, _T.INT), encoded, values.add),
+        ("sub", True, (encoded, encoded), encoded, values.subtract),
+        ("sub", True, (encoded, _T.INT), encoded, values.subtract),
+        ("major", True, (encoded,), _T.INT, values.major),
+        ("minor", True, (encoded,), _T.INT, values.minor),
+        ("patch", True, (encoded,), _T.INT, values.patch),
         ("isSorted", True, (_T.LIST,), _T.BOOL, lists.is_sorted),
         ("sum", True, (_T.LIST,), _T.DYN, lists.total),
         ("min", True, (_T.LIST,), _T.DYN, lists.smallest),
@@ -115,7 +114,7 @@ def _table() -> list[_Row]:
             ("lastIndexOf", True, (_T.LIST, kind), _T.INT, lists.last_index_of)
             for kind in _ANY_KIND
         ),
-        # The library declares these two for its own macros, and lacks them when it computes.
+        # The library declares these for its macros but does not implement them.
         *(
             ("cel.@mapInsert", False, (_T.MAP, key, kind), _T.MAP, lists.with_entry)
             for key in _KEYS

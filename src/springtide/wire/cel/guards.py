@@ -1,9 +1,8 @@
-"""Lets versions fail where Kubernetes has no such function for them.
+"""Run-time type checks that reject operations Kubernetes does not define on versions.
 
-A version travels as bytes, for which the library has more operators than Kubernetes has for versions.
-What is of a known type was checked already; what a device's attribute is shows only when it is read.
-Comparing a version on the left with anything else is a fault, but to the right it is merely unequal, and
-`!=` is never a fault.
+Versions are encoded as bytes, which support more operators, and an attribute's type is known only
+at run time. `==` with another type is an error if the version is on the left, and false if it is on
+the right. `!=` never fails.
 """
 
 from typing import Final
@@ -21,7 +20,7 @@ _NO_OVERLOAD: Final = "no such overload: {} of a version"
 
 
 def is_lookup(node: Node) -> bool:
-    """Return whether this only looks something up, so that doing it twice costs little."""
+    """Return whether the node is a pure lookup, and so cheap to evaluate twice."""
     return all(
         isinstance(part, tree.Constant | tree.Name | tree.Select | tree.MapLiteral)
         or (isinstance(part, Call) and part.function in _ACCESSES)
@@ -30,14 +29,14 @@ def is_lookup(node: Node) -> bool:
 
 
 class TypeGuards:
-    """Wraps calls in a question for the type of what they are given, where that is needed."""
+    """Wraps calls in run-time checks of their operand types."""
 
     def __init__(self, expression: CheckedExpression, build: AstBuilder) -> None:
         self._expression = expression
         self._build = build
 
     def guarded(self, call: Call) -> Node:
-        """Return the call, or a choice between it and a fault."""
+        """Return the call, wrapped in a type check if it needs one."""
         condition = self._condition(call)
         if condition is None:
             return call
@@ -45,7 +44,7 @@ class TypeGuards:
         return self._build.choice(condition, self._build.fault(_NO_OVERLOAD.format(name)), call)
 
     def may_be_version(self, node: Node) -> bool:
-        """Return whether this is of unknown type, and can be asked for it at little cost."""
+        """Return whether the node is dynamically typed and cheap to inspect."""
         return self._expression.kind(node) == DYNAMIC and is_lookup(node)
 
     def _condition(self, call: Call) -> Node | None:

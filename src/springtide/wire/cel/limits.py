@@ -1,8 +1,8 @@
-"""Bounds on the work of one expression, beside the library's own 10,000 rounds of loops.
+"""Cost limits for an expression, in addition to the library's 10,000 iterations.
 
-The library bounds neither texts nor lists: doubling a text thirty times takes gigabytes. What an expression
-may build is therefore estimated, from above, before it is ever computed. Kubernetes adds up the cost of
-all steps instead, by the same idea; most of what it refuses for its loops fails here while it runs.
+The library does not limit strings or lists: doubling a string thirty times takes gigabytes. An
+upper bound on allocated data is therefore estimated before evaluation. Kubernetes sums the cost of
+all steps instead; most loops that it rejects fail here at run time.
 """
 
 from collections.abc import Mapping
@@ -30,7 +30,7 @@ _LOOKUPS: Final = ("_[_]", "_[?_]", "_?._")
 
 
 class _Size(msgspec.Struct, frozen=True):
-    """A bound on a value: characters or elements, and the characters that one element stands for."""
+    """An upper bound on a value's length, and on the characters per element."""
 
     length: int = 1
     element: int = 1
@@ -54,7 +54,7 @@ _DOMAINS: Final = _Size(_ATTRIBUTES_MAX, _ATTRIBUTES.total)
 
 
 def length_error(expression: str) -> str | None:
-    """Return why a text is refused before anything reads it, if it is."""
+    """Return an error if the source is too long or not valid Unicode."""
     try:
         length = len(expression.encode())
     except UnicodeEncodeError:
@@ -63,7 +63,6 @@ def length_error(expression: str) -> str | None:
 
 
 def cost_error(expression: CheckedExpression) -> str | None:
-    """Return why an expression is too expensive, if it is."""
     estimate = _CostEstimator(expression)
     estimate.size(expression.root, {}, rounds=1)
     if estimate.built > BUILT_MAX:
@@ -72,7 +71,7 @@ def cost_error(expression: CheckedExpression) -> str | None:
 
 
 class _CostEstimator:
-    """Adds up what all parts of an expression build."""
+    """Sums the sizes of all values that an expression may build."""
 
     def __init__(self, expression: CheckedExpression) -> None:
         self._expression = expression
@@ -111,13 +110,13 @@ class _CostEstimator:
         within = min(ITERATIONS_MAX, rounds * max(1, over.length))
         self.size(loop.condition, {**inner, loop.accumulator: start}, rounds=within)
         grown = self.size(loop.step, {**inner, loop.accumulator: _NOTHING}, rounds=within)
-        # What `cel.bind` stands for has no rounds: its accumulator is a name for its start.
+        # `cel.bind` expands to a loop without iterations, whose accumulator is its initial value.
         final = start + _Size(over.length * grown.length, grown.element) if over.length else start
         return self.size(loop.result, {**bound, loop.accumulator: final}, rounds=rounds)
 
 
 def _is_reference(node: Node) -> bool:
-    """Return whether a node only refers to something that is there already."""
+    """Return whether a node refers to existing data without allocating."""
     if isinstance(node, Call):
         return node.function in _LOOKUPS
     return isinstance(node, tree.Constant | tree.Name | tree.Select)

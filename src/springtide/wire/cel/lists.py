@@ -1,4 +1,4 @@
-"""The functions on lists and maps that the library lacks."""
+"""List and map functions that the CEL library lacks."""
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
@@ -6,20 +6,18 @@ from typing import Any, Final
 
 from springtide.base.quantity import INT64_MAX, INT64_MIN
 
-# Elements come from an expression: numbers, texts, bytes, booleans, durations or times.
+# Numbers, strings, bytes, booleans, durations or timestamps.
 Elements = Sequence[Any]
 
 _NOT_FOUND: Final = -1
 
 
 def is_sorted(elements: Elements) -> bool:
-    """Return whether no element is above the next one."""
     _check_comparable(elements)
     return all(first <= second for first, second in pairwise(elements))
 
 
 def total(elements: Elements) -> int | float:
-    """Return the sum of numbers."""
     _check_comparable(elements)
     found: int | float = sum(elements)
     if isinstance(found, int) and not INT64_MIN <= found <= INT64_MAX:
@@ -28,12 +26,10 @@ def total(elements: Elements) -> int | float:
 
 
 def smallest(elements: Elements) -> Any:
-    """Return the least element."""
     return min(_require_elements(elements, "min"))
 
 
 def largest(elements: Elements) -> Any:
-    """Return the greatest element."""
     return max(_require_elements(elements, "max"))
 
 
@@ -50,17 +46,16 @@ def last_index_of(elements: Elements, element: object) -> int:
 
 
 def limited(elements: Elements, count: int) -> Elements:
-    """Return the first so many elements; all if the count is negative."""
+    """Return the first `count` elements, or all if it is negative."""
     return elements if count < 0 else elements[:count]
 
 
 def with_entry(entries: Mapping[object, object], key: object, value: object) -> object:
-    """Return a map with one more entry."""
     return with_entries(entries, {key: value})
 
 
 def with_entries(entries: Mapping[object, object], more: Mapping[object, object]) -> object:
-    """Return a map with more entries, none of which it may have already."""
+    """Merge two maps, failing on a duplicate key."""
     for key in more:
         if key in entries:
             raise ValueError(f"insert failed: key {key} already exists")
@@ -84,5 +79,5 @@ def _is_same(left: object, right: object) -> bool:
 
 
 def _kind(value: object) -> type:
-    # Booleans are no numbers in CEL.
+    # Booleans are not numbers in CEL.
     return float if isinstance(value, int | float) and not isinstance(value, bool) else type(value)

@@ -1,7 +1,4 @@
-"""Puts the library's errors into words for whoever wrote the expression.
-
-Kubernetes' own words are kept where it has any: `no such key: model`.
-"""
+"""Rewrites CEL library errors for users, matching Kubernetes where possible."""
 
 import re
 from collections.abc import Callable
@@ -13,7 +10,7 @@ SHOWN_MAX: Final = 3
 
 _ISSUE: Final = re.compile(r"^ERROR: <input>:(-?\d+):(-?\d+): (.*)$", re.MULTILINE)
 _STATUS: Final = re.compile(r"^[A-Z_]+: | \[[A-Z_]+\]$")
-# The type of what was found to be wrong already.
+# The type of a subexpression whose error was already reported.
 _CONSEQUENCE: Final = "*error*"
 _FIELD: Final = re.compile(r"undeclared reference to 'device\.(\w+)'")
 _DEVICE: Final = "undeclared reference to 'device'"
@@ -37,7 +34,7 @@ _RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (re.compile(r"No matching overloads found : "), "no such overload: "),
     (re.compile(r"\b(u?int)64\b"), r"\1"),
     (re.compile(r"malformed UTF-8 bytes"), "no such overload: string(version)"),
-    # That a quantity or a version travels as bytes is nobody's business.
+    # Hide that quantities and versions are encoded as bytes.
     (re.compile(r"(?<=[(, ])bytes(?=[,)])"), "quantity or version"),
     (re.compile(r"<jump_condition>"), "the condition is no bool"),
     (re.compile(r"<iter_range>"), "only lists and maps have elements"),
@@ -49,7 +46,7 @@ _RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
 
 
 def format_compile_error(error: str) -> str:
-    """Return the issues of an expression that does not compile, each with its place."""
+    """Format the first few compile errors with their positions."""
     error = _STATUS.sub("", error)
     issues = [_issue(*found) for found in _ISSUE.findall(error) if _CONSEQUENCE not in found[-1]]
     if not issues:
@@ -58,14 +55,13 @@ def format_compile_error(error: str) -> str:
 
 
 def with_position(expression: str, offset: int, message: str) -> str:
-    """Return a message with the place of an offset in an expression."""
+    """Prefix a message with the line and column of an offset."""
     line = expression.count("\n", 0, offset) + 1
     column = offset - (expression.rfind("\n", 0, offset) + 1) + 1
     return f"line {line}, column {column}: {message}"
 
 
 def format_runtime_error(error: str) -> str:
-    """Return why an expression has no value on a device."""
     return _rewrite(_STATUS.sub("", error), _RUNTIME_REWRITES)
 
 

@@ -1,17 +1,16 @@
-"""Regular expressions of RE2 that stand in an expression as literals.
+"""Validation and rewriting of RE2 pattern literals.
 
-The library reports a pattern that it cannot read on the process' error output besides. Patterns that
-are surely wrong are therefore refused before it sees them.
+The library also logs invalid patterns to stderr, so clearly invalid ones are rejected first.
 """
 
 import re
 from typing import Final
 
-# RE2 knows these and Python does not, so that Python's opinion on the whole is worth nothing.
+# Syntax that only RE2 supports; Python cannot validate such patterns.
 _RE2_ONLY: Final = re.compile(
     r"\\[pPzQEC]|\\x\{|\[\[:|\(\?[a-zA-Z-]*\)|\(\?[a-zA-Z]*U|\(\?<[a-zA-Z]"
 )
-# Looking around and referring back take more than linear time, which RE2 never does.
+# RE2 guarantees linear time, so it has no lookaround or backreferences.
 _UNSUPPORTED: Final = re.compile(r"\(\?(?:[=!]|<[=!]|>|P=|P>|\()|\\[1-9]")
 _ESCAPED_OR_GROUP: Final = re.compile(
     r"\\Q.*?(?:\\E|$)|\\.|\[\^?\]?(?:\\.|\[:\w+:\]|[^\]\\])*\]|\((?:\?P?<\w+>|(?!\?))", re.DOTALL
@@ -19,7 +18,7 @@ _ESCAPED_OR_GROUP: Final = re.compile(
 
 
 def pattern_error(pattern: str) -> str | None:
-    """Return what is surely wrong with a pattern, None if nothing was found."""
+    """Return an error if the pattern is certainly invalid, else None."""
     plain = re.sub(r"\\\\", "", pattern)
     if _UNSUPPORTED.search(plain):
         return "lookaround, atomic groups and references are not supported"
@@ -33,7 +32,7 @@ def pattern_error(pattern: str) -> str | None:
 
 
 def without_captures(pattern: str) -> str:
-    """Return a pattern that matches the same, without capturing groups."""
+    """Return an equivalent pattern without capturing groups."""
     return _ESCAPED_OR_GROUP.sub(lambda found: _uncaptured(found[0]), pattern)
 
 

@@ -1,4 +1,4 @@
-"""What compiling an expression gives; these records do not need the library."""
+"""Compilation results, importable without loading the CEL library."""
 
 from collections.abc import Callable, Mapping
 
@@ -6,16 +6,11 @@ import msgspec
 
 
 class CelProgram(msgspec.Struct, frozen=True):
-    """A compiled expression: its answer for given variables, and the variables that it reads.
-
-    `evaluate` raises SelectorFault.
-    """
+    """A compiled expression and its variables; `evaluate` raises DeviceSelectorError."""
 
     evaluate: Callable[[Mapping[str, object]], bool]
     variables: tuple[str, ...]
 
 
 class CompileFailure(msgspec.Struct, frozen=True):
-    """An expression that does not compile, and why."""
-
     reason: str

@@ -1,9 +1,10 @@
-"""Rewrites a checked tree into what the library computes as Kubernetes' evaluator would.
+"""Rewrites a checked tree so that the library evaluates it as Kubernetes would.
 
-- `device.attributes["a.com"]` becomes a variable of its own, so that only the domains that an
-  expression names are handed over, and a domain that a device lacks is an empty map.
-- What Kubernetes has no function for fails, though it travels as a type that has one (`guards`).
-- `find`, `findAll` and `includes` become functions that the library has.
+- `device.attributes["a.com"]` becomes a separate variable, so only referenced domains are passed in
+  and a missing domain is an empty map.
+- Quantities and versions are compared as bytes, without calling Python.
+- Operations that Kubernetes does not define fail (`guards`).
+- `find`, `findAll` and `includes` map to library functions.
 """
 
 from collections.abc import Callable
@@ -32,14 +33,17 @@ RANGE_MAX: Final = 10_000
 
 
 class ComparisonRewriter:
-    """Rewrites the methods that compare, and `==` and `!=` of quantities."""
+    """Rewrites quantity and version comparisons as byte comparisons.
+
+    A quantity may end with the non-integer mark, which `left > right + mark` ignores.
+    """
 
     def __init__(self, expression: CheckedExpression, build: AstBuilder) -> None:
         self._expression = expression
         self._build = build
 
     def method(self, call: Call) -> Node:
-        """Return a comparison by bytes, or the call if that would mean to compute something twice."""
+        """Return a byte comparison, unless that would compute an operand twice."""
         left, right = tree.children(call)
         if not (is_lookup(left) and is_lookup(right)):
             return call
@@ -49,7 +53,7 @@ class ComparisonRewriter:
         if not kinds <= {_VERSION, DYNAMIC}:
             return call
         ordered = self._ordered(call.function, left, right, is_marked=False)
-        # What turns out to be something else has no such method, and the library says so.
+        # For other run-time types, keep the call so that the library reports the error.
         for operand in (left, right):
             if self._expression.kind(operand) == DYNAMIC:
                 is_version = self._build.has_type(operand, "bytes")
@@ -63,10 +67,10 @@ class ComparisonRewriter:
         )
 
     def equality(self, call: Call) -> Node:
-        """Return an equality of two quantities by their values."""
+        """Compare two quantities by value."""
         left, right = call.arguments
         order = self.method(self._build.call("compareTo", right, target=left))
-        # Kubernetes' `==` does not know a computed quantity again when it stands on the right.
+        # Kubernetes' `==` does not recognize a computed quantity as its right operand.
         is_known = not (isinstance(right, Call) and right.function in _COMPUTING)
         if is_known:
             return self._build.call(call.function, order, self._build.number(0))
@@ -91,14 +95,13 @@ class ComparisonRewriter:
 
 
 class RewrittenExpression(msgspec.Struct, frozen=True):
-    """A tree that can be computed, and the variables that it reads."""
+    """An evaluable tree and the variables that it reads."""
 
     root: Node
     variables: frozenset[str]
 
 
 def rewrite_expression(expression: CheckedExpression) -> RewrittenExpression:
-    """Return the tree that can be computed."""
     root = _Rewriter(expression).node(expression.root)
     names = (node.name for node in tree.walk(root) if isinstance(node, tree.Name))
     return RewrittenExpression(
@@ -107,7 +110,7 @@ def rewrite_expression(expression: CheckedExpression) -> RewrittenExpression:
 
 
 class _Rewriter:
-    """Goes through one tree from its leaves up."""
+    """Rewrites one tree bottom-up."""
 
     def __init__(self, expression: CheckedExpression) -> None:
         self._build = AstBuilder(expression.root)
@@ -159,7 +162,7 @@ class _Rewriter:
     def _looped(self, loop: tree.Comprehension) -> tree.Comprehension:
         start = self.node(loop.start)
         over, condition, step = map(self.node, (loop.over, loop.condition, loop.step))
-        # `cel.bind(all, device.attributes, ...)` gives the map another name.
+        # `cel.bind(all, device.attributes, ...)` creates an alias of the map.
         field = self._field(start)
         if field is not None:
             self._aliases[loop.accumulator] = field
@@ -176,7 +179,7 @@ class _Rewriter:
         return tree.Name(select.id, domain_variable(field, select.field))
 
     def _presence(self, select: tree.Select) -> Node:
-        """Let `has` on what is no map be false; the library calls it an error."""
+        """Make `has` false for non-maps, where the library would fail."""
         if not self._guards.may_be_version(select.operand):
             return select
         return self._build.call("_&&_", self._build.has_type(select.operand, "map"), select)
@@ -205,7 +208,7 @@ class _Rewriter:
         return replace(outer, id=found.id)
 
     def _literal(self, call: Call) -> Node:
-        """Read a quantity or version once, if its text is known; what is malformed stays a call."""
+        """Constant-fold a quantity or version; a malformed one fails at run time."""
         literals = [node for node in call.arguments if isinstance(node, tree.Constant)]
         text = literals[0].text if literals else None
         if text is None or len(literals) < len(call.arguments):
@@ -248,7 +251,7 @@ class _Rewriter:
         return self._build.choice(is_long, self._build.fault(reason), call)
 
     def _field(self, node: Node) -> str | None:
-        """Return which of the maps of domains this is, if it is one."""
+        """Return the entry of DOMAINS that the node refers to, if any."""
         if not isinstance(node, tree.Name):
             return None
         return node.name if node.name in DOMAINS else self._aliases.get(node.name)

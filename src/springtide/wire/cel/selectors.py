@@ -1,8 +1,4 @@
-"""Says whether a device matches a selector's expression.
-
-Programs are kept by the text of their expression, and what an expression can read of a device is kept
-for the device that was asked about last: whoever chooses devices asks several selectors of each.
-"""
+"""Matches devices against CEL selectors."""
 
 from collections.abc import Mapping
 from functools import lru_cache
@@ -16,7 +12,7 @@ PROGRAMS_MAX: Final = 1024
 
 
 class CelEvaluator:
-    """Compiled expressions, and the device that was asked about last."""
+    """Caches programs, and the last device's variables for its further selectors."""
 
     def __init__(self) -> None:
         self._compiled = lru_cache(maxsize=PROGRAMS_MAX)(_compile)
@@ -24,12 +20,12 @@ class CelEvaluator:
         self._variables: Mapping[str, object] = {}
 
     def fault_of(self, expression: str) -> str | None:
-        """Return why an expression does not compile, with the place, or None if it does."""
+        """Return the compile error of an expression, or None if it is valid."""
         compiled = self._compiled(expression)
         return compiled.reason if isinstance(compiled, CompileFailure) else None
 
     def matches(self, expression: str, device: DeviceProperties) -> bool:
-        """Return whether the expression holds on the device, or raise SelectorFault."""
+        """Return whether the device matches, or raise DeviceSelectorError."""
         compiled = self._compiled(expression)
         if isinstance(compiled, CompileFailure):
             raise DeviceSelectorError(f"compilation failed: {compiled.reason}")
@@ -40,7 +36,7 @@ class CelEvaluator:
 
 
 def _compile(expression: str) -> CelProgram | CompileFailure:
-    # The library takes memory and time that a run without selectors should not spend.
+    # Imported late, so that runs without selectors do not load the library.
     from springtide.wire.cel.compiler import compile_expression  # noqa: PLC0415
 
     return compile_expression(expression)

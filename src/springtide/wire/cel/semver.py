@@ -1,6 +1,6 @@
-"""Semantic versions, read as Kubernetes does it (semver.org 2.0.0).
+"""Parses semantic versions (semver.org 2.0.0) as Kubernetes does.
 
-The build part is checked and then dropped: it takes no part in comparisons.
+Build metadata is validated and then dropped, because it does not affect comparisons.
 """
 
 import re
@@ -18,23 +18,22 @@ _PARTS: Final = ("major", "minor", "patch")
 
 
 class SemanticVersion(msgspec.Struct, frozen=True):
-    """A version without its build part. `pre` is empty for a release."""
+    """A version without build metadata; `pre` is empty for a release."""
 
     numbers: tuple[int, int, int]
     pre: tuple[int | str, ...] = ()
 
     @property
     def text(self) -> str:
-        """Return the version as it is written."""
         release = ".".join(map(str, self.numbers))
         return f"{release}-{'.'.join(map(str, self.pre))}" if self.pre else release
 
 
 @lru_cache(maxsize=PARSE_CACHE_ENTRIES)
 def parse(text: str, *, is_lenient: bool = False) -> SemanticVersion:
-    """Read a version, or raise ValueError.
+    """Parse a version, or raise ValueError.
 
-    Leniently, a leading `v`, leading zeros and missing minor and patch numbers are allowed.
+    `is_lenient` allows a leading `v`, leading zeros and missing minor and patch numbers.
     """
     if is_lenient:
         text = _normalize(text)

@@ -1,4 +1,4 @@
-"""Turns serialized trees into nodes and back: the field numbers of the `cel.expr` schema."""
+"""Converts syntax trees to and from the `cel.expr` protobuf messages."""
 
 from collections.abc import Callable, Mapping
 from typing import Final, assert_never
@@ -21,14 +21,14 @@ _NAMED: Final = (9, _ABSTRACT)
 
 
 class CheckedExpression(msgspec.Struct, frozen=True, kw_only=True):
-    """A checked expression: its tree, the serialized type and the offset in the text of each node."""
+    """A syntax tree, with the serialized type and source offset of each node."""
 
     root: tree.Node
     types: Mapping[int, bytes]
     offsets: Mapping[int, int]
 
     def kind(self, node: tree.Node) -> str:
-        """Return the name of a node's type, without what it contains; `dyn` where it is unknown."""
+        """Return a node's type name without parameters, or `dyn` if it is unknown."""
         for number, _, value in decode_fields(self.types.get(node.id, b"")):
             if isinstance(value, int):
                 return (_PRIMITIVES if number == _PRIMITIVE else _WELL_KNOWN)[value]
@@ -39,7 +39,6 @@ class CheckedExpression(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def decode_checked(serialized: bytes) -> CheckedExpression:
-    """Read a serialized checked expression."""
     fields = _grouped(_bytes(serialized, 2))
     (source,) = fields.get(5, [b""])
     return CheckedExpression(

@@ -1,8 +1,7 @@
-"""The syntax tree of an expression, read from and written to the library's serialized form.
+"""The CEL syntax tree, and a minimal protobuf codec for the `cel.expr` schema.
 
-That form is the public `cel.expr` protocol buffer schema; the few messages of it that we need are
-read here by hand, because a protocol buffer package would cost more to load than all of this does.
-Parts that nobody here looks at are kept as they came.
+Importing a protobuf package would take longer than decoding these few messages by hand. Unused
+fields are preserved in `rest`.
 """
 
 from collections.abc import Iterator
@@ -56,7 +55,7 @@ class Select(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Call(msgspec.Struct, frozen=True, kw_only=True):
-    """A function or operator with its arguments; `target` is what a method is called on."""
+    """A function or operator call; `target` is the receiver of a method."""
 
     id: int
     function: str
@@ -89,7 +88,7 @@ class MapLiteral(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Comprehension(msgspec.Struct, frozen=True, kw_only=True):
-    """What a macro such as `exists` or `cel.bind` stands for: a fold over a range."""
+    """A fold over a range: the expansion of a macro such as `exists` or `cel.bind`."""
 
     id: int
     variables: tuple[str, ...]
@@ -106,7 +105,6 @@ Node = Constant | Name | Select | Call | ListLiteral | MapLiteral | Comprehensio
 
 
 def children(node: Node) -> tuple[Node, ...]:
-    """Return the nodes directly below this one."""
     match node:
         case Constant() | Name():
             return ()
@@ -124,14 +122,14 @@ def children(node: Node) -> tuple[Node, ...]:
 
 
 def walk(node: Node) -> Iterator[Node]:
-    """Return this node and all below it."""
+    """Yield this node and its descendants."""
     yield node
     for child in children(node):
         yield from walk(child)
 
 
 def decode_fields(data: bytes) -> Iterator[tuple[int, int, int | bytes]]:
-    """Return the fields of a message: number, wire type and value."""
+    """Yield the number, wire type and value of each field of a message."""
     position = 0
     while position < len(data):
         tag, position = _decode_varint(data, position)
@@ -148,7 +146,6 @@ def decode_fields(data: bytes) -> Iterator[tuple[int, int, int | bytes]]:
 
 
 def encode_field(number: int, value: int | str | bytes) -> bytes:
-    """Return one serialized field: a number, a text, or a message's bytes."""
     if isinstance(value, int):
         return _encode_varint(number << 3 | _VARINT) + _encode_varint(value)
     body = value.encode() if isinstance(value, str) else value
@@ -184,10 +181,10 @@ def text(value: str) -> bytes:
 
 
 def integer(value: int) -> bytes:
-    """Return the body of a literal of a whole number of 64 bits."""
+    """Return the body of an int64 literal."""
     return encode_field(_INTEGER_CONSTANT, value % _WORDS)
 
 
 def data(value: bytes) -> bytes:
-    """Return the body of a literal of bytes."""
+    """Return the body of a bytes literal."""
     return encode_field(_BYTES_CONSTANT, value)

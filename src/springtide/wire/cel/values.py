@@ -1,9 +1,11 @@
-"""Quantities and versions as they travel through an expression: as tagged bytes.
+"""Order-preserving encoding of quantities and versions as tagged bytes.
 
-Equal bytes are equal values, so that the library's own `in` is right, and greater bytes are greater values
-(`encoding`). A version leaves out the build part, which takes no part in comparisons. A quantity that is
-whole, but that Kubernetes does not see as an integer because of how it was written (`1000m`), carries a
-mark; comparisons look past it (`ordering`). The tag is no UTF-8, so that no conversion makes a text of one.
+The library compares bytes much faster than it calls Python, and version 0.1.3 leaks about 100 bytes
+per call. Equal bytes are equal values, so the built-in `in` works too.
+
+Versions omit build metadata. A whole quantity that Kubernetes does not treat as an integer
+(`1000m`) ends with `MARK`, which comparisons ignore. Tags are invalid UTF-8, so conversion to a
+string fails.
 """
 
 from functools import lru_cache
@@ -26,14 +28,14 @@ CelValue = bool | int | str | bytes
 
 
 def encode_attribute(value: bool | int | str | VersionAttribute) -> CelValue:  # noqa: FBT001
-    """Return an attribute's value as expressions see it, or raise ValueError."""
+    """Encode an attribute value, or raise ValueError."""
     if isinstance(value, VersionAttribute):
         return encode_version(value.text)
     return encode_string(value) if isinstance(value, str) else value
 
 
 def encode_string(text: str) -> str:
-    """Return a text that the library takes as it is, or raise ValueError: it would cut it at a NUL."""
+    """Validate a string, or raise ValueError; the library would truncate it at NUL."""
     if "\0" in text:
         raise ValueError("a text with a NUL character cannot be looked at")
     if not text.isascii():
@@ -43,27 +45,24 @@ def encode_string(text: str) -> str:
 
 @lru_cache(maxsize=CACHE_ENTRIES)
 def encode_quantity(value: Quantity) -> bytes:
-    """Return a quantity as expressions see it."""
     is_plain = value.nano % NANO or value.as_int64() is not None
     return _QUANTITY + encoding.encode_number(value.nano) + (b"" if is_plain else MARK)
 
 
 @lru_cache(maxsize=CACHE_ENTRIES)
 def encode_version(text: str, is_lenient: bool = False) -> bytes:  # noqa: FBT001, FBT002
-    """Return a version as expressions see it, or raise ValueError."""
+    """Parse and encode a version, or raise ValueError."""
     return _VERSION + encoding.encode_semver(semver.parse(text, is_lenient=is_lenient))
 
 
 def quantity(text: str) -> bytes:
-    """Read a quantity."""
     try:
         return encode_quantity(quantities.parse(text))
-    except quantities.MalformedQuantityError as fault:
-        raise ValueError(fault.reason) from fault
+    except quantities.MalformedQuantityError as error:
+        raise ValueError(error.reason) from error
 
 
 def is_quantity(text: str) -> bool:
-    """Return whether a text is a quantity."""
     try:
         quantities.parse(text)
     except quantities.MalformedQuantityError:
@@ -72,7 +71,6 @@ def is_quantity(text: str) -> bool:
 
 
 def is_version(text: str, is_lenient: bool = False) -> bool:  # noqa: FBT001, FBT002
-    """Return whether a text is a version."""
     try:
         semver.parse(text, is_lenient=is_lenient)
     except ValueError:
@@ -89,46 +87,39 @@ def compare(left: bytes, right: bytes) -> int:
 
 
 def is_greater(left: bytes, right: bytes) -> bool:
-    """Return whether the left quantity or version is above the right one."""
     return compare(left, right) > 0
 
 
 def is_less(left: bytes, right: bytes) -> bool:
-    """Return whether the left quantity or version is below the right one."""
     return compare(left, right) < 0
 
 
 def sign(value: bytes) -> int:
-    """Return -1, 0 or 1 for a quantity below, at or above zero."""
     nano = _nano(value)
     return (nano > 0) - (nano < 0)
 
 
 def add(left: bytes, right: bytes | int) -> bytes:
-    """Return the sum of a quantity and a quantity or number."""
     return encode_quantity(_quantity(left).add(_quantity(right)))
 
 
 def subtract(left: bytes, right: bytes | int) -> bytes:
-    """Return the difference of a quantity and a quantity or number."""
     return encode_quantity(_quantity(left).subtract(_quantity(right)))
 
 
 def is_integer(value: bytes) -> bool:
-    """Return whether a quantity is a whole number of 64 bits, and written as one."""
+    """Return whether a quantity is an int64 in both value and notation."""
     found = _quantity(value)
     return found.nano % NANO == 0 and found.as_int64() is not None
 
 
 def as_integer(value: bytes) -> int:
-    """Return a quantity's whole units, if nothing is lost."""
     if not is_integer(value):
         raise ValueError("cannot convert value to integer")
     return _nano(value) // NANO
 
 
 def as_float(value: bytes) -> float:
-    """Return the nearest floating-point number."""
     nano = _nano(value)
     try:
         return nano / NANO
@@ -137,17 +128,14 @@ def as_float(value: bytes) -> float:
 
 
 def major(value: bytes) -> int:
-    """Return the first number of a version."""
     return _version_part(value, 0)
 
 
 def minor(value: bytes) -> int:
-    """Return the second number of a version."""
     return _version_part(value, 1)
 
 
 def patch(value: bytes) -> int:
-    """Return the third number of a version."""
     return _version_part(value, 2)
 
 

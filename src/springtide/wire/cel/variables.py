@@ -1,7 +1,4 @@
-"""The variables that stand for one device in expressions.
-
-There is one for each domain that the device has attributes or capacities of, beside the whole maps.
-"""
+"""The CEL variables of a device: its fields, plus one per attribute or capacity domain."""
 
 from collections.abc import Callable, Mapping
 from typing import Final, TypeVar
@@ -21,7 +18,7 @@ def domain_variable(field: str, domain: str) -> str:
 
 
 def device_variables(device: DeviceProperties) -> Mapping[str, object]:
-    """Return a device's variables, or raise SelectorFault."""
+    """Return a device's variables, or raise DeviceSelectorError."""
     attributes = _by_domain(device.attributes, values.encode_attribute, "attribute")
     capacity = _by_domain(device.capacity, values.encode_quantity, "capacity")
     variables: dict[str, object] = {
@@ -31,19 +28,19 @@ def device_variables(device: DeviceProperties) -> Mapping[str, object]:
         "device.capacity": capacity,
     }
     for field, domains in (("device.attributes", attributes), ("device.capacity", capacity)):
-        for domain, facts in domains.items():
-            variables[domain_variable(field, domain)] = facts
+        for domain, entries in domains.items():
+            variables[domain_variable(field, domain)] = entries
     return variables
 
 
 def _by_domain(
-    facts: Mapping[str, _ValueT], carried: Callable[[_ValueT], CelValue], what: str
+    entries: Mapping[str, _ValueT], encode: Callable[[_ValueT], CelValue], what: str
 ) -> dict[str, dict[str, CelValue]]:
     domains: dict[str, dict[str, CelValue]] = {}
-    for name, fact in facts.items():
+    for name, entry in entries.items():
         domain, _, identifier = name.partition("/")
         try:
-            domains.setdefault(domain, {})[identifier] = carried(fact)
+            domains.setdefault(domain, {})[identifier] = encode(entry)
         except ValueError as error:
             raise DeviceSelectorError(f"{what} {name}: {error}") from error
     return domains

@@ -1,7 +1,5 @@
-"""Our own documents: node groups and device profiles, read strictly.
+"""Strict decoding of Springtide's configuration files and custom resources.
 
-`profiles` reads device profiles from files and from the cluster, `writing` writes them; the definition
-that an API server needs of them is generated from the records.
-
-A process that needs one kind of them imports its module, and loads nothing of the others.
+The DeviceProfile CRD is generated from these records. Nothing is re-exported, so that a process
+loads only the modules it needs.
 """

@@ -1,4 +1,4 @@
-"""The records of a profile's device list: entries with a count, and what the API server can refuse of them."""
+"""The schema and CRD validation rules of a DeviceProfile's device list."""
 
 from typing import Annotated, Final, Literal
 
@@ -19,11 +19,11 @@ from springtide.wire.config.fields import (
 
 MIG: Final = "mig"
 UNKNOWN: Final = -1
-"""A NUMA node that is not known."""
+"""An unknown NUMA node."""
 
 
 class PlacementEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where an instance may sit: first slice and number of slices."""
+    """A valid MIG placement: first slice and slice count."""
 
     # Qualified, because from Python 3.14 the field `size` shadows the function here.
     start: Annotated[int, fields.size_field("First slice.")]
@@ -37,7 +37,7 @@ class GeometryEntry(
     forbid_unknown_fields=True,
     rename={"memory_mib": "memoryMB", "cores": "core", "slices": "sliceCount"},
 ):
-    """One instance shape, in the words of the device plugin's registration."""
+    """A MIG profile, with the field names that the device plugin registers."""
 
     name: Annotated[str, field_meta("Such as 1g.10gb.", minLength=1, maxLength=NAME_CHARS_MAX)]
     memory_mib: Annotated[int, size_field("Memory of an instance, in MiB.", least=1)]
@@ -64,7 +64,7 @@ class DeviceEntry(
         "mig_geometries": "migGeometries",
     },
 ):
-    """Equal devices of one vendor."""
+    """A set of identical devices."""
 
     vendor: Annotated[str, field_meta("The device family.", minLength=1, maxLength=NAME_CHARS_MAX)]
     count: Annotated[

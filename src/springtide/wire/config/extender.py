@@ -1,8 +1,7 @@
-"""ExtenderConfiguration documents: how a process in the place of HAMi's scheduler is set up.
+"""The ExtenderConfiguration document.
 
-Every field has a flag of HAMi's or one of ours, which goes before it. HAMi's device configuration stands
-in its own words, in the document or in a file that it names. `reservationWrittenAt` is `filter` for a
-kube-scheduler that binds by itself.
+Command-line flags override its fields. The device configuration uses HAMi's format, inline or in a
+separate file. Set `reservationWrittenAt: filter` if kube-scheduler binds pods itself.
 """
 
 from collections.abc import Mapping
@@ -23,14 +22,14 @@ BY_EXTENDER: Final = "extender"
 BY_SCHEDULER: Final = "scheduler"
 AT_FILTER: Final = "filter"
 WHY_ACCOUNT: Final = "springtide-why"
-"""The ServiceAccount whose tokens `springtide why` sends to a restricted extender, and their audience."""
+"""The ServiceAccount and token audience of `springtide why` in restricted mode."""
 
 
 class TlsEntry(
     Strict, frozen=True, kw_only=True, rename={"client_ca_file": "clientCAFile",
                                                 "cert_file": "certFile", "key_file": "keyFile"}
 ):  # fmt: skip
-    """The files of the server's certificate, and of those who may call it."""
+    """The serving certificate and the CA bundle for client certificates."""
 
     cert_file: str = ""
     key_file: str = ""
@@ -47,7 +46,7 @@ class AccessEntry(Strict, frozen=True, kw_only=True):
 
 
 class LeaderElectionEntry(Strict, frozen=True, kw_only=True):
-    """Which lease says who leads: that of the kube-scheduler beside us, or one of our own."""
+    """The election Lease: that of the co-located kube-scheduler, or the extender's `own`."""
 
     enabled: bool = False
     own: bool = False
@@ -56,7 +55,7 @@ class LeaderElectionEntry(Strict, frozen=True, kw_only=True):
 
 
 class DeviceProfilesEntry(Strict, frozen=True, kw_only=True):
-    """Whether the leader holds nodes against their device profiles."""
+    """Whether the leader validates nodes against their device profiles."""
 
     enabled: bool = False
 
@@ -68,14 +67,14 @@ class PreemptionEntry(Strict, frozen=True, kw_only=True):
 
 
 class LimitsEntry(Strict, frozen=True, kw_only=True):
-    """How much may be at once."""
+    """Limits on body size and concurrent requests."""
 
     body_mib: int = 128
     requests: int = 64
 
 
 class ExtenderDocument(Strict, frozen=True, kw_only=True):
-    """The document as written; its metadata names it and decides nothing."""
+    """The top-level document; `metadata` is ignored."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION
     kind: Literal["ExtenderConfiguration"] = KIND
@@ -109,7 +108,7 @@ class ExtenderDocument(Strict, frozen=True, kw_only=True):
 
 
 class ExtenderTimeouts(msgspec.Struct, frozen=True, kw_only=True):
-    """The times of a document in seconds."""
+    """The parsed durations of a configuration, in seconds."""
 
     node_lock_s: float
     node_lock_retry_s: float
@@ -120,7 +119,7 @@ class ExtenderTimeouts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_extender(value: object, *, origin: Origin) -> ExtenderDocument:
-    """Return the document, or raise InvalidDocument for the first fault."""
+    """Decode and validate a configuration, or raise InvalidDocumentError."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
         raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
     document = strict.read(value, ExtenderDocument, origin=origin)
@@ -139,7 +138,7 @@ def read_extender(value: object, *, origin: Origin) -> ExtenderDocument:
 
 
 def check_access(document: ExtenderDocument, *, origin: Origin) -> None:
-    """Raise InvalidDocument if the access settings cannot take effect."""
+    """Raise InvalidDocumentError if the access settings cannot take effect."""
     access = document.access
     if access.mode == "open" and access != AccessEntry():
         reason = "the other access fields have no effect in open mode; set it to restricted."
@@ -150,14 +149,14 @@ def check_access(document: ExtenderDocument, *, origin: Origin) -> None:
 
 
 def parse_timeouts(document: ExtenderDocument, *, origin: Origin) -> ExtenderTimeouts:
-    """Return the times, or raise InvalidDocument."""
+    """Parse all durations, or raise InvalidDocumentError."""
 
     def seconds(path: FieldPath, text: str) -> float:
         try:
             found = parse_duration_ns(text) / SECOND_NS
-        except MalformedDurationError as fault:
+        except MalformedDurationError as error:
             reason = f'"{text}" is no duration; write it like 30s, 5m or 1h.'
-            raise origin.fault(path, reason) from fault
+            raise origin.fault(path, reason) from error
         if found < 0:
             raise origin.fault(path, f'"{text}" is before it began; write no sign.')
         return found

@@ -1,7 +1,7 @@
-"""Fields of our stored documents: what they mean, and what the API server can refuse by itself.
+"""Field descriptions and validation rules for the generated CRD.
 
-Descriptions and limits are for the definition that is generated from the records. The records do not
-enforce the limits: what reads them does, in words that name the remedy, and refuses the same.
+The records do not enforce these limits. The decoders apply the same checks, with messages that
+include a remedy.
 """
 
 from collections.abc import Mapping
@@ -10,20 +10,20 @@ from typing import Any, Final
 import msgspec
 
 INT32_MAX: Final = 2**31 - 1
-"""More no device plugin can register."""
+"""The largest value that a device plugin can register."""
 NAME_CHARS_MAX: Final = 253
 DEVICES_MAX: Final = 1024
 ENTRIES_MAX: Final = 64
 SHAPES_MAX: Final = 64
 PLACEMENTS_MAX: Final = 64
 MISMATCHES_MAX: Final = 32
-"""So many nodes are told by name in a status; the others are counted."""
+"""The most mismatched nodes listed in a status; the rest are only counted."""
 
 CelRule = Mapping[str, str]
 
 
 def field_meta(description: str, *rules: CelRule, **limits: Any) -> msgspec.Meta:
-    """Return what a field means and must be, for those who ask the API server."""
+    """Return the CRD description, CEL rules and JSON Schema limits of a field."""
     extra = {name: limit for name, limit in limits.items() if limit is not None}
     if rules:
         extra["x-kubernetes-validations"] = [dict(each) for each in rules]
@@ -31,11 +31,11 @@ def field_meta(description: str, *rules: CelRule, **limits: Any) -> msgspec.Meta
 
 
 def cel_rule(expression: str, message: str, *, field: str = "") -> CelRule:
-    """Return a rule over several fields in CEL, with the sentence for whoever breaks it."""
+    """Return an entry of `x-kubernetes-validations`."""
     found = {"rule": expression, "message": message}
     return found | {"fieldPath": f".{field}"} if field else found
 
 
 def size_field(description: str, *, least: int = 0) -> msgspec.Meta:
-    """Return what is told of a number that counts or measures something."""
+    """Return the metadata of a bounded int32 field."""
     return field_meta(description, minimum=least, maximum=INT32_MAX)

@@ -1,8 +1,7 @@
-"""NodeGroups documents: the groups that may be scaled, as a person describes them.
+"""The NodeGroups document, which defines the scalable node groups.
 
-One document holds many groups. A group knows its nodes by a pattern of provider ids, by a node
-selector, or by name; one without nodes is described by a template or an instance type. Invalid input is
-refused with the name of the field.
+A group selects its nodes by provider ID pattern, node selector or name. A template or an instance
+type describes a group without nodes.
 """
 
 import re
@@ -35,19 +34,17 @@ _Quantities = dict[str, str | int | float]
 class _Strict(
     msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True, omit_defaults=True
 ):
-    """A part of the document in which every field counts."""
+    """A section that rejects unknown fields."""
 
 
 class TaintEntry(_Strict, frozen=True, kw_only=True):
-    """A taint of the template."""
-
     key: str
     value: str = ""
     effect: _Effect
 
 
 class TemplateEntry(_Strict, frozen=True, kw_only=True):
-    """What a new node of the group looks like."""
+    """The template of a new node."""
 
     labels: dict[str, str] = {}
     annotations: dict[str, str] = {}
@@ -57,8 +54,6 @@ class TemplateEntry(_Strict, frozen=True, kw_only=True):
 
 
 class GroupEntry(_Strict, frozen=True, kw_only=True):
-    """One group as written."""
-
     name: str
     provider_id_pattern: str = ""
     node_selector: NodeSelectorEntry | None = None
@@ -85,7 +80,7 @@ class LimitEntry(_Strict, frozen=True, kw_only=True):
 
 
 class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
-    """The document as written; its metadata names it and decides nothing."""
+    """The top-level document; `metadata` is ignored."""
 
     api_version: Literal["springtide.io/v1alpha1"]
     kind: Literal["NodeGroups"]
@@ -95,7 +90,7 @@ class NodeGroupsDocument(_Strict, frozen=True, kw_only=True):
 
 
 def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
-    """Return the groups of a document, or raise InvalidDocument for the first fault."""
+    """Decode and validate the groups, or raise InvalidDocumentError."""
     document = strict.read(value, NodeGroupsDocument, origin=origin)
     limits = tuple(
         SharedLimit(
@@ -122,7 +117,7 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
 
 
 class _GroupReader:
-    """One group on its way into the model."""
+    """Validates one group and converts it to a model record."""
 
     __slots__ = ("_entry", "_origin", "_path")
 
@@ -207,13 +202,13 @@ class _GroupReader:
     def _check_pattern(self) -> None:
         try:
             re.compile(self._entry.provider_id_pattern)
-        except re.error as fault:
-            reason = f"this is not a regular expression: {fault}; correct it."
+        except re.error as error:
+            reason = f"this is not a regular expression: {error}; correct it."
             self._refuse(("providerIdPattern",), reason)
 
     def _template(self, entry: TemplateEntry) -> Node:
         capacity = {PODS: PODS_DEFAULT, **entry.capacity}
-        # Either one stands for the other where only one is given.
+        # Capacity and allocatable default to each other.
         allocatable = {**capacity, **entry.allocatable}
         return Node(
             name=f"template-{self._entry.name}",
@@ -233,7 +228,7 @@ class _GroupReader:
 def to_resources(
     read: Mapping[str, str | int | float], *, origin: Origin, path: FieldPath
 ) -> Resources:
-    """Return the quantities by resource name, or raise InvalidDocument."""
+    """Return the quantities by resource name, or raise InvalidDocumentError."""
     return tuple(
         sorted(
             (name, _quantity(each, origin, (*path, MapKey(name)))) for name, each in read.items()

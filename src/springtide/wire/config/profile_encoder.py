@@ -1,7 +1,7 @@
-"""Profiles and their status as documents: what `profiles` reads, written.
+"""Encodes DeviceProfiles and their status.
 
-Devices that differ only by their place become one entry with a count. Scores between devices are said
-inside an entry; the few that lead from one entry to another have no place in the document.
+Adjacent identical devices become one entry with a count. Link scores are stored within an entry, so
+scores between entries are lost.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,7 +37,7 @@ _OPERATORS: Final = {
 
 
 class UnrepresentableError(SpringtideError):
-    """A document has no words for it; the message says what to do."""
+    """A value cannot be expressed in a DeviceProfile."""
 
 
 def profile_object(
@@ -48,7 +48,7 @@ def profile_object(
     homogeneity: Homogeneity,
     on_mismatch: OnMismatch,
 ) -> Document:
-    """Return the document of a profile that describes these nodes, or raise NotWritable."""
+    """Return a DeviceProfile object, or raise UnrepresentableError."""
     return {
         "apiVersion": API_VERSION,
         "kind": KIND,
@@ -63,7 +63,7 @@ def profile_object(
 
 
 def selector_object(selector: Selector) -> Document:
-    """Return a selector as our documents have it, or raise NotWritable."""
+    """Return a `nodeSelector`, or raise UnrepresentableError."""
     equal = [each for each in selector.requirements if each.operator in _EQUAL]
     labels = {each.key: each.values[0] for each in equal}
     expressions = [
@@ -71,8 +71,8 @@ def selector_object(selector: Selector) -> Document:
         for each in selector.requirements
         if each.operator not in _EQUAL or labels[each.key] != each.values[0]
     ]
-    said = {"matchLabels": labels, "matchExpressions": expressions}
-    return {name: each for name, each in said.items() if each}
+    parts = {"matchLabels": labels, "matchExpressions": expressions}
+    return {name: each for name, each in parts.items() if each}
 
 
 def _expression(requirement: Requirement) -> Document:
@@ -86,7 +86,7 @@ def _expression(requirement: Requirement) -> Document:
 
 
 def status_object(status: ProfileStatus) -> Document:
-    """Return the status as it is merged into a stored profile."""
+    """Return the status for a merge patch."""
     verified = {
         "devices": device_entries(status.last_verified),
         "generation": status.verified_generation,
@@ -116,7 +116,6 @@ def status_object(status: ProfileStatus) -> Document:
 
 
 def device_entries(devices: FamilyDevices) -> list[Document]:
-    """Return the device list of a profile."""
     return [
         _entry(family, list(run))
         for family, own in devices
@@ -160,7 +159,7 @@ def _fields(family: str, run: Sequence[Device]) -> Iterator[tuple[str, Any]]:
 
 
 def _collapse(values: Sequence[int]) -> list[int]:
-    """Return one value for all, or one a device."""
+    """Collapse identical values into one."""
     return [values[0]] if len({*values}) == 1 else [*values]
 
 

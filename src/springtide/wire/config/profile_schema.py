@@ -1,4 +1,4 @@
-"""The records of DeviceProfile documents, from which their definition for API servers is generated, too."""
+"""The DeviceProfile schema, from which the CRD is generated."""
 
 from typing import Annotated, Final, Literal
 
@@ -20,7 +20,7 @@ _TIMEOUT_RULE: Final = cel_rule(
 
 
 class ProfileMetadata(msgspec.Struct, frozen=True):
-    """The name of the profile, and what counts where it is stored; such objects carry much more."""
+    """Object metadata; other fields are ignored."""
 
     name: str
     uid: str = ""
@@ -31,7 +31,7 @@ class ProfileMetadata(msgspec.Struct, frozen=True):
 class ProfileSpec(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """What the profile says."""
+    """The devices expected on the selected nodes."""
 
     node_selector: Annotated[
         NodeSelectorEntry,
@@ -63,7 +63,7 @@ class ProfileSpec(
 
 
 class ConditionEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One thing that is said of the profile."""
+    """A status condition of the profile."""
 
     type: Annotated[str, field_meta("Valid, Verified or Degraded.", maxLength=316)]
     status: Annotated[str, field_meta("Whether it is so.", enum=["True", "False", "Unknown"])]
@@ -78,7 +78,7 @@ class ConditionEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class MismatchEntry(msgspec.Struct, frozen=True, kw_only=True):
-    """One node that is not as the profile promised."""
+    """A node that does not match the profile."""
 
     node: Annotated[str, field_meta("Its name.", maxLength=253)]
     reason: Annotated[str, field_meta("Why, in one word.", maxLength=1024)]
@@ -88,7 +88,7 @@ class MismatchEntry(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LastVerified(msgspec.Struct, frozen=True, kw_only=True):
-    """The devices of the nodes that were last verified."""
+    """The devices of the most recently verified nodes."""
 
     devices: Entries = ()
     generation: Annotated[
@@ -98,7 +98,7 @@ class LastVerified(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProfileStatusEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """What the controller has found out."""
+    """The state observed by the controller."""
 
     observed_generation: Annotated[int, field_meta("The generation that it has looked at.")] = 0
     conditions: Annotated[
@@ -128,7 +128,7 @@ class ProfileStatusEntry(msgspec.Struct, frozen=True, kw_only=True, rename="came
 class ProfileDocument(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True
 ):
-    """The document as written."""
+    """A DeviceProfile object."""
 
     api_version: Literal["springtide.io/v1alpha1"]
     kind: Literal["DeviceProfile"]

@@ -1,8 +1,7 @@
-"""DeviceProfile documents: from a file or from the cluster, the same form.
+"""Decodes and validates DeviceProfiles from files or from the cluster.
 
-Of the status of a profile that is used to decide only two things count: `lastVerified`, the devices that
-real nodes last registered, and whether it is degraded. What cannot be true is refused with the name of
-the field, and an invalid profile decides nothing.
+Of the status, only `lastVerified` and the Degraded condition affect scheduling. An invalid profile
+is never used.
 """
 
 from collections.abc import Iterator
@@ -48,34 +47,34 @@ from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 
 DEFAULT_MODES: Final = {"NVIDIA": "hami-core"}
-"""Vendors whose device plugin registers a mode, and the one unless it is told otherwise."""
+"""The default sharing mode of vendors whose device plugin registers one."""
 
 
 def read_device_profile(value: Any, *, origin: Origin) -> DeviceProfile:
-    """Return the profile, or raise InvalidDocument for the first fault."""
+    """Decode and validate a profile, or raise InvalidDocumentError."""
     document = strict.read(value, ProfileDocument, origin=origin)
     return _profile(document, _status(document.status, origin), origin)
 
 
 def decode_stored_profile(data: msgspec.Raw) -> StoredProfile:
-    """Return a profile as it is stored, or raise if not even its name can be read."""
+    """Decode a stored profile; raises only if its metadata is unreadable."""
     header = msgspec.json.decode(data, type=_Header).metadata
     origin = Origin(source=f"{KIND}/{header.name}")
     value = _plain(data)
-    # What was said before is known even of a profile that cannot be read, and the other way round.
+    # Decode spec and status independently, so that an error in one does not lose the other.
     status = _status_of(value.pop("status", {}), origin)
-    profile, fault = None, ""
+    profile, error = None, ""
     try:
         profile = _profile(strict.read(value, ProfileDocument, origin=origin), status, origin)
-    except SpringtideError as refused:
-        fault = str(refused).removeprefix(f"{origin.source}: ")
+    except SpringtideError as invalid:
+        error = str(invalid).removeprefix(f"{origin.source}: ")
     return StoredProfile(
         name=header.name,
         uid=header.uid,
         generation=header.generation,
         version=header.resource_version,
         profile=profile,
-        fault=fault,
+        fault=error,
         status=status,
     )
 
@@ -87,7 +86,7 @@ class _Header(msgspec.Struct, frozen=True):
 def _plain(data: msgspec.Raw) -> dict[str, Any]:
     value = without_nulls(decode_untyped(data))
     assert isinstance(value, dict)
-    # The items of a list need not say what they are.
+    # List items may omit apiVersion and kind.
     return {"apiVersion": API_VERSION, "kind": KIND, **value}
 
 
@@ -116,7 +115,7 @@ def _profile(document: ProfileDocument, status: ProfileStatus, origin: Origin) -
         name=document.metadata.name,
         selector=to_selector(spec.node_selector, origin=origin, path=("spec", "nodeSelector")),
         devices=to_devices(spec.devices, origin=origin, path=("spec", "devices")),
-        # What was seen of an earlier version of the profile says nothing about this one.
+        # Devices verified for an earlier generation do not apply.
         last_verified=status.last_verified if is_current else (),
         homogeneity=spec.homogeneity,
         on_mismatch=spec.on_mismatch,
@@ -182,7 +181,7 @@ def _status(read: ProfileStatusEntry, origin: Origin) -> ProfileStatus:
 def to_devices(
     entries: tuple[DeviceEntry, ...], *, origin: Origin, path: FieldPath
 ) -> FamilyDevices:
-    """Return the devices by family, or raise InvalidDocument for what cannot be true."""
+    """Expand entries into devices by family, or raise InvalidDocumentError."""
     if len(entries) > ENTRIES_MAX:
         reason = f"{len(entries)} entries are more than {ENTRIES_MAX}; put equal devices together."
         raise origin.fault(path, reason)
@@ -200,7 +199,7 @@ def to_devices(
 
 
 def validate_device_entry(entry: DeviceEntry, *, origin: Origin, path: FieldPath) -> None:
-    """Raise InvalidDocument for the first field of an entry that cannot be true."""
+    """Raise InvalidDocumentError for the first invalid field."""
     for field, reason in (*_name_errors(entry), *_size_errors(entry), *_topology_errors(entry)):
         raise origin.fault((*path, *field), reason)
 
@@ -320,7 +319,7 @@ def _id(position: int) -> str:
 
 
 def _at(given: tuple[int, ...], position: int) -> int | None:
-    """Return the value of one device: its own, or that of all; None if nothing is given."""
+    """Return the per-device or shared value, or None if there is none."""
     if not given:
         return None
     return given[position if len(given) > 1 else 0]

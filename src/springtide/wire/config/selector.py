@@ -1,4 +1,4 @@
-"""The node selector of our documents: `matchLabels` and `matchExpressions`, as in the API."""
+"""The `nodeSelector` field of Springtide's documents: a Kubernetes label selector."""
 
 from typing import Annotated, Final
 
@@ -37,7 +37,7 @@ Value = Annotated[
 class SelectorExpression(
     msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True
 ):
-    """One of `matchExpressions`."""
+    """A label selector requirement."""
 
     key: Annotated[str, field_meta("The label.", KEY_RULE, maxLength=KEY_CHARS_MAX, pattern=_KEY)]
     operator: Annotated[
@@ -73,7 +73,7 @@ SELECTOR_RULE: Final = cel_rule(
 class NodeSelectorEntry(
     msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True, omit_defaults=True
 ):
-    """A selector as written."""
+    """A label selector for nodes."""
 
     match_labels: Annotated[
         dict[str, Value],
@@ -86,7 +86,7 @@ class NodeSelectorEntry(
 
 
 def to_selector(read: NodeSelectorEntry, *, origin: Origin, path: FieldPath) -> Selector:
-    """Return the matcher, or raise InvalidDocument; a selector of every node is refused."""
+    """Compile a non-empty selector, or raise InvalidDocumentError."""
     _check_sizes(read, origin, path)
     expressions = tuple(
         LabelSelectorRequirement(key=each.key, operator=each.operator, values=each.values)
@@ -96,8 +96,8 @@ def to_selector(read: NodeSelectorEntry, *, origin: Origin, path: FieldPath) -> 
         raise origin.fault(path, "this selects every node; add matchLabels or matchExpressions.")
     try:
         return compile_selector(label_selector(read.match_labels, expressions))
-    except MalformedSelectorError as fault:
-        raise origin.fault(path, f"{fault.reason}; correct the selector.") from fault
+    except MalformedSelectorError as error:
+        raise origin.fault(path, f"{error.reason}; correct the selector.") from error
 
 
 def _check_sizes(read: NodeSelectorEntry, origin: Origin, path: FieldPath) -> None:
@@ -109,6 +109,6 @@ def _check_sizes(read: NodeSelectorEntry, origin: Origin, path: FieldPath) -> No
             for index, each in enumerate(read.match_expressions)
         ),
     )
-    for field, count, most in sizes:
-        if count > most:
-            raise origin.fault((*path, *field), f"{count} are more than {most}; write fewer.")
+    for field, count, limit in sizes:
+        if count > limit:
+            raise origin.fault((*path, *field), f"{count} are more than {limit}; write fewer.")

@@ -1,6 +1,6 @@
-"""The `simulation` section of an ExtenderConfiguration: the listener of hypothetical scheduling.
+"""The `simulation` section of an ExtenderConfiguration.
 
-It stands apart from the live scheduler's settings, because it is another listener with callers of its own.
+The simulation service has its own listener and clients, separate from the extender's.
 """
 
 from typing import Final
@@ -18,7 +18,7 @@ class SimulationTls(
     Strict, frozen=True, kw_only=True, rename={"client_ca_file": "clientCAFile",
                                                 "cert_file": "certFile", "key_file": "keyFile"}
 ):  # fmt: skip
-    """The files of the server's certificate, and of the authorities of clients."""
+    """The serving certificate and the CA bundle for client certificates."""
 
     cert_file: str = ""
     key_file: str = ""
@@ -26,17 +26,17 @@ class SimulationTls(
 
 
 class TokenReviewEntry(Strict, frozen=True, kw_only=True):
-    """Whether bearer tokens are taken, and for whom they must have been issued."""
+    """Whether bearer tokens are accepted, and their required audiences."""
 
     enabled: bool = False
     audiences: tuple[str, ...] = ()
 
 
 class SimulationLimits(Strict, frozen=True, kw_only=True):
-    """How much may be asked at once.
+    """Size, concurrency and rate limits.
 
-    `bodiesMib` bounds the bodies of all calls together, `waiting` how many calls of each kind wait for their
-    turn. A client may make `burst` calls at once, and `callsPerSecond` in the long run.
+    `bodiesMib` limits all in-flight request bodies together, and `waiting` the queue length per
+    request type. `callsPerSecond` and `burst` apply per client.
     """
 
     body_mib: int = 128
@@ -50,11 +50,11 @@ class SimulationLimits(Strict, frozen=True, kw_only=True):
 
 
 class SimulationEntry(Strict, frozen=True, kw_only=True):
-    """The section as written; without it nothing is simulated.
+    """Enables the simulation service.
 
-    `identities` are the common names, SANs and user names that may call. DeviceProfiles are those of the
-    cluster, unless `profileFiles` take their place or `watchProfiles` is false. With `liveNodes`, filter
-    requests evaluate nodes that exist in the cluster with their current allocations.
+    `identities` lists the allowed common names, SANs and user names. DeviceProfiles are watched in
+    the cluster unless `profileFiles` is set or `watchProfiles` is false. With `liveNodes`, filter
+    requests evaluate existing nodes with their current allocations.
     """
 
     bind_address: str = "0.0.0.0:9444"
@@ -70,7 +70,7 @@ class SimulationEntry(Strict, frozen=True, kw_only=True):
 
 
 def check_simulation(entry: SimulationEntry, *, origin: Origin) -> None:
-    """Raise InvalidDocument for the first part of the section that cannot be."""
+    """Raise InvalidDocumentError for the first invalid field."""
     _check_access(entry, origin)
     for name, number in msgspec.to_builtins(entry.limits).items():
         if number < 1:
@@ -79,20 +79,20 @@ def check_simulation(entry: SimulationEntry, *, origin: Origin) -> None:
 
 
 def timeout_s(entry: SimulationEntry, *, origin: Origin) -> float:
-    """Return how long a call may take, or raise InvalidDocument."""
+    """Return the request timeout, or raise InvalidDocumentError."""
     text = entry.request_timeout
     try:
         found = parse_duration_ns(text) / SECOND_NS
-    except MalformedDurationError as fault:
+    except MalformedDurationError as error:
         reason = f'"{text}" is no duration; write it like 500ms, 10s or 1m.'
-        raise origin.fault((SECTION, "requestTimeout"), reason) from fault
+        raise origin.fault((SECTION, "requestTimeout"), reason) from error
     if found <= 0:
         raise origin.fault((SECTION, "requestTimeout"), f'"{text}" is no time at all; write more.')
     return found
 
 
 def _check_access(entry: SimulationEntry, origin: Origin) -> None:
-    """Refuse what would let nobody in, or anybody."""
+    """Reject settings that would admit no client, or every client."""
     tls = entry.tls
     for name, text in (("certFile", tls.cert_file), ("keyFile", tls.key_file)):
         if not text:

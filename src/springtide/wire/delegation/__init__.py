@@ -1,7 +1,7 @@
-"""What an aggregated API server takes over from, and asks, the API server before it answers.
+"""Delegated authentication and authorization for an aggregated API server.
 
-`front_proxy` reads whom the front proxy may be and whom it speaks for, `reviews` are the questions who has a
-token and who may do what. It trusts nobody: whether a certificate is one of the front proxy is for TLS to say.
+`front_proxy` handles request header authentication, and `reviews` TokenReview and
+SubjectAccessReview. The TLS layer must verify the front proxy's certificate.
 """
 
 from springtide.wire.delegation.front_proxy import (

@@ -1,7 +1,7 @@
-"""The front proxy: which certificates it may show, and in which headers it says for whom it asks.
+"""Request header authentication, configured by `extension-apiserver-authentication`.
 
-Both stand in a ConfigMap that every API server keeps. Headers count only from a caller whose certificate is
-one of the front proxy; from anybody else they are an attempt to be somebody else.
+Trust identity headers only from a client with a verified front proxy certificate. From any other
+client they are an impersonation attempt.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -27,7 +27,7 @@ Names = tuple[str, ...]
 
 
 class FrontProxy(msgspec.Struct, frozen=True, kw_only=True):
-    """What the ConfigMap says; no allowed names mean any, headers are in lower case."""
+    """Front proxy settings; empty `allowed_names` allows all. Headers are lower case."""
 
     authority_pem: str
     allowed_names: Names = ()
@@ -37,7 +37,7 @@ class FrontProxy(msgspec.Struct, frozen=True, kw_only=True):
     extra_prefixes: Names
 
     def allows(self, certificate: Mapping[str, Any]) -> bool:
-        """Return whether a certificate of the authority, as `ssl` tells it, has a name that counts."""
+        """Return whether a verified `ssl` peer certificate has an allowed common name."""
         return not self.allowed_names or any(
             name in self.allowed_names for name in _common_names(certificate)
         )
@@ -52,16 +52,16 @@ _LIST: Final = msgspec.json.Decoder(tuple[str, ...])
 
 
 def read_front_proxy(config_map: bytes) -> FrontProxy | None:
-    """Return the front proxy, None if the cluster has none; or raise MalformedObject."""
+    """Return the front proxy settings if configured, or raise MalformedObjectError."""
     try:
         data = _CONFIG_MAP.decode(config_map).data
-    except msgspec.DecodeError as fault:
-        raise MalformedObjectError("data", f"it holds no texts: {fault}") from fault
-    authority = data.get(_CA_KEY, "")
-    if not authority.strip():
+    except msgspec.DecodeError as error:
+        raise MalformedObjectError("data", f"it holds no texts: {error}") from error
+    ca_bundle = data.get(_CA_KEY, "")
+    if not ca_bundle.strip():
         return None
     return FrontProxy(
-        authority_pem=authority,
+        authority_pem=ca_bundle,
         allowed_names=_names(data, "requestheader-allowed-names", ()),
         user_headers=_lower(_names(data, "requestheader-username-headers", _USER_HEADERS)),
         group_headers=_lower(_names(data, "requestheader-group-headers", _GROUP_HEADERS)),
@@ -71,7 +71,7 @@ def read_front_proxy(config_map: bytes) -> FrontProxy | None:
 
 
 def user_from_headers(front: FrontProxy, headers: Headers) -> UserInfo | None:
-    """Return for whom the front proxy asks, None if it names nobody."""
+    """Return the user that the identity headers name, if any."""
     pairs = [(name.decode("latin-1").lower(), value.decode("latin-1")) for name, value in headers]
     name = _first(pairs, front.user_headers)
     if not name:
@@ -101,15 +101,15 @@ def _extra(
     return tuple((key, tuple(values)) for key, values in sorted(found.items()))
 
 
-def _names(data: Mapping[str, str], key: str, unless: Names) -> Names:
-    """Return a list that stands in a text, or raise MalformedObject."""
+def _names(data: Mapping[str, str], key: str, default: Names) -> Names:
+    """Decode a JSON list in a ConfigMap entry, or raise MalformedObjectError."""
     text = data.get(key, "")
     if not text.strip():
-        return unless
+        return default
     try:
         return _LIST.decode(text.encode())
-    except msgspec.DecodeError as fault:
-        raise MalformedObjectError(f"data.{key}", f"it is no list of texts: {fault}") from fault
+    except msgspec.DecodeError as error:
+        raise MalformedObjectError(f"data.{key}", f"it is no list of texts: {error}") from error
 
 
 def _lower(names: Names) -> Names:

@@ -1,7 +1,4 @@
-"""TokenReview and SubjectAccessReview: who has a token, and who may do what.
-
-What is not answered in so many words is no: a review without status, a user without name.
-"""
+"""TokenReview and SubjectAccessReview. A missing status or user name means denial."""
 
 from typing import Any, Final
 
@@ -10,7 +7,7 @@ import msgspec
 from springtide.wire.errors import MalformedObjectError
 
 MASTERS: Final = "system:masters"
-"""Whoever is in this group may do everything."""
+"""Members of this group bypass authorization."""
 AUTHENTICATED: Final = "system:authenticated"
 ANONYMOUS: Final = "system:anonymous"
 _AUTHENTICATION_GROUPS: Final = frozenset({AUTHENTICATED, "system:unauthenticated"})
@@ -20,7 +17,7 @@ ACCESS_REVIEWS_PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews
 
 
 class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
-    """One user; it can be the key of a table."""
+    """A hashable Kubernetes user identity."""
 
     name: str
     uid: str = ""
@@ -28,9 +25,9 @@ class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
     extra: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
     def as_known(self) -> "UserInfo":
-        """Return the user with the group of all who are known, which a front proxy may leave to us.
+        """Add the `system:authenticated` group, which a front proxy may omit.
 
-        The aggregator asks for documents of OpenAPI in the name of a user without groups.
+        The aggregator requests OpenAPI documents as a user without groups.
         """
         if self.name == ANONYMOUS or not _AUTHENTICATION_GROUPS.isdisjoint(self.groups):
             return self
@@ -38,7 +35,7 @@ class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AccessAttributes(msgspec.Struct, frozen=True, kw_only=True):
-    """What somebody wants to do: a verb on a resource in a namespace, or on a `path` that is none."""
+    """The action to authorize: a verb on a resource, or on a non-resource `path`."""
 
     verb: str
     path: str = ""
@@ -51,7 +48,7 @@ class AccessAttributes(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AccessDecision(msgspec.Struct, frozen=True, kw_only=True):
-    """Whether it may be done, and why not in the words of who decides."""
+    """An authorization result; `why` is the authorizer's reason."""
 
     is_allowed: bool
     why: str = ""
@@ -84,7 +81,7 @@ class _AccessReview(msgspec.Struct, frozen=True):
 
 
 def token_review(token: str) -> dict[str, Any]:
-    """Return the question whose token this is."""
+    """Return a TokenReview request."""
     return {
         "apiVersion": "authentication.k8s.io/v1",
         "kind": "TokenReview",
@@ -93,7 +90,7 @@ def token_review(token: str) -> dict[str, Any]:
 
 
 def read_token_review(body: bytes) -> UserInfo | None:
-    """Return whose token it is, None if nobody's; or raise MalformedObject."""
+    """Return the user, or None if unauthenticated; raises MalformedObjectError."""
     status = _decode(body, _TokenReview).status
     if not status.authenticated or not status.user.username:
         return None
@@ -107,18 +104,18 @@ def read_token_review(body: bytes) -> UserInfo | None:
 
 
 def access_review(user: UserInfo, attributes: AccessAttributes) -> dict[str, Any]:
-    """Return the question whether a user may do it."""
+    """Return a SubjectAccessReview request."""
     spec: dict[str, Any] = {"user": user.name, "groups": list(user.groups)}
     if user.uid:
         spec["uid"] = user.uid
     if user.extra:
         spec["extra"] = {key: list(values) for key, values in user.extra}
     if attributes.path:
-        asked = {"path": attributes.path, "verb": attributes.verb}
-        spec["nonResourceAttributes"] = asked
+        action = {"path": attributes.path, "verb": attributes.verb}
+        spec["nonResourceAttributes"] = action
     else:
-        said = msgspec.structs.asdict(attributes)
-        spec["resourceAttributes"] = {key: value for key, value in said.items() if value}
+        fields = msgspec.structs.asdict(attributes)
+        spec["resourceAttributes"] = {key: value for key, value in fields.items() if value}
     return {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SubjectAccessReview",
@@ -127,7 +124,7 @@ def access_review(user: UserInfo, attributes: AccessAttributes) -> dict[str, Any
 
 
 def read_access_review(body: bytes) -> AccessDecision:
-    """Return the verdict, or raise MalformedObject."""
+    """Decode a SubjectAccessReview response, or raise MalformedObjectError."""
     status = _decode(body, _AccessReview).status
     return AccessDecision(is_allowed=status.allowed and not status.denied, why=status.reason)
 
@@ -135,5 +132,5 @@ def read_access_review(body: bytes) -> AccessDecision:
 def _decode(body: bytes, of: Any) -> Any:
     try:
         return msgspec.json.decode(body, type=of)
-    except msgspec.DecodeError as fault:
-        raise MalformedObjectError("status", f"the review cannot be read: {fault}") from fault
+    except msgspec.DecodeError as error:
+        raise MalformedObjectError("status", f"the review cannot be read: {error}") from error

@@ -1,9 +1,8 @@
-"""The scheduler extender protocol (`k8s.io/kube-scheduler/extender/v1`), both sides.
+"""The scheduler extender protocol (`k8s.io/kube-scheduler/extender/v1`).
 
-Who calls uses `objects` (which pods and nodes are sent), `request` (joins them to a filter call) and
-`answer` (reads what comes back). Who is called uses `arguments` (reads a call) and `result` (writes the
-answer). `shapes` tells documents of an API what the bodies look like. Keys are written as Go names them
-(`Pod`, `Nodes`, `NodeNames`) and read in any case.
+`client` encodes filter requests and decodes their responses. Servers use `arguments` and `result`;
+`api_schema` describes the bodies for OpenAPI. Keys are written as Go field names (`Pod`, `Nodes`,
+`NodeNames`) and read case-insensitively.
 """
 
 from springtide.wire.extender.arguments import (

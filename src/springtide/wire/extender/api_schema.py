@@ -1,7 +1,7 @@
-"""The bodies of the protocol's calls as types: for documents of the API.
+"""Extender body types for the OpenAPI document, limited to the main fields.
 
-Nothing is read by them, because keys come in any case and nodes go back as they were sent; see `arguments`.
-Of pods and nodes only what is always looked at is named: what else Kubernetes sends is passed over.
+They are not used for decoding, because keys are case-insensitive and nodes are echoed verbatim; see
+`arguments`.
 """
 
 from typing import Annotated, Any, TypeAlias
@@ -17,21 +17,21 @@ Quantity: TypeAlias = Annotated[
 
 
 class ResourceAmounts(Struct, frozen=True):
-    """What a container may have, and what is kept for it."""
+    """A container's resource limits and requests."""
 
     limits: dict[str, Quantity] | None = None
     requests: dict[str, Quantity] | None = None
 
 
 class PodContainer(Struct, frozen=True):
-    """A container; what it asks for of devices stands in its limits."""
+    """A container; devices are requested in its limits."""
 
     name: str = ""
     resources: ResourceAmounts | None = None
 
 
 class PodSpec(Struct, frozen=True, rename="camel"):
-    """What a pod asks for."""
+    """The scheduling fields of a pod spec."""
 
     containers: list[PodContainer] = []
     init_containers: list[PodContainer] = []
@@ -40,7 +40,7 @@ class PodSpec(Struct, frozen=True, rename="camel"):
 
 
 class ObjectMeta(Struct, frozen=True):
-    """What every object has."""
+    """Standard object metadata."""
 
     name: Name
     namespace: str = ""
@@ -50,14 +50,14 @@ class ObjectMeta(Struct, frozen=True):
 
 
 class Pod(Struct, frozen=True):
-    """A pod as the API server has it; fields that are not named here are passed over."""
+    """A Kubernetes Pod. Unknown fields are ignored."""
 
     metadata: ObjectMeta
     spec: PodSpec = PodSpec()
 
 
 class NodeSent(Struct, frozen=True):
-    """A node as the API server has it; it goes back as it was sent."""
+    """A Kubernetes Node, returned unchanged if it is feasible."""
 
     metadata: ObjectMeta
     spec: Annotated[dict[str, Any], Meta(description="Not looked at.")] = {}
@@ -65,15 +65,15 @@ class NodeSent(Struct, frozen=True):
 
 
 class NodesSent(Struct, frozen=True):
-    """Nodes as whole objects, as callers with `nodeCacheCapable: false` send them."""
+    """Full Node objects, as sent with `nodeCacheCapable: false`."""
 
     items: list[NodeSent] = []
 
 
 class ExtenderArgs(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """A pod and the nodes that are left for it: in Nodes or in NodeNames, never in both.
+    """A pod and its candidate nodes, in either Nodes or NodeNames.
 
-    Fields are spelled as Go names them, and read in any case.
+    Field names are case-insensitive.
     """
 
     pod: Pod
@@ -92,9 +92,9 @@ class ExtenderBindingArgs(
         "node": "Node",
     },
 ):
-    """Which pod is to be bound to which node.
+    """The pod to bind and its target node.
 
-    Fields are spelled as Go names them, and read in any case.
+    Field names are case-insensitive.
     """
 
     pod_name: Name

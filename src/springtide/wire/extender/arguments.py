@@ -1,7 +1,6 @@
-"""What kube-scheduler asks an extender: the bodies of its calls.
+"""Decodes kube-scheduler's requests to an extender.
 
-Nodes that are sent whole are kept as they were sent, because an answer gives some of them back; of each
-only the name is read. The pod is decoded once, to the model's record.
+Node objects stay raw, because the response echoes them; only their names are decoded.
 """
 
 from collections.abc import Generator
@@ -23,18 +22,18 @@ NO_POD: Final = "extender args missing pod"
 
 
 STEP_BYTES: Final = 1 << 20
-"""So much of a text is gone through in a millisecond or two."""
+"""Scanning this much takes one or two milliseconds."""
 
 
 class MalformedArgumentsError(DocumentError):
-    """A call cannot be understood; the message says what is wrong with it."""
+    """An extender request cannot be decoded."""
 
 
 class FilterArguments(msgspec.Struct, frozen=True, kw_only=True):
-    """The pod to place and the nodes that are left for it, by name and in the caller's order.
+    """A pod and the names of its candidate nodes, in request order.
 
-    `objects` are the nodes as they were sent, None where the caller only named them; `has_nodes` is False
-    where it did neither.
+    `objects` holds the raw nodes, or None if only names were sent. `has_nodes` is False if the
+    request had neither.
     """
 
     pod: Pod
@@ -44,8 +43,6 @@ class FilterArguments(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BindingArguments(msgspec.Struct, frozen=True, kw_only=True):
-    """Which pod is to be bound to which node."""
-
     name: str
     namespace: str
     uid: str
@@ -74,7 +71,7 @@ _value: Final = partial(reading.decode_member, complain=MalformedArgumentsError)
 
 
 def read_filter_arguments(data: Buffer, parts: DecodeCache) -> FilterArguments:
-    """Return what a filter or prioritize call asks, or raise MalformedArguments."""
+    """Decode a filter or prioritize request, or raise MalformedArgumentsError."""
     steps = read_filter_incrementally(data, parts)
     while True:
         try:
@@ -87,26 +84,26 @@ def read_filter_arguments(data: Buffer, parts: DecodeCache) -> FilterArguments:
 def read_filter_incrementally(
     data: Buffer, parts: DecodeCache, *, step_bytes: int = STEP_BYTES
 ) -> Generator[None, None, FilterArguments]:
-    """Return the same, and yield wherever others may have their turn: whole nodes are much to read."""
+    """Like `read_filter_arguments`, but yield regularly so that other tasks can run."""
     if len(data) > step_bytes:
         try:
             return (yield from _scan(data, parts, step_bytes))
         except (JsonScanError, MalformedArgumentsError, *reading.DECODE_ERRORS):
-            pass  # What is wrong is said by whoever reads all of it.
+            pass  # The full decode below reports the error.
     return _read_at_once(data, parts)
 
 
 def _scan(
     data: Buffer, parts: DecodeCache, step_bytes: int
 ) -> Generator[None, None, FilterArguments]:
-    walk = JsonScanner(data)
+    scanner = JsonScanner(data)
     members: dict[str, msgspec.Raw] = {}
     named: _Named | None = None
-    for key in walk.members():
+    for key in scanner.members():
         if key != "nodes":
-            members[key] = walk.value()
+            members[key] = scanner.value()
         else:
-            named = None if walk.takes_null() else (yield from _nodes(walk, step_bytes))
+            named = None if scanner.takes_null() else (yield from _nodes(scanner, step_bytes))
         yield
     names = members.get("nodenames")
     if named is None or (names is not None and not is_null(names)):
@@ -120,20 +117,20 @@ def _scan(
     )
 
 
-def _nodes(walk: JsonScanner, step_bytes: int) -> Generator[None, None, _Named]:
-    """Return the nodes of the list that comes next; the last items of several count."""
+def _nodes(scanner: JsonScanner, step_bytes: int) -> Generator[None, None, _Named]:
+    """Scan a NodeList; if `items` is repeated, the last one wins."""
     named: _Named = []
-    for key in walk.members():
+    for key in scanner.members():
         if key != "items":
-            walk.value()
+            scanner.value()
             continue
-        named, begun = [], walk.position
-        if walk.takes_null():
+        named, start = [], scanner.position
+        if scanner.takes_null():
             continue
-        for each in walk.elements():
+        for each in scanner.elements():
             named.append((_name(each), each))
-            if walk.position - begun > step_bytes:
-                begun = walk.position
+            if scanner.position - start > step_bytes:
+                start = scanner.position
                 yield
     return named
 
@@ -151,22 +148,22 @@ def _read_at_once(data: Buffer, parts: DecodeCache) -> FilterArguments:
 
 
 def read_binding(data: bytes) -> BindingArguments:
-    """Return what a bind call asks, or raise MalformedArguments."""
+    """Decode a bind request, or raise MalformedArgumentsError."""
     members = _members(data)
-    said = {key: _value(members, key, str) or "" for key in ("PodName", "PodNamespace", "Node")}
-    for key, text in said.items():
+    values = {key: _value(members, key, str) or "" for key in ("PodName", "PodNamespace", "Node")}
+    for key, text in values.items():
         if not text:
             raise MalformedArgumentsError(f"extender binding args missing {key}")
     return BindingArguments(
-        name=said["PodName"],
-        namespace=said["PodNamespace"],
+        name=values["PodName"],
+        namespace=values["PodNamespace"],
         uid=_value(members, "PodUID", str) or "",
-        node=said["Node"],
+        node=values["Node"],
     )
 
 
 def read_preemption(data: Buffer, parts: DecodeCache) -> PreemptionArguments:
-    """Return the arguments of a preempt call, or raise MalformedArguments."""
+    """Return the arguments of a preempt call, or raise MalformedArgumentsError."""
     members = _members(data)
     victims = {
         node: _victims(raw)
@@ -201,18 +198,18 @@ def _members(data: Buffer) -> dict[str, msgspec.Raw]:
     try:
         return reading.decode_object(data, BODY, complain=MalformedArgumentsError)
     except MalformedArgumentsError:
-        # Bodies may be large, so that they are looked at once more only where that did not do.
+        # Bodies may be large, so check for trailing data only after a failure.
         first = reading.first_value(data, BODY, complain=_syntax_error)
         return reading.decode_object(first, BODY, complain=MalformedArgumentsError)
 
 
-def _syntax_error(why: str) -> MalformedArgumentsError:
-    """Say it in words that people who know HAMi look for."""
-    if why.endswith("is empty"):
-        return MalformedArgumentsError(f"EOF: {why}")
-    if "truncated" in why:
-        return MalformedArgumentsError(f"unexpected EOF: {why}")
-    return MalformedArgumentsError(why)
+def _syntax_error(reason: str) -> MalformedArgumentsError:
+    """Add the EOF prefixes that HAMi reports, which users search for."""
+    if reason.endswith("is empty"):
+        return MalformedArgumentsError(f"EOF: {reason}")
+    if "truncated" in reason:
+        return MalformedArgumentsError(f"unexpected EOF: {reason}")
+    return MalformedArgumentsError(reason)
 
 
 def _pod(raw: msgspec.Raw | None, parts: DecodeCache) -> Pod:
@@ -220,8 +217,8 @@ def _pod(raw: msgspec.Raw | None, parts: DecodeCache) -> Pod:
         raise MalformedArgumentsError(NO_POD)
     try:
         return decode_pod(raw, parts)
-    except (MalformedObjectError, *reading.DECODE_ERRORS) as fault:
-        raise MalformedArgumentsError(f"Pod cannot be read: {fault}") from fault
+    except (MalformedObjectError, *reading.DECODE_ERRORS) as error:
+        raise MalformedArgumentsError(f"Pod cannot be read: {error}") from error
 
 
 def _objects(nodes: msgspec.Raw) -> tuple[msgspec.Raw, ...]:
@@ -232,8 +229,8 @@ def _objects(nodes: msgspec.Raw) -> tuple[msgspec.Raw, ...]:
 def _name(node: msgspec.Raw) -> str:
     try:
         name = _NODE.decode(node).metadata.name
-    except reading.DECODE_ERRORS as fault:
-        raise MalformedArgumentsError(f"a node of Nodes cannot be read: {fault}") from fault
+    except reading.DECODE_ERRORS as error:
+        raise MalformedArgumentsError(f"a node of Nodes cannot be read: {error}") from error
     if not name:
         raise MalformedArgumentsError("a node of Nodes has no name")
     return name

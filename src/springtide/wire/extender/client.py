@@ -1,8 +1,8 @@
-"""Pods and nodes as extenders are sent them: whole, from the text in which they were given.
+"""The client side of the extender filter protocol.
 
-What only the API server is interested in (`managedFields`) and the images of a node, most of its
-size, are left out. Objects that no API server has stored are completed as far as an extender may
-look: a node that does not exist yet from its template, a pod of a manifest with its requests.
+Pods and nodes are sent as in the input, without `managedFields` and node images, which are most of
+a node's size. Template nodes and manifests get the fields that the API server would add. Nodes are
+encoded once and joined for each request.
 """
 
 import hashlib
@@ -27,7 +27,7 @@ IGNORED_ANNOTATIONS: Final = (
     "sidecar.istio.io/status",
     "checksum/",
 )
-"""Beginnings of the names of annotations that no extender reads and replicas may differ in."""
+"""Prefixes of annotations that differ between replicas and that extenders do not read."""
 
 _PER_POD_FIELDS: Final = ("hostname", "nodeName")
 _PER_CONTAINER_FIELDS: Final = ("env", "volumeMounts")
@@ -36,14 +36,14 @@ Object = dict[str, Any]
 
 
 class MalformedFilterResponseError(DocumentError):
-    """The answer cannot be understood; the message says what is wrong with it."""
+    """An extender's response cannot be decoded."""
 
 
 class ExtenderFilterResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """The nodes that pass, by name and in the order of the answer, and why others do not.
+    """The feasible nodes (`kept`) in response order, and reasons for the others.
 
-    Where a node is in both maps, evicting pods does not help. A text in `error` means that the call
-    as a whole has failed.
+    A node in both maps is unresolvable. A non-empty `error` means that the request failed. The
+    caller validates the node names.
     """
 
     kept: tuple[str, ...] = ()
@@ -64,9 +64,9 @@ class _Node(msgspec.Struct, frozen=True):
 
 
 def read_filter_response(data: bytes, *, by_name: bool) -> ExtenderFilterResponse:
-    """Return the answer to a call that named its nodes (`by_name`) or sent them whole.
+    """Decode a response like kube-scheduler, or raise MalformedFilterResponseError.
 
-    Raises MalformedAnswer.
+    `by_name` is whether the request sent node names instead of objects.
     """
     what = "the answer"
     first = reading.first_value(data, what, complain=MalformedFilterResponseError)
@@ -80,7 +80,7 @@ def read_filter_response(data: bytes, *, by_name: bool) -> ExtenderFilterRespons
 
 
 def _feasible_nodes(members: Mapping[str, msgspec.Raw], *, by_name: bool) -> tuple[str, ...]:
-    """Return the names of the nodes that pass, from the list that kube-scheduler would read."""
+    """Return node names from the list that kube-scheduler would read."""
     names = _value(members, "NodeNames", tuple[str, ...]) if by_name else None
     if names is not None:
         return names
@@ -93,15 +93,14 @@ def _feasible_nodes(members: Mapping[str, msgspec.Raw], *, by_name: bool) -> tup
 
 
 def node_object(raw: bytes | msgspec.Raw) -> bytes:
-    """Return a node that exists as it is sent."""
+    """Encode an existing node."""
     return msgspec.json.encode(_node(decode_untyped(raw)))
 
 
 def template_object(node: Node, origin: bytes | msgspec.Raw | None) -> bytes:
-    """Return a node that does not exist yet, with the name of its template.
+    """Encode a template node.
 
-    `origin` is the live node that it is copied from, if there is one: it tells what a kubelet says
-    of itself, such as its architecture.
+    `origin` is the real node that it was copied from, if any, and supplies `status.nodeInfo`.
     """
     status = {} if origin is None else _part(decode_untyped(origin), "status")
     metadata = {
@@ -110,7 +109,7 @@ def template_object(node: Node, origin: bytes | msgspec.Raw | None) -> bytes:
         "annotations": dict(node.annotations),
         "creationTimestamp": None,
     }
-    made: Object = {
+    result: Object = {
         "metadata": metadata,
         "spec": {"taints": [_taint(each) for each in node.taints]} if node.taints else {},
         "status": {
@@ -120,12 +119,12 @@ def template_object(node: Node, origin: bytes | msgspec.Raw | None) -> bytes:
         },
     }
     if "nodeInfo" in status:
-        made["status"]["nodeInfo"] = status["nodeInfo"]
-    return msgspec.json.encode(made)
+        result["status"]["nodeInfo"] = status["nodeInfo"]
+    return msgspec.json.encode(result)
 
 
 def pod_object(pod: Pod, raw: bytes | msgspec.Raw, *, is_stored: bool = True) -> bytes:
-    """Return a pod as it is sent; `raw` is the pod, or the template that its workload makes it from."""
+    """Encode a pod; `raw` is the pod or its workload's template."""
     read = decode_untyped(raw)
     metadata = _part(read, "metadata")
     metadata.pop("managedFields", None)
@@ -139,10 +138,9 @@ def pod_object(pod: Pod, raw: bytes | msgspec.Raw, *, is_stored: bool = True) ->
 
 
 def pod_fingerprint(encoded: bytes) -> str:
-    """Return a digest of what an extender may look at in a pod; replicas have the same one.
+    """Return a digest of the fields that extenders may read; replicas share it.
 
-    Left out are names and the like, the environment, and the volumes that admission projects into
-    every pod under a name of its own.
+    It excludes names, environment variables and projected volumes, whose names differ per pod.
     """
     read = decode_untyped(encoded)
     metadata, spec = _part(read, "metadata"), _part(read, "spec")
@@ -156,7 +154,7 @@ def pod_fingerprint(encoded: bytes) -> str:
 
 
 def _shared(spec: Object) -> Object:
-    """Return what the replicas of one workload share of their specs."""
+    """Return a spec without its per-replica fields."""
     shared = {key: value for key, value in spec.items() if key not in _PER_POD_FIELDS}
     shared["volumes"] = [
         each
@@ -180,7 +178,7 @@ def _node(read: Object) -> Object:
 
 
 def _apply_defaults(spec: Object, pod: Pod) -> None:
-    """Fill in what the API server and admission would have, for a pod that neither has seen."""
+    """Apply API server and admission defaults to a manifest."""
     spec.setdefault("schedulerName", pod.spec.scheduler_name)
     spec["priority"] = pod.spec.priority
     for kind, known in (
@@ -215,7 +213,7 @@ def _quantities(resources: Resources) -> dict[str, str]:
 
 
 def _part(read: Mapping[str, Any], key: str) -> Object:
-    """Return a copy of a part of an object, empty where it is absent or null."""
+    """Return a copy of a nested object, empty if it is absent or null."""
     value = read.get(key)
     return dict(value) if isinstance(value, dict) else {}
 
@@ -226,11 +224,11 @@ def _list(read: Mapping[str, Any], key: str) -> list[Any]:
 
 
 def request_with_nodes(pod: bytes, nodes: Iterable[bytes]) -> bytes:
-    """Return the call of an extender that wants whole nodes (`nodeCacheCapable: false`)."""
+    """Encode a filter request for `nodeCacheCapable: false`."""
     items = b",".join(nodes)
     return b'{"Pod":%b,"Nodes":{"metadata":{},"items":[%b]},"NodeNames":null}' % (pod, items)
 
 
 def request_with_names(pod: bytes, names: Iterable[str]) -> bytes:
-    """Return the call of an extender that knows the nodes itself (`nodeCacheCapable: true`)."""
+    """Encode a filter request for `nodeCacheCapable: true`."""
     return b'{"Pod":%b,"Nodes":null,"NodeNames":%b}' % (pod, msgspec.json.encode(list(names)))

@@ -1,7 +1,7 @@
-"""JSON as Go's decoder reads the types of the extender protocol.
+"""JSON decoding with the semantics of Go's decoder.
 
-Keys in any case, the last one of several counts, null is absent, unknown keys are passed over, and what
-follows the first JSON value is not looked at.
+Keys are case-insensitive, the last duplicate wins, and null means absent. Unknown keys and data
+after the first value are ignored.
 """
 
 from collections.abc import Callable, Mapping
@@ -15,10 +15,9 @@ from springtide.wire.json_errors import end_of_first
 T = TypeVar("T")
 
 ErrorFactory = Callable[[str], DocumentError]
-"""Makes the fault that is raised, from what is wrong."""
+"""Builds the exception to raise from a message."""
 
 DECODE_ERRORS: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
-"""What a decoder raises for a text that is not what it should be."""
 
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 _NULL: Final = b"null"
@@ -27,32 +26,32 @@ _NULL: Final = b"null"
 def decode_object(
     data: bytes | bytearray | msgspec.Raw, what: str, *, complain: ErrorFactory
 ) -> dict[str, msgspec.Raw]:
-    """Return the members of an object by lower-case key, but for those that are null."""
+    """Return the non-null members of an object by lower-case key."""
     if bytes(memoryview(data)[:8]).strip() == _NULL:
         return {}
     try:
         found = _MEMBERS.decode(data)
-    except DECODE_ERRORS as fault:
-        raise complain(f"{what} is not a JSON object") from fault
+    except DECODE_ERRORS as error:
+        raise complain(f"{what} is not a JSON object") from error
     return {key.lower(): raw for key, raw in found.items() if not is_null(raw)}
 
 
 def is_null(raw: msgspec.Raw) -> bool:
-    """Return whether a value says nothing; it may be large, so it is not copied."""
+    """Return whether a value is null, without copying a large one."""
     view = memoryview(raw)
     return len(view) == len(_NULL) and bytes(view) == _NULL
 
 
 def first_value(data: bytes | bytearray, what: str, *, complain: ErrorFactory) -> bytes | bytearray:
-    """Return the first JSON value of the text, without what follows it."""
+    """Return the first JSON value, without trailing data."""
     if not data.strip():
         raise complain(f"{what} is empty")
     try:
         msgspec.json.decode(data, type=msgspec.Raw)
-    except DECODE_ERRORS as fault:
-        end = end_of_first(fault)
+    except DECODE_ERRORS as error:
+        end = end_of_first(error)
         if end is None:
-            raise complain(f"{what} is not JSON: {fault}") from fault
+            raise complain(f"{what} is not JSON: {error}") from error
         return data[:end]
     return data
 
@@ -60,11 +59,11 @@ def first_value(data: bytes | bytearray, what: str, *, complain: ErrorFactory) -
 def decode_member(
     found: Mapping[str, msgspec.Raw], key: str, of: type[T], *, complain: ErrorFactory
 ) -> T | None:
-    """Return a member as this type, None if it is absent or null."""
+    """Decode a member, or return None if it is absent or null."""
     raw = found.get(key.lower())
     if raw is None:
         return None
     try:
         return msgspec.json.decode(raw, type=of)
-    except DECODE_ERRORS as fault:
-        raise complain(f"{key} cannot be read: {fault}") from fault
+    except DECODE_ERRORS as error:
+        raise complain(f"{key} cannot be read: {error}") from error

@@ -1,7 +1,6 @@
-"""Goes through a large JSON text value by value, so that others can have their turn in between.
+"""Incremental JSON scanning, so that large bodies do not block the event loop.
 
-Only texts that are as they should be are gone through: whoever meets `Astray` reads the whole text at
-once, and says what is wrong with it.
+On `JsonScanError`, callers decode the whole body to get a precise error.
 """
 
 import re
@@ -22,11 +21,11 @@ _DECODE_ERRORS: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionErro
 
 
 class JsonScanError(DocumentError):
-    """The text is not what it should be, or ends too early."""
+    """The input is malformed, truncated or has an unexpected structure."""
 
 
 class JsonScanner:
-    """A text that is gone through once, from its beginning."""
+    """A single-pass cursor over a JSON buffer."""
 
     def __init__(self, data: Buffer) -> None:
         self._data = data
@@ -35,11 +34,11 @@ class JsonScanner:
 
     @property
     def position(self) -> int:
-        """Return how far it has come."""
+        """Return the current byte offset."""
         return self._at
 
     def members(self) -> Iterator[str]:
-        """Yield the keys of the object that comes next, in lower case; each value is to be taken."""
+        """Yield the next object's lower-case keys; the caller must consume each value."""
         self._take(b"{")
         if self._takes(b"}"):
             return
@@ -52,7 +51,7 @@ class JsonScanner:
             self._take(b",")
 
     def elements(self) -> Iterator[msgspec.Raw]:
-        """Yield the elements of the array that comes next."""
+        """Yield the elements of the next array."""
         self._take(b"[")
         if self._takes(b"]"):
             return
@@ -63,24 +62,24 @@ class JsonScanner:
             self._take(b",")
 
     def value(self) -> msgspec.Raw:
-        """Take the value that comes next, as it is written and without copying it.
+        """Consume the next value without copying it.
 
-        It ends where the decoder finds that there is more text.
+        The decoder's "trailing characters" error locates its end.
         """
         self._skip_space()
         rest = self._view[self._at :]
         try:
             _RAW.decode(rest)
-        except _DECODE_ERRORS as fault:
-            end = end_of_first(fault)
+        except _DECODE_ERRORS as error:
+            end = end_of_first(error)
             if end is None:
-                raise JsonScanError(str(fault)) from fault
+                raise JsonScanError(str(error)) from error
             self._at += end
             return msgspec.Raw(rest[:end])
         raise JsonScanError("the text ends within an object")
 
     def takes_null(self) -> bool:
-        """Take a null if that comes next, and return whether it did."""
+        """Consume a null if one is next, and return whether it was."""
         return self._takes(b"null")
 
     def _takes(self, mark: bytes) -> bool:
@@ -104,5 +103,5 @@ class JsonScanner:
 def _decode_key(key: msgspec.Raw) -> str:
     try:
         return _KEY.decode(key).lower()
-    except _DECODE_ERRORS as fault:
-        raise JsonScanError("a key is no text") from fault
+    except _DECODE_ERRORS as error:
+        raise JsonScanError("a key is no text") from error

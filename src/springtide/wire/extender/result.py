@@ -1,4 +1,4 @@
-"""What an extender answers: all fields of the protocol, as Go names them."""
+"""Encodes extender responses with all protocol fields under their Go names."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -6,20 +6,20 @@ from typing import Final
 import msgspec
 
 SCORE_MAX: Final = 10
-"""Scores of an extender are from 0 to this; kube-scheduler does not check it."""
+"""The highest extender score; kube-scheduler does not enforce it."""
 
 
 class NodesKept(msgspec.Struct, frozen=True):
-    """Nodes as they were sent."""
+    """Feasible nodes, unchanged from the request."""
 
     items: list[msgspec.Raw]
     metadata: Mapping[str, str] = {}
 
 
 class ExtenderFilterResult(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
-    """Which nodes pass, in the form in which they were asked about, and why the others do not.
+    """The feasible nodes, in the form used by the request, and reasons for the others.
 
-    With a text in Error, the call as a whole has failed.
+    A non-empty Error means that the request failed.
     """
 
     nodes: NodesKept | None = None
@@ -30,7 +30,7 @@ class ExtenderFilterResult(msgspec.Struct, frozen=True, kw_only=True, rename="pa
 
 
 class ExtenderBindingResult(msgspec.Struct, frozen=True, rename="pascal"):
-    """Without a text in Error, the pod is bound."""
+    """The result of a bind request; Error is empty on success."""
 
     error: str = ""
 
@@ -67,19 +67,17 @@ _ENCODER: Final = msgspec.json.Encoder()
 
 
 def encode_feasible_names(names: Iterable[str]) -> bytes:
-    """Return the answer that these nodes pass, to a call that named its nodes."""
     return _ENCODER.encode(ExtenderFilterResult(node_names=list(names)))
 
 
 def encode_feasible_nodes(objects: Iterable[msgspec.Raw]) -> bytes:
-    """Return the answer that these nodes pass, as they were sent."""
     return _ENCODER.encode(ExtenderFilterResult(nodes=NodesKept(list(objects))))
 
 
 def encode_failed_nodes(
     failed: Mapping[str, str], *, unresolvable: Mapping[str, str] = {}
 ) -> bytes:
-    """Return the answer that no node passes, and why; evicting pods cannot help the unresolvable."""
+    """Encode that no node fits; preemption cannot help on `unresolvable` nodes."""
     return _ENCODER.encode(
         ExtenderFilterResult(
             failed_nodes=failed, failed_and_unresolvable_nodes=unresolvable or None
@@ -88,17 +86,16 @@ def encode_failed_nodes(
 
 
 def filter_error(why: str) -> bytes:
-    """Return the answer that a filter call as a whole has failed."""
+    """Encode the response to a failed filter request."""
     return _ENCODER.encode(ExtenderFilterResult(error=why))
 
 
 def binding_result(error: str = "") -> bytes:
-    """Return the answer to a bind call; without a text, the pod is bound."""
+    """Encode a bind response; an empty `error` means success."""
     return _ENCODER.encode(ExtenderBindingResult(error))
 
 
 def encode_priorities(scores: Mapping[str, int]) -> bytes:
-    """Return the answer to a prioritize call."""
     return _ENCODER.encode([HostPriority(host, score) for host, score in scores.items()])
 
 

@@ -1,9 +1,7 @@
-"""HAMi's texts: what device plugins and schedulers write into annotations.
+"""Vendor-independent codecs for HAMi's annotations.
 
-`keys` names the annotations, `containers` reads and writes what each container of a pod was given,
-`register` and `colon` the devices of a node in the JSON and in the older colon form, `links` the pair
-scores between them, `mig` the MIG reservations of a pod. Readers raise `Malformed` with the words
-that HAMi uses; nothing here knows a vendor's rules.
+`containers` handles pod allocations, `register` and `colon` node registrations, `links` topology
+scores, and `mig` MIG reservations. Decoders raise `MalformedAnnotationError` with HAMi's messages.
 """
 
 from springtide.wire.hami.errors import MalformedAnnotationError

@@ -1,7 +1,7 @@
-"""What is written on a pod of the devices that it holds: which texts count, and for which container.
+"""Maps a pod's allocation annotation to the containers that currently hold devices.
 
-The text alone does not say it. A pod that waits again after a failed bind holds nothing, whatever is
-still written; and schedulers since August 2026 leave out the entries of containers without devices.
+A pod that is pending after a failed bind holds nothing, despite its annotation. Schedulers since
+August 2026 omit the entries of containers without devices.
 """
 
 from collections.abc import Sequence
@@ -14,21 +14,21 @@ Grants = tuple[DeviceGrant, ...]
 
 
 def has_failed_bind(pod: Pod) -> bool:
-    """Return whether the pod waits again after a failed bind."""
+    """Return whether the pod is pending again after a failed bind."""
     is_failed = pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
     return is_failed and not pod.node_name and pod.phase == "Pending"
 
 
 def realign_grants(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[Grants, ...]:
-    """Return one entry per container: a short list is dealt to those that ask, in order."""
+    """Return one entry per container, assigning a short list to requesters in order."""
     if len(granted) >= len(is_asking):
         return granted
-    asking = [position for position, asks in enumerate(is_asking) if asks]
+    requesters = [position for position, has_request in enumerate(is_asking) if has_request]
     filled = [grants for grants in granted if grants]
-    if len(filled) > len(asking):
+    if len(filled) > len(requesters):
         return granted + ((),) * (len(is_asking) - len(granted))
     aligned: list[Grants] = [()] * len(is_asking)
-    for position, grants in zip(asking, filled, strict=False):
+    for position, grants in zip(requesters, filled, strict=False):
         aligned[position] = grants
     return tuple(aligned)
 
@@ -36,7 +36,7 @@ def realign_grants(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tu
 def without_finished_init(
     granted: tuple[Grants, ...], pod: Pod, *, is_strict: bool = False
 ) -> tuple[Grants, ...]:
-    """Return the grants without those of ordinary init containers, once all of them have ended."""
+    """Drop the grants of ordinary init containers once all of them have finished."""
     init = pod.spec.init_containers
     if not init:
         return granted

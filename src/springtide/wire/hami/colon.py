@@ -1,6 +1,6 @@
-"""The devices of a node in the older form: `id,count,memory,cores,type,numa,health[,index,mode]:`.
+"""The legacy registration format: `id,count,memory,cores,type,numa,health[,index,mode]:`.
 
-Seven fields or nine; writers of seven knew neither an index nor a mode. Writing always gives nine.
+Decoding accepts seven or nine fields; encoding always writes nine.
 """
 
 import re
@@ -21,14 +21,13 @@ def matches(text: str) -> bool:
 
 
 def decode(text: str) -> tuple[Device, ...]:
-    """Return the registered devices in order, or raise Malformed."""
+    """Decode the registered devices, or raise MalformedAnnotationError."""
     if ":" not in text:
         raise MalformedAnnotationError("node annotation missing device separator")
     return tuple(_device(piece) for piece in text.split(":") if piece)
 
 
 def encode(devices: Sequence[Device]) -> str:
-    """Return the registration of these devices."""
     return "".join(_encode_device(device) for device in devices)
 
 

@@ -1,9 +1,8 @@
-"""What each container of a pod was given: `GPU-a,NVIDIA,3000,30:;` and its kin.
+"""The pod allocation annotation, such as `GPU-a,NVIDIA,3000,30:;`.
 
-A value is one segment a container, each ended by `;`; a segment is one `id,type,memory,cores:` a
-device. Segments are positions: init containers come first, a container without devices is an empty
-segment, so reading never drops one. Because the last segment ends with `;` too, reading yields one
-surplus empty container at the end.
+Each container has a segment terminated by `;`, with one `id,type,memory,cores:` per device.
+Segments are positional: init containers come first, and a container without devices has an empty
+one. The final `;` yields an extra empty segment.
 """
 
 from collections.abc import Sequence
@@ -21,15 +20,12 @@ def encode(containers: Sequence[Sequence[DeviceGrant]]) -> str:
 
 
 def decode(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
-    """Return the grants by position, the surplus last one included, or raise Malformed."""
+    """Decode all segments, including the trailing one, or raise MalformedAnnotationError."""
     return tuple([_segment(segment) if segment else () for segment in text.split(";")])
 
 
 def entries(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
-    """Return the grants by position without the surplus one, or raise Malformed.
-
-    A list whose end is missing has none: what its last entry says is held all the same.
-    """
+    """Like `decode`, but drop the last segment if it is empty."""
     decoded = decode(text)
     return decoded if decoded[-1] else decoded[:-1]
 
@@ -40,7 +36,7 @@ def _encode_grant(grant: DeviceGrant) -> str:
 
 def _segment(text: str) -> tuple[DeviceGrant, ...]:
     grants = [_grant(part.split(",")) for part in text.split(":") if "," in part]
-    # Older schedulers wrote a device without an id for a container that asks for none.
+    # Older schedulers wrote a device without an ID for containers that request none.
     return tuple([grant for grant in grants if grant.device_id])
 
 

@@ -1,8 +1,8 @@
-"""JSON inside annotations, read as HAMi's runtime reads it.
+"""Decodes JSON annotations with the semantics of HAMi's Go decoder.
 
-Keys match in any case, unknown keys are ignored, a missing key or `null` is the zero value, and a
-number with a fraction or an exponent is not an integer. Where HAMi would go on with half a document
-or crash, reading raises `Malformed` and says which field of which element it was.
+Keys are case-insensitive, unknown keys are ignored, and missing or null fields have their zero
+value. Integers may not have a fraction or exponent. Where HAMi would use a partial document or
+crash, decoding raises `MalformedAnnotationError` with the field path.
 """
 
 from collections.abc import Iterator, Mapping
@@ -19,7 +19,7 @@ _NAMES: Final = {str: "a text", bool: "a boolean", int: "a whole number", float:
 
 
 class JsonFields:
-    """One JSON object: its fields by name in any case, read with the type that the reader asks."""
+    """Typed, case-insensitive access to a JSON object; absent fields are zero values."""
 
     __slots__ = ("_values", "_where")
 
@@ -30,33 +30,28 @@ class JsonFields:
         self._where = where
 
     def has(self, name: str) -> bool:
-        """Return whether the field is there and not null."""
+        """Return whether the field is present and not null."""
         return self._values.get(name.lower()) is not None
 
     def text(self, name: str) -> str:
-        """Return a text, empty if absent."""
         value = self._value(name)
         return "" if value is None else self._checked(name, value, str)
 
     def flag(self, name: str) -> bool:
-        """Return a boolean, false if absent."""
         value = self._value(name)
         return False if value is None else self._checked(name, value, bool)
 
     def int32(self, name: str) -> int:
-        """Return a 32-bit number, 0 if absent."""
         return self._number(name, minimum=-INT32_MAX - 1, maximum=INT32_MAX)
 
     def integer(self, name: str) -> int:
-        """Return a 64-bit number, 0 if absent."""
         return self._number(name, minimum=-INT64_MAX - 1, maximum=INT64_MAX)
 
     def unsigned(self, name: str) -> int:
-        """Return a number that is not negative, 0 if absent."""
         return self._number(name, minimum=0, maximum=2 * INT64_MAX + 1)
 
     def whole_or_none(self, name: str) -> int | None:
-        """Return a whole number, None if absent or anything else: free-form fields promise nothing."""
+        """Return an integer from a free-form field, or None for any other value."""
         match self._value(name):
             case bool():
                 return None
@@ -68,18 +63,16 @@ class JsonFields:
                 return None
 
     def elements(self, name: str) -> Iterator["JsonFields"]:
-        """Yield the objects of a list, nothing if absent."""
         value = self._value(name)
         if value is not None:
             yield from elements(value, self._path(name))
 
     def nested(self, name: str) -> "JsonFields":
-        """Return an object, an empty one if absent."""
         value = self._value(name)
         return JsonFields({} if value is None else value, self._path(name))
 
     def numbers(self, name: str) -> tuple[tuple[str, int], ...]:
-        """Return an object of numbers as sorted pairs, its keys in their own case."""
+        """Return a map of integers as sorted pairs, preserving the case of keys."""
         value = self._value(name)
         if value is None:
             return ()
@@ -90,7 +83,7 @@ class JsonFields:
         return tuple(sorted((key, self._pair(name, key, item)) for key, item in value.items()))
 
     def require_list(self, name: str) -> None:
-        """Raise Malformed unless the field is a list or absent."""
+        """Raise MalformedAnnotationError unless the field is a list or absent."""
         value = self._value(name)
         if value is not None and not isinstance(value, list):
             raise MalformedAnnotationError(
@@ -125,15 +118,15 @@ class JsonFields:
 
 
 def parse(text: str) -> object:
-    """Return the one JSON document in this text, or raise Malformed."""
+    """Parse one JSON document, or raise MalformedAnnotationError."""
     try:
         return msgspec.json.decode(text)
-    except msgspec.DecodeError as fault:
-        raise MalformedAnnotationError(f"not a JSON document: {fault}") from fault
+    except msgspec.DecodeError as error:
+        raise MalformedAnnotationError(f"not a JSON document: {error}") from error
 
 
 def elements(value: object, where: str) -> Iterator[JsonFields]:
-    """Yield the objects of a list; a null among them is malformed."""
+    """Yield the objects of a list; a null element is an error."""
     if not isinstance(value, list):
         raise MalformedAnnotationError(
             f"{where or 'the document'} is {describe_value(value)}, not a list"
@@ -143,7 +136,7 @@ def elements(value: object, where: str) -> Iterator[JsonFields]:
 
 
 def require_integer(value: object, where: str, *, maximum: int, minimum: int | None = None) -> int:
-    """Return a whole number within its bounds, or raise Malformed."""
+    """Return an integer within the bounds, or raise MalformedAnnotationError."""
     if isinstance(value, bool) or not isinstance(value, int):
         raise MalformedAnnotationError(f"{where} is {describe_value(value)}, not {_NAMES[int]}")
     least = -maximum - 1 if minimum is None else minimum
@@ -153,7 +146,7 @@ def require_integer(value: object, where: str, *, maximum: int, minimum: int | N
 
 
 def describe_value(value: object) -> str:
-    """Return what a JSON value is, for a message."""
+    """Describe a JSON value for an error message."""
     match value:
         case None:
             return "null"

@@ -1,4 +1,4 @@
-"""Annotation keys that every device family shares. Facts of the wire, spelled as HAMi spells them."""
+"""HAMi annotation keys shared by all device families."""
 
 from typing import Final
 
@@ -14,4 +14,4 @@ SCORING_WEIGHTS: Final = annotations.SCORING_WEIGHTS
 NUMA_BIND: Final = annotations.NUMA_BIND
 
 DEVICE_CORDON: Final = "hami.io/device-cordon"
-"""On a node: ids of devices that take no further work, separated by commas."""
+"""On a node: comma-separated IDs of cordoned devices."""

@@ -1,4 +1,4 @@
-"""Pair scores: how well each device is linked to each other one, as opaque whole numbers."""
+"""The topology annotation: an opaque integer score for each pair of devices."""
 
 from springtide.wire.hami.json_fields import elements, parse
 
@@ -6,7 +6,7 @@ Links = tuple[tuple[str, int], ...]
 
 
 def decode(text: str) -> tuple[tuple[str, Links], ...]:
-    """Return device id and its scores towards other ids, in order, or raise Malformed."""
+    """Decode each device's ID and peer scores, or raise MalformedAnnotationError."""
     document = parse(text)
     if document is None:
         return ()

@@ -1,8 +1,8 @@
-"""MIG reservations of a pod: which profile at which placement of which card, per granted device.
+"""The annotation with a pod's MIG reservations: card, profile and placement.
 
-The scheduler reserves, the device plugin adds the runtime ids once the instance exists; both count
-alike. `container_index` and `device_index` are positions in the same list that the allocation
-annotation encodes. Reading is all or nothing.
+The scheduler writes a reservation, and the device plugin adds runtime IDs once the instance exists.
+Both states occupy the card. `container_index` and `device_index` refer to the allocation
+annotation. Decoding is all or nothing.
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from springtide.wire.hami.register import placement
 
 
 class MigReservation(msgspec.Struct, frozen=True, kw_only=True):
-    """One MIG instance: reserved, or realised once the plugin has written its three runtime ids."""
+    """A MIG instance; the device plugin sets its three runtime IDs on creation."""
 
     container_index: int
     device_index: int
@@ -34,7 +34,7 @@ class MigReservation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def decode(text: str) -> tuple[MigReservation, ...]:
-    """Return the reservations in order, or raise Malformed; an empty text holds none."""
+    """Decode the reservations, if any, or raise MalformedAnnotationError."""
     document = parse(text) if text else None
     if document is None:
         return ()

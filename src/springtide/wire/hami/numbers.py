@@ -1,7 +1,6 @@
-"""Numbers and booleans inside delimited texts, read and refused exactly as HAMi's parsers do.
+"""Parses integers and booleans like Go's `strconv`, with HAMi's error messages.
 
-Only plain decimal digits with an optional sign count, no blanks and no underscores; the fault's words
-are the ones that users find in HAMi's logs.
+Integers are decimal digits with an optional sign, without whitespace or underscores.
 """
 
 import re
@@ -20,22 +19,22 @@ _BOOLEANS: Final = dict.fromkeys(TRUE_VALUES, True) | dict.fromkeys(
 
 
 def parse_bool(text: str) -> bool | None:
-    """Return the boolean that this text spells, or None if it spells none."""
+    """Parse a boolean, or return None if it is invalid."""
     return _BOOLEANS.get(text)
 
 
 def read_int32(text: str, field: str) -> int:
-    """Return a 32-bit number, or raise Malformed naming the field."""
+    """Parse an int32, or raise MalformedAnnotationError."""
     return _read(text, field, maximum=INT32_MAX, parser="ParseInt")
 
 
 def read_int(text: str, field: str) -> int:
-    """Return a 64-bit number, or raise Malformed naming the field."""
+    """Parse an int64, or raise MalformedAnnotationError."""
     return _read(text, field, maximum=INT64_MAX, parser="Atoi")
 
 
 def read_bool(text: str, field: str) -> bool:
-    """Return a boolean, or raise Malformed naming the field."""
+    """Parse a boolean, or raise MalformedAnnotationError."""
     value = parse_bool(text)
     if value is None:
         raise MalformedAnnotationError(
@@ -45,7 +44,7 @@ def read_bool(text: str, field: str) -> bool:
 
 
 def quoted(text: str) -> str:
-    """Return the text in double quotes, quotes and backslashes inside escaped."""
+    """Double-quote a string, escaping quotes and backslashes."""
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
@@ -64,9 +63,9 @@ def _read(text: str, field: str, *, maximum: int, parser: str) -> int:
     return value
 
 
-# So many plain digits are in range whatever they say.
+# Numbers with fewer digits are always in range.
 _DIGITS_SAFE: Final = 10
-# Longer texts are out of range whatever they say, unless they are padded with zeros on purpose.
+# Longer strings are treated as out of range, even if zero-padded.
 _DIGITS_MAX: Final = 4000
 
 

@@ -1,8 +1,7 @@
-"""The devices of a node as JSON: `[{"id":"GPU-a","count":10,"devmem":24576,...}]`.
+"""The JSON registration format: `[{"id":"GPU-a","count":10,"devmem":24576,...}]`.
 
-Writers leave out every field that is zero or false, so a missing `health` means unhealthy and a
-missing `index` 0. Reading is all or nothing: one element that cannot be read makes the whole
-registration malformed, because half an inventory looks like a smaller node.
+Zero values are omitted, so a missing `health` means unhealthy. One invalid element invalidates the
+registration, because a partial inventory would look like a smaller node.
 """
 
 from collections.abc import Sequence
@@ -18,7 +17,7 @@ _ID: Final = '"id":"'
 
 
 def decode(text: str) -> tuple[Device, ...]:
-    """Return the registered devices in order, or raise Malformed; `null` registers none."""
+    """Decode the devices (none for `null`), or raise MalformedAnnotationError."""
     plain = _decode_fast(text)
     if plain is not None:
         return plain
@@ -29,15 +28,15 @@ def decode(text: str) -> tuple[Device, ...]:
 
 
 def encode(devices: Sequence[Device]) -> str:
-    """Return the registration of these devices, zero values left out as the plugins do."""
+    """Encode a registration, omitting zero values as the device plugins do."""
     return msgspec.json.encode([_encode_device(device) for device in devices]).decode()
 
 
 def split_ids(text: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return a registration without the ids in it, and the ids in order.
+    """Split a registration into its other text and its IDs, without parsing it.
 
-    Registrations that are equal without them are read alike but for the ids, as long as those are
-    distinct; whether they are those of the devices, reading one of them tells.
+    Registrations with equal text and distinct IDs decode to the same devices apart from the IDs.
+    Callers decode one to confirm that these are the device IDs.
     """
     first, *others = text.split(_ID)
     ids: list[str] = []
@@ -47,15 +46,15 @@ def split_ids(text: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
         ids.append(device_id)
         rest.append(after)
     if "\\" in text or not "".join(ids).isprintable():
-        # Quotes may be part of a text here, and what is no JSON at all must not pass.
+        # Splitting is unsafe with escaped quotes, and must not hide invalid JSON.
         return (text,), ()
     return tuple(rest), tuple(ids)
 
 
 def _decode_fast(text: str) -> tuple[Device, ...] | None:
-    """Return the devices if the text is as the plugins write it today; None leaves it to `parse`.
+    """Decode the exact form that current plugins write, or return None.
 
-    A key in another case, a `null` or a value of another type is none of that.
+    Keys in another case, nulls and unexpected types need the general parser.
     """
     try:
         return tuple(
@@ -82,7 +81,7 @@ Int32 = Annotated[int, msgspec.Meta(ge=-INT32_MAX - 1, le=INT32_MAX)]
 
 
 class _RegisteredDevice(msgspec.Struct, frozen=True, forbid_unknown_fields=True, gc=False):
-    """One device without MIG profiles, in the keys and types of HAMi's own plugin."""
+    """A device without MIG profiles, as HAMi's device plugin writes it."""
 
     id: str = ""
     index: Annotated[int, msgspec.Meta(ge=0, le=INT32_MAX)] = 0
@@ -99,7 +98,7 @@ _PLAIN: Final = msgspec.json.Decoder(list[_RegisteredDevice])
 
 
 def _device(fields: JsonFields) -> Device:
-    # It is not used, but a wrong type makes HAMi refuse the whole registration.
+    # Unused, but HAMi rejects the whole registration if its type is wrong.
     fields.require_list("migtemplate")
     return Device(
         id=fields.text("id"),
@@ -127,7 +126,6 @@ def _profile(fields: JsonFields) -> MigProfile:
 
 
 def placement(fields: JsonFields) -> MigPlacement:
-    """Return a placement from its object."""
     return MigPlacement(start=fields.int32("start"), size=fields.int32("size"))
 
 

@@ -1,9 +1,8 @@
-"""Kubernetes API objects: from their JSON to model records.
+"""Decodes Kubernetes API objects into model records.
 
-`schema` mirrors the few fields that count, `parts` converts equal parts once, `nodes`, `pods`,
-`specs`, `between`, `preferences`, `resize` and `workloads` make the model records, `kinds` lists what is read,
-and `objects` gathers whole lists and keeps the broken from harming the rest. `decode_node` and `decode_pod` read
-a single object.
+`schema` declares the fields in use, `decode_cache` converts repeated fragments once, and `kinds`
+lists the supported kinds. `objects` collects whole lists and isolates invalid items. `decode_node`
+and `decode_pod` decode a single object.
 """
 
 from springtide.wire.k8s.decode_cache import DecodeCache

@@ -1,8 +1,7 @@
-"""What is read from a live cluster: kinds with their places in the API, and nothing else.
+"""The complete list of API resources read from a live cluster, as a reference for RBAC.
 
-The table is the whole list, so that whoever grants the rights can see it: no Secrets, no Events. Of
-ConfigMaps only those that carry the label of HAMi's scheduler, and Cluster Autoscaler's status, are
-requested.
+Secrets and Events are never read. ConfigMaps are limited to those of HAMi's scheduler and Cluster
+Autoscaler's status.
 """
 
 from typing import Final
@@ -15,10 +14,10 @@ from springtide.wire.pools import STATUS_CONFIG_MAP, is_pool_kind
 
 
 class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
-    """One kind of object. `versions` are the known ones, preferred first; discovery adds newer ones.
+    """An API resource. `versions` are in order of preference; discovery adds newer ones.
 
-    Without the `is_essential` ones there is no answer at all. An `is_optional` one is there
-    only if somebody installed or enabled it, so its absence is nothing to speak of.
+    There is no result without a resource that `is_essential`. One that `is_optional` depends on a
+    CRD or feature gate, so its absence is not reported.
     """
 
     kind: str
@@ -32,11 +31,11 @@ class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def name(self) -> str:
-        """Return what a role calls it: `storageclasses.storage.k8s.io`."""
+        """Return the qualified name, such as `storageclasses.storage.k8s.io`."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     def path(self, version: str, namespace: str = "") -> str:
-        """Return where the API has the objects of this kind, of all namespaces or of one."""
+        """Return the collection's URL path, in one namespace or in all."""
         root = f"/apis/{self.group}/{version}" if self.group else f"/api/{version}"
         return (
             f"{root}/namespaces/{namespace}/{self.plural}" if namespace else f"{root}/{self.plural}"
@@ -48,7 +47,7 @@ CLAIMS: Final = "resource.k8s.io"
 CLAIM_VERSIONS: Final = ("v1", "v1beta2", "v1beta1")
 SPRINGTIDE_GROUP: Final = "springtide.io"
 HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
-"""What HAMi's chart writes on the ConfigMaps of its scheduler, whatever the release is called."""
+"""The label on the scheduler's ConfigMaps in any release of HAMi's chart."""
 
 
 def _custom(group: str, kind: str, versions: tuple[str, ...]) -> ApiResource:
@@ -161,7 +160,7 @@ FILE_ONLY_KINDS: Final = frozenset({("apps", "Deployment")})
 
 
 def planning_resources() -> tuple[ApiResource, ...]:
-    """Return the resources that decide something in this version."""
+    """Return the resources that affect a plan."""
     return tuple(
         each
         for each in RESOURCES

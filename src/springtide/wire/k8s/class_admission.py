@@ -1,7 +1,6 @@
-"""What admission takes from the classes that a pod names: its priority, and its runtime's overhead.
+"""PriorityClass and RuntimeClass admission, applied to manifests.
 
-A stored pod has all of it in its own fields. A manifest has only the names, so that whoever plans
-with it needs the classes too; a class that is not in the input adds nothing.
+Stored pods already have the resulting fields. A class that is missing from the input has no effect.
 """
 
 from typing import Final, NamedTuple
@@ -18,21 +17,21 @@ NEVER: Final = "Never"
 
 
 class ClassNames(NamedTuple):
-    """The classes that a pod spec names; empty where it names none."""
+    """The priorityClassName and runtimeClassName of a pod; empty if unset."""
 
     priority: str
     runtime: str
 
 
 class ResolvedPriority(NamedTuple):
-    """What a priority class gives its pods."""
+    """The pod fields set by a PriorityClass."""
 
     value: int
     may_preempt: bool = True
 
 
 class ResolvedRuntime(NamedTuple):
-    """What a runtime class adds to its pods."""
+    """The pod fields added by a RuntimeClass."""
 
     overhead: Resources
     node_selector: tuple[tuple[str, str], ...]
@@ -46,12 +45,11 @@ BUILT_IN: Final = {
 
 
 def class_names_of(read: schema.PodSpec) -> ClassNames:
-    """Return the classes that a spec names."""
     return ClassNames(read.priority_class_name, read.runtime_class_name)
 
 
 class ClassAdmission:
-    """The classes of an input, which may come after the pods that name them."""
+    """The classes of an input, which may appear after the pods that use them."""
 
     def __init__(self) -> None:
         self._priorities: dict[str, ResolvedPriority] = {}
@@ -61,7 +59,7 @@ class ClassAdmission:
         self._admitted: dict[tuple[PodSpec, ClassNames], PodSpec] = {}
 
     def add_priority(self, read: schema.PriorityClass) -> bool:
-        """Take a priority class, and return whether it is the first of its name."""
+        """Add a PriorityClass and return False for a duplicate."""
         is_new = read.metadata.name not in self._priorities
         priority = ResolvedPriority(read.value, read.preemption_policy != NEVER)
         self._priorities.setdefault(read.metadata.name, priority)
@@ -71,7 +69,7 @@ class ClassAdmission:
         return is_new
 
     def add_runtime(self, read: schema.RuntimeClass, parts: DecodeCache) -> bool:
-        """Take a runtime class, and return whether it is the first; raises MalformedObject."""
+        """Add a RuntimeClass; return False for a duplicate, or raise MalformedObjectError."""
         is_new = read.metadata.name not in self._runtimes
         runtime = ResolvedRuntime(
             overhead=parts.quantities(read.overhead.pod_fixed, "overhead.podFixed"),
@@ -82,7 +80,7 @@ class ClassAdmission:
         return is_new
 
     def admitted(self, spec: PodSpec, names: ClassNames) -> PodSpec:
-        """Return a manifest's spec with what its classes add; equal ones are one object."""
+        """Apply the classes to a spec; equal inputs return the same object."""
         key = (spec, names)
         found = self._admitted.get(key)
         if found is None:

@@ -1,4 +1,4 @@
-"""ConfigMap objects as records and back; what is binary in them is left alone."""
+"""Decodes and encodes ConfigMaps, ignoring `binaryData`."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -26,7 +26,7 @@ _CONFIG_MAP: Final = msgspec.json.Decoder(_ConfigMap)
 
 
 def decode_config_map(data: bytes | msgspec.Raw) -> ConfigMap:
-    """Read a ConfigMap object, or raise MalformedObject."""
+    """Read a ConfigMap object, or raise MalformedObjectError."""
     read = decode_typed(data, _CONFIG_MAP)
     metadata = read.metadata
     if not metadata.name:
@@ -41,7 +41,7 @@ def decode_config_map(data: bytes | msgspec.Raw) -> ConfigMap:
 
 
 def config_map_object(config: ConfigMap) -> dict[str, Any]:
-    """Return the object of a ConfigMap that is to be created."""
+    """Return the request body that creates a ConfigMap."""
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -51,5 +51,5 @@ def config_map_object(config: ConfigMap) -> dict[str, Any]:
 
 
 def data_patch(data: Mapping[str, str | None]) -> dict[str, Any]:
-    """Return a merge patch that sets these texts, removes those that are None, and leaves the others."""
+    """Return a merge patch that sets these keys and removes those that are None."""
     return {"data": dict(data)}

@@ -1,9 +1,8 @@
-"""Raw parts of objects, converted once for equal bytes.
+"""Caches the conversion of raw JSON fragments.
 
-The replicas of a workload repeat their resources, tolerations and affinity byte for byte, and so do
-the nodes of a group. `Parts` remembers what became of each distinct part, and hands out one object
-for equal values, so that equal pods are found by identity. It is meant to live for one decoding, or
-as long as a watch.
+Replicas repeat their resources, tolerations and affinity byte for byte, as do the nodes of a group.
+Each distinct fragment is converted once and interned, so equal specs can be compared by identity. A
+cache lives for one input or one watch.
 """
 
 import math
@@ -22,11 +21,11 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.schema import ContainerImage, Quantities, ResourceRequirements
 from springtide.wire.validation import to_object_error
 
-# A cluster of 150,000 pods that are all different stays below it.
+# Enough for a cluster of 150,000 distinct pods.
 PART_CACHE_ENTRIES: Final = 1 << 19
 
 Requirements = tuple[Resources | None, Resources]
-"""Requests (None where there is no such field) and limits."""
+"""Requests (None if absent) and limits."""
 
 NULL: Final = b"null"
 
@@ -39,9 +38,9 @@ _IMAGES: Final = msgspec.json.Decoder(tuple[ContainerImage, ...])
 
 
 class DecodeCache:
-    """Converted parts by their bytes, and the one object for each pod spec.
+    """Converted fragments keyed by their bytes, and interned pod specs.
 
-    What only scores read (preferences of pods, images of nodes) is converted `with_preferences`.
+    Pod preferences and node images affect only scoring, and are converted only `with_preferences`.
     """
 
     __slots__ = (
@@ -86,17 +85,16 @@ class DecodeCache:
         return found
 
     def spec(self, key: Hashable, make: Callable[[], PodSpec]) -> PodSpec:
-        """Return the one spec for these parts, made at first sight and shared by equal specs."""
+        """Return the interned spec for this key, calling `make` on a miss."""
         found = self._specs_by_parts.get(key)
         if found is None:
-            made = make()
-            found = self._specs.get(made, made)
-            _cache_put(self._specs, made, found)
+            result = make()
+            found = self._specs.get(result, result)
+            _cache_put(self._specs, result, found)
             _cache_put(self._specs_by_parts, key, found)
         return found
 
     def preferences(self, key: Hashable, make: Callable[[], Preferences]) -> Preferences:
-        """Return the preferences for these parts, made at first sight."""
         found = self._preferences.get(key)
         if found is None:
             found = make()
@@ -104,7 +102,7 @@ class DecodeCache:
         return found
 
     def images(self, raw: Raw, path: str) -> tuple[NodeImage, ...]:
-        """Return the images of a node, none if nobody wants to know."""
+        """Return a node's images; empty unless `with_preferences`."""
         if not self.with_preferences or not is_present(raw):
             return ()
         text = bytes(raw)
@@ -116,7 +114,6 @@ class DecodeCache:
         return found
 
     def resize(self, key: Hashable, make: Callable[[], PodResize | None]) -> PodResize | None:
-        """Return the resize for these parts, made at first sight."""
         found = self._resizes.get(key, ...)
         if found is ...:
             found = make()
@@ -125,14 +122,14 @@ class DecodeCache:
 
 
 def is_present(raw: Raw | bytes) -> bool:
-    """Return whether a raw part is there and not null, which the API takes for absent."""
+    """Return whether a raw field is present and not null."""
     return bytes(raw) not in {b"", NULL}
 
 
 def decode_typed(raw: Raw | bytes, decoder: msgspec.json.Decoder[T], *, path: str = "") -> T:
-    """Decode one part or object, or raise MalformedObject with its full path.
+    """Decode a value, or raise MalformedObjectError with the full field path.
 
-    The API reads a null as an absent field everywhere; we do so only where it is in the way.
+    The API treats null as absent. For speed, nulls are removed only if the first attempt fails.
     """
     try:
         return decoder.decode(raw)
@@ -140,13 +137,13 @@ def decode_typed(raw: Raw | bytes, decoder: msgspec.json.Decoder[T], *, path: st
         value = without_nulls(decode_untyped(raw))
     try:
         return decoder.decode(msgspec.json.encode(value))
-    except msgspec.ValidationError as fault:
-        complaint = to_object_error(fault, value)
-        raise (complaint.within(path) if path else complaint) from fault
+    except msgspec.ValidationError as error:
+        converted = to_object_error(error, value)
+        raise (converted.within(path) if path else converted) from error
 
 
 def decode_untyped(raw: Raw | bytes) -> Any:
-    """Decode without a type; a number beyond all bounds stays text, so that it harms nobody."""
+    """Decode to plain data, leaving numbers that overflow a float as raw JSON."""
     return _PLAIN.decode(raw)
 
 
@@ -159,7 +156,7 @@ _PLAIN: Final = msgspec.json.Decoder(float_hook=_bounded)
 
 
 def without_nulls(value: object) -> object:
-    """Return plain data without the fields that are null."""
+    """Remove null fields recursively."""
     match value:
         case dict():
             return {key: without_nulls(each) for key, each in value.items() if each is not None}
@@ -170,7 +167,7 @@ def without_nulls(value: object) -> object:
 
 
 def parse_resources(read: Quantities, path: str) -> Resources:
-    """Return the quantities sorted by name, or raise MalformedObject for the first malformed one."""
+    """Parse quantities and sort them by name, or raise MalformedObjectError."""
     try:
         return tuple(sorted([(name, quantity.from_json(each)) for name, each in read.items()]))
     except quantity.MalformedQuantityError:
@@ -187,10 +184,10 @@ def _malformed_quantity(read: Quantities, path: str) -> MalformedObjectError:
     for name, each in read.items():
         try:
             quantity.from_json(each)
-        except quantity.MalformedQuantityError as fault:
+        except quantity.MalformedQuantityError as error:
             return MalformedObjectError(
                 f'{path}["{name}"]',
-                f'"{fault.text}" is not a quantity; write one like 500m or 16Gi.',
+                f'"{error.text}" is not a quantity; write one like 500m or 16Gi.',
             )
     raise AssertionError("called for a map without a malformed quantity")
 

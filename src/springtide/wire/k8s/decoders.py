@@ -1,4 +1,4 @@
-"""Single objects, as an extender request or a watch event carries them."""
+"""Decodes single objects from extender requests and watch events; `kind` is optional."""
 
 from typing import Final
 
@@ -16,10 +16,10 @@ _POD: Final = msgspec.json.Decoder(schema.Pod)
 
 
 def decode_node(data: bytes | msgspec.Raw, parts: DecodeCache) -> Node:
-    """Read a Node object, with or without its kind, or raise MalformedObject."""
+    """Decode a Node, or raise MalformedObjectError."""
     return to_node(decode_typed(data, _NODE), parts)
 
 
 def decode_pod(data: bytes | msgspec.Raw, parts: DecodeCache) -> Pod:
-    """Read a Pod object as it stands, with or without its kind, or raise MalformedObject."""
+    """Decode a Pod without admission defaults, or raise MalformedObjectError."""
     return to_pod(decode_typed(data, _POD), parts)

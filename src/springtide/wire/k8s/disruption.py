@@ -1,4 +1,4 @@
-"""PodDisruptionBudget objects (policy/v1), as far as whoever evicts pods reads them."""
+"""Decodes PodDisruptionBudgets (policy/v1)."""
 
 from typing import Any
 
@@ -12,21 +12,15 @@ from springtide.wire.k8s.schema import ApiStruct, LabelSelector, Metadata
 
 
 class BudgetSpec(ApiStruct, frozen=True):
-    """Which pods a budget is about."""
-
     selector: LabelSelector | None = None
 
 
 class BudgetStatus(ApiStruct, frozen=True):
-    """How many of them may go, and which are going already."""
-
     disruptions_allowed: int = 0
     disrupted_pods: dict[str, Any] = msgspec.field(default_factory=dict)
 
 
 class PodDisruptionBudget(ApiStruct, frozen=True, tag="PodDisruptionBudget", tag_field="kind"):
-    """A limit to how many pods are evicted at a time."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: BudgetSpec = BudgetSpec()
@@ -34,7 +28,7 @@ class PodDisruptionBudget(ApiStruct, frozen=True, tag="PodDisruptionBudget", tag
 
 
 def to_budget(read: PodDisruptionBudget) -> DisruptionBudget:
-    """Return the model record of a budget, or raise MalformedObject."""
+    """Convert a PodDisruptionBudget, or raise MalformedObjectError."""
     metadata = read.metadata
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the budget has no name; give it one.")

@@ -1,4 +1,7 @@
-"""Device objects of an input, gathered into one `DeviceObjects`."""
+"""Converts ResourceClaims and collects the DRA objects of an input.
+
+As in the API server, a request without a mode or count defaults to one device.
+"""
 
 from collections.abc import Callable
 from typing import Final, TypeVar, assert_never
@@ -38,8 +41,6 @@ RecordT = TypeVar("RecordT")
 
 
 class DraCollector:
-    """The device objects read so far."""
-
     def __init__(self) -> None:
         self._claims: dict[str, ResourceClaim] = {}
         self._templates: dict[str, ClaimTemplate] = {}
@@ -48,7 +49,7 @@ class DraCollector:
         self._taint_rules: dict[str, TaintRule] = {}
 
     def keep(self, read: dra_schema.DeviceObject) -> bool:
-        """Keep an object, and return whether it is the first of its name; or MalformedObject."""
+        """Add an object; return False for a duplicate, or raise MalformedObjectError."""
         metadata = read.metadata
         name = metadata.name
         if not name:
@@ -69,7 +70,6 @@ class DraCollector:
                 assert_never(read)
 
     def objects(self) -> DraObjects:
-        """Return all that was read."""
         return DraObjects(
             claims=self._claims,
             templates=self._templates,
@@ -79,15 +79,15 @@ class DraCollector:
         )
 
 
-def _add_if_absent(kept: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
-    if key in kept:
+def _add_if_absent(records: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
+    if key in records:
         return False
-    kept[key] = make()
+    records[key] = make()
     return True
 
 
 def to_resource_claim(read: dra_schema.ResourceClaim) -> ResourceClaim:
-    """Return the record of a claim, or raise MalformedObject."""
+    """Convert a ResourceClaim, or raise MalformedObjectError."""
     metadata, status = read.metadata, read.status
     return ResourceClaim(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
@@ -102,7 +102,7 @@ def to_resource_claim(read: dra_schema.ResourceClaim) -> ResourceClaim:
 
 
 def to_claim_template(read: dra_schema.ResourceClaimTemplate) -> ClaimTemplate:
-    """Return the record of a template, or raise MalformedObject."""
+    """Convert a ResourceClaimTemplate, or raise MalformedObjectError."""
     metadata = read.metadata
     return ClaimTemplate(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
@@ -148,7 +148,7 @@ def _request(read: dra_schema.DeviceRequest, name: str, *, path: str) -> ClaimDe
     if read.count < 0:
         reason = f"{read.count} is not allowed; give a number above 0."
         raise MalformedObjectError(f"{path}.count", reason)
-    asked = read.capacity.requests if read.capacity is not None else None
+    requested = read.capacity.requests if read.capacity is not None else None
     return ClaimDeviceRequest(
         name=name,
         class_name=read.device_class_name,
@@ -157,7 +157,7 @@ def _request(read: dra_schema.DeviceRequest, name: str, *, path: str) -> ClaimDe
         count=read.count or 1,
         admin_access=bool(read.admin_access),
         tolerations=read.tolerations,
-        capacity=parse_resources(asked or {}, f"{path}.capacity.requests"),
+        capacity=parse_resources(requested or {}, f"{path}.capacity.requests"),
     )
 
 

@@ -1,15 +1,14 @@
-"""Events of the core API, as `kubectl describe` shows them beside an object."""
+"""Encodes core/v1 Events."""
 
 from typing import Any
 
 from springtide.model.event import KubeEvent
 
 MESSAGE_BYTES_MAX = 1024
-"""More the API refuses."""
+"""The API server rejects longer messages."""
 
 
 def event_object(occurrence: KubeEvent) -> dict[str, Any]:
-    """Return the Event object."""
     about = occurrence.regarding
     involved = {
         "apiVersion": about.api_version,
@@ -33,7 +32,7 @@ def event_object(occurrence: KubeEvent) -> dict[str, Any]:
 
 
 def event_patch(occurrence: KubeEvent) -> dict[str, Any]:
-    """Return what changes when it happens again."""
+    """Return the fields to update when an event recurs."""
     return {
         "message": _truncate(occurrence.message),
         "count": occurrence.count,

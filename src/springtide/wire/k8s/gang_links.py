@@ -1,7 +1,7 @@
-"""How a pod names its gang: fields, labels and annotations of the APIs that know gangs, and ours.
+"""Extracts gang references from a pod's fields, labels and annotations.
 
-A pod may name several, as where one scheduler took over from another; all are kept, in the order in
-which they count.
+A pod may have several, for example after a scheduler migration. All are kept, in order of
+precedence.
 """
 
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ GANG_ANNOTATION: Final = "springtide.io/gang"
 GANG_SIZE_ANNOTATION: Final = "springtide.io/gang-min-size"
 COSCHEDULING_LABELS: Final = (
     "scheduling.x-k8s.io/pod-group",
-    # As it was before Kubernetes 1.25.
+    # Used before Kubernetes 1.25.
     "pod-group.scheduling.sigs.k8s.io",
 )
 VOLCANO_ANNOTATIONS: Final = (
@@ -30,7 +30,7 @@ _ANNOTATIONS: Final = (GANG_ANNOTATION, VOLCANO_SIZE_ANNOTATION, *VOLCANO_ANNOTA
 def gang_links(
     metadata: schema.Metadata, spec: schema.PodSpec, owner: Owner | None
 ) -> tuple[GangLink, ...]:
-    """Return what the pod names, nothing for nearly every pod."""
+    """Return the pod's gang references; most pods have none."""
     has_fields = spec.workload_ref is not None or spec.scheduling_group is not None
     if (
         not has_fields
@@ -51,7 +51,7 @@ def gang_links(
 
 
 def inline_name(workload: str, group: str) -> str:
-    """Return what a group is called that has no object of its own but stands in a workload."""
+    """Return the name of a pod group defined inline in a Workload."""
     return f"{workload}/{group}"
 
 
@@ -73,19 +73,19 @@ def _coscheduling_links(metadata: schema.Metadata) -> Iterator[GangLink]:
 
 
 def _volcano_links(metadata: schema.Metadata, owner: Owner | None) -> Iterator[GangLink]:
-    notes = metadata.annotations
-    minimum = notes.get(VOLCANO_SIZE_ANNOTATION, "")
-    name = next((notes[each] for each in VOLCANO_ANNOTATIONS if notes.get(each)), "")
+    annotations = metadata.annotations
+    minimum = annotations.get(VOLCANO_SIZE_ANNOTATION, "")
+    name = next((annotations[each] for each in VOLCANO_ANNOTATIONS if annotations.get(each)), "")
     if not name and minimum and owner is not None:
-        # Volcano makes a pod group of this name for pods that name none.
+        # Volcano generates a PodGroup with this name for pods that specify none.
         name = f"podgroup-{owner.uid}"
     if name:
-        task = notes.get(VOLCANO_TASK) or metadata.labels.get(VOLCANO_TASK, "")
+        task = annotations.get(VOLCANO_TASK) or metadata.labels.get(VOLCANO_TASK, "")
         yield GangLink(api=GangApi.VOLCANO, name=name, task=task, minimum=minimum)
 
 
 def _own_links(metadata: schema.Metadata) -> Iterator[GangLink]:
-    notes = metadata.annotations
-    if GANG_ANNOTATION in notes:
-        minimum = notes.get(GANG_SIZE_ANNOTATION, "")
-        yield GangLink(api=GangApi.ANNOTATION, name=notes[GANG_ANNOTATION], minimum=minimum)
+    annotations = metadata.annotations
+    if GANG_ANNOTATION in annotations:
+        minimum = annotations.get(GANG_SIZE_ANNOTATION, "")
+        yield GangLink(api=GangApi.ANNOTATION, name=annotations[GANG_ANNOTATION], minimum=minimum)

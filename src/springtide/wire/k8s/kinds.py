@@ -1,4 +1,4 @@
-"""The kinds of API objects that are read, and what an object of each is called."""
+"""The supported object kinds, their decoders and their display names."""
 
 from typing import Final, TypeAlias
 
@@ -65,7 +65,7 @@ DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Object]]] = {
     (GangApi.COSCHEDULING, "PodGroup"): msgspec.json.Decoder(PodGroup),
     (GangApi.VOLCANO, "PodGroup"): msgspec.json.Decoder(PodGroup),
 }
-# The objects that belong to no namespace.
+# Cluster-scoped kinds.
 _CLUSTER_WIDE: Final = frozenset(
     {
         "Node",
@@ -87,7 +87,7 @@ _CLUSTER_WIDE: Final = frozenset(
 
 
 class ObjectList(schema.ApiStruct, frozen=True):
-    """A list of objects that are all of the kinds we read."""
+    """A list that contains only supported kinds."""
 
     items: tuple[Object, ...]
     kind: str = ""
@@ -97,12 +97,11 @@ LIST_DECODER: Final = msgspec.json.Decoder(ObjectList)
 
 
 def is_supported_kind(group: str, kind: str) -> bool:
-    """Return whether objects of this group and kind are read here."""
     return (group, kind) in DECODERS or (group, kind) in CUSTOM_KINDS
 
 
 def supported_kinds() -> frozenset[tuple[str, str]]:
-    """Return the groups and kinds of all objects that are read here."""
+    """Return all supported (group, kind) pairs."""
     return CUSTOM_KINDS.union(DECODERS)
 
 
@@ -112,7 +111,7 @@ def group_of(api_version: str) -> str:
 
 
 def raw_object_name(kind: str, value: object, at: str) -> str:
-    """Return what to call an object that could not be decoded."""
+    """Return the display name of an object that could not be decoded."""
     metadata = value.get("metadata") if isinstance(value, dict) else None
     names = metadata if isinstance(metadata, dict) else {}
     name, namespace = names.get("name") or names.get("generateName"), names.get("namespace")
@@ -125,7 +124,7 @@ def raw_object_name(kind: str, value: object, at: str) -> str:
 
 
 def name_of(read: AnyObject, at: str) -> str:
-    """Return what to call an object; `at` says where it stands if it has no name."""
+    """Return an object's display name; `at` locates one without a name."""
     kind, metadata = kind_of(read), read.metadata
     if not metadata.name:
         return f"{kind} at {at}" if at else kind

@@ -1,4 +1,4 @@
-"""Lease objects as records and back. The API wants times with exactly six digits behind the point."""
+"""Decodes and encodes Leases. The API requires times with six fractional digits."""
 
 from typing import Any, Final
 
@@ -18,7 +18,7 @@ class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class _Spec(msgspec.Struct, frozen=True, rename="camel"):
-    # All may be null: an office may be empty.
+    # All fields may be null when the lease is not held.
     holder_identity: str | None = None
     lease_duration_seconds: int | None = None
     acquire_time: str | None = None
@@ -35,7 +35,7 @@ _LEASE: Final = msgspec.json.Decoder(_Lease)
 
 
 def decode_lease(data: bytes | msgspec.Raw) -> Lease:
-    """Read a Lease object, or raise MalformedObject."""
+    """Read a Lease object, or raise MalformedObjectError."""
     read = decode_typed(data, _LEASE)
     metadata, spec = read.metadata, read.spec
     if not metadata.name:
@@ -53,7 +53,7 @@ def decode_lease(data: bytes | msgspec.Raw) -> Lease:
 
 
 def lease_object(lease: Lease) -> dict[str, Any]:
-    """Return the object of a lease; what is empty is left out."""
+    """Return a Lease object, omitting empty fields."""
     metadata = {"name": lease.name, "namespace": lease.namespace, "resourceVersion": lease.version}
     spec = {
         "holderIdentity": lease.holder,

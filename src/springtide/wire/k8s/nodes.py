@@ -1,4 +1,4 @@
-"""Node objects as model nodes."""
+"""Converts between Node objects and model nodes."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -12,7 +12,7 @@ from springtide.wire.k8s.decode_cache import DecodeCache
 
 
 def to_node(read: schema.Node, parts: DecodeCache) -> Node:
-    """Return the model record of a node, or raise MalformedObject."""
+    """Convert a Node, or raise MalformedObjectError."""
     metadata, spec, status = read.metadata, read.spec, read.status
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the node has no name; give it one.")
@@ -40,7 +40,7 @@ def _ready_since(conditions: Sequence[schema.NodeCondition]) -> str:
 
 
 def node_object(node: Node) -> dict[str, Any]:
-    """Return the object that creates a node; what is empty is left out."""
+    """Return the body that creates a node, without empty or kubelet-reported fields."""
     metadata = {
         "name": node.name,
         "labels": dict(node.labels),

@@ -1,8 +1,8 @@
-"""The API objects of a whole input, gathered list by list.
+"""Collects the API objects of an input.
 
-A list whose items are all of the kinds we read is decoded in one typed pass. Where that fails, its
-items are taken one by one, so that a broken object costs itself and no other. What is left out is
-told as a `Problem`; what is of no use is counted.
+A list of supported kinds is decoded in one typed pass. If that fails, its items are decoded
+individually, so an invalid object does not affect the others. Invalid objects become an
+`InputProblem`, and unused kinds are counted.
 """
 
 from collections import Counter
@@ -62,10 +62,10 @@ class _RawList(msgspec.Struct, frozen=True):
 
 
 class ObjectCollector:
-    """What has been read so far, keyed by what an object is called.
+    """Decoded objects by name.
 
-    `raws` holds nodes, unbound pods and workloads as they are written, if they are kept. What only
-    scores read is there `with_preferences`.
+    With `keeps_raws`, `raws` holds the JSON of nodes, unbound pods and workloads. Scoring fields
+    are decoded only `with_preferences`.
     """
 
     def __init__(self, *, keeps_raws: bool = False, with_preferences: bool = False) -> None:
@@ -96,7 +96,7 @@ class ObjectCollector:
         self._named_by_daemon_sets: dict[str, ClassNames] = {}
 
     def add_list(self, listed: ObjectList, source: str, data: bytes = b"") -> None:
-        """Take the items of a list that was decoded in one pass from `data`."""
+        """Add the items of a list that was decoded in one pass from `data`."""
         raws: tuple[msgspec.Raw, ...] = ()
         for index, read in enumerate(listed.items):
             kind, group, at = type(read).__name__, group_of(read.api_version), f"items[{index}]"
@@ -113,7 +113,7 @@ class ObjectCollector:
     def add_raw(
         self, raw: bytes | msgspec.Raw, *, group: str, kind: str, source: str, at: str
     ) -> None:
-        """Take one object that is still text; `at` names it where it has no name."""
+        """Decode and add one object; `at` locates it if it has no name."""
         read: AnyObject
         try:
             if (decoder := DECODERS.get((group, kind))) is not None:
@@ -122,14 +122,14 @@ class ObjectCollector:
                 read = replace(
                     decode_typed(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind
                 )
-        except MalformedObjectError as fault:
+        except MalformedObjectError as error:
             self._count(kind, source)
             self.problem(
-                source, raw_object_name(kind, decode_untyped(raw), at), fault, is_blocking=True
+                source, raw_object_name(kind, decode_untyped(raw), at), error, is_blocking=True
             )
         else:
             if isinstance(read, PodGroup) and not read.api_version:
-                # Items of a list may leave it to the list to say which of three APIs they are of.
+                # List items may omit apiVersion, which distinguishes the three PodGroup APIs.
                 read = replace(read, api_version=f"{group}/")
             self._add(read, kind, source, at, msgspec.Raw(raw) if self._keeps_raws else None)
 
@@ -155,13 +155,13 @@ class ObjectCollector:
             )
 
     def ignore(self, kind: str) -> None:
-        """Count an object that is of no use here."""
+        """Count an object of an unused kind."""
         self.ignored[kind] += 1
 
     def problem(
         self, source: str, name: str, fault: MalformedObjectError, *, is_blocking: bool = False
     ) -> None:
-        """Record that one object is left out."""
+        """Record that an object is skipped."""
         message = f"{fault.reason} {_LEFT_OUT}"
         self.problems.append(
             InputProblem(
@@ -175,26 +175,23 @@ class ObjectCollector:
 
     @property
     def storage(self) -> StorageObjects:
-        """Return all that was said about storage."""
         return self._storage.storage()
 
     @property
     def device_objects(self) -> DraObjects:
-        """Return all that was said about devices and claims of them."""
         return self._devices.objects()
 
     @property
     def selecting(self) -> PodSelectors:
-        """Return by what services and controllers select pods."""
+        """Return the pod selectors of Services and controllers."""
         return self._selectors.selecting()
 
     @property
     def pod_groups(self) -> tuple[gang.PodGroup, ...]:
-        """Return the groups of pods that may have to start together."""
         return (*self._gangs.groups, *self._workload_groups)
 
     def finish(self) -> None:
-        """Let the workloads stand for their pods, now that all pods and classes are known."""
+        """Expand workloads and apply classes, once all objects have been added."""
         self._generate_names()
         if self._workloads.unsupported:
             for source, read in self._workloads.dropped(self.pods.values()):
@@ -277,8 +274,8 @@ class ObjectCollector:
         name = name_of(read, at)
         try:
             is_new = self._keep(read, source, raw)
-        except MalformedObjectError as fault:
-            self.problem(source, name, fault, is_blocking=True)
+        except MalformedObjectError as error:
+            self.problem(source, name, error, is_blocking=True)
             return
         if not is_new:
             reason = "it is given twice, and the first one counts. Remove one of them."
@@ -292,7 +289,7 @@ class ObjectCollector:
             self.raws[name] = raw
 
     def _keep(self, read: AnyObject, source: str, raw: msgspec.Raw | None) -> bool:
-        """Keep an object, and return whether it is the first of its name."""
+        """Store an object and return False for a duplicate."""
         match read:
             case schema.Pod():
                 return self._keep_pod(read)

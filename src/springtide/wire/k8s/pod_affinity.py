@@ -1,7 +1,7 @@
-"""What a pod's spec says about other pods, as model records.
+"""Converts pod affinity and topology spread constraints.
 
-An API server merges the label keys of affinity terms into their selectors when it stores a pod.
-`merged` does the same for a manifest.
+The API server merges `matchLabelKeys` and `mismatchLabelKeys` into selectors when it stores a pod.
+`merge_label_keys` does the same for manifests.
 """
 
 from collections.abc import Iterable, Mapping
@@ -33,7 +33,7 @@ _SPREAD: Final = msgspec.json.Decoder(tuple[schema.TopologySpreadConstraint, ...
 def to_inter_pod_constraints(
     read: schema.PodSpec, affinity: schema.Affinity, *, path: str
 ) -> InterPodConstraints:
-    """Return what the spec says about other pods, or raise MalformedObject."""
+    """Convert a spec's inter-pod constraints, or raise MalformedObjectError."""
     near, away = affinity.pod_affinity, affinity.pod_anti_affinity
     hard = "requiredDuringSchedulingIgnoredDuringExecution"
     found = InterPodConstraints(
@@ -48,21 +48,21 @@ def to_inter_pod_constraints(
 
 def merge_label_keys(spec: PodSpec, labels: Mapping[str, str]) -> PodSpec:
     """Return the spec with the label keys of its affinity terms merged into their selectors."""
-    asked = spec.neighbours
-    if asked is NO_INTER_POD_CONSTRAINTS or not any(
-        map(_has_keys, (*asked.affinity, *asked.anti_affinity))
+    constraints = spec.neighbours
+    if constraints is NO_INTER_POD_CONSTRAINTS or not any(
+        map(_has_keys, (*constraints.affinity, *constraints.anti_affinity))
     ):
         return spec
     neighbours = replace(
-        asked,
-        affinity=tuple(merge_term_keys(term, labels) for term in asked.affinity),
-        anti_affinity=tuple(merge_term_keys(term, labels) for term in asked.anti_affinity),
+        constraints,
+        affinity=tuple(merge_term_keys(term, labels) for term in constraints.affinity),
+        anti_affinity=tuple(merge_term_keys(term, labels) for term in constraints.anti_affinity),
     )
     return replace(spec, neighbours=neighbours)
 
 
 def to_selector(read: schema.LabelSelector | None) -> LabelSelector | None:
-    """Return a selector as the object has it; whether it makes sense is for its reader to say."""
+    """Convert a selector without validating it."""
     if read is None:
         return None
     expressions = (
@@ -82,7 +82,7 @@ def _spread(read: schema.PodSpec, *, path: str) -> tuple[SpreadConstraint, ...]:
 
 
 def _validate_constraint(read: schema.TopologySpreadConstraint, *, path: str) -> None:
-    """Raise MalformedObject for what no API server takes."""
+    """Raise MalformedObjectError if the API server would reject the constraint."""
     _require_key(read.topology_key, path=path)
     if read.max_skew <= 0:
         reason = f"{read.max_skew} is not allowed; give a number above 0."
@@ -109,7 +109,7 @@ def _require_key(topology_key: str, *, path: str) -> None:
 
 
 def to_constraint(read: schema.TopologySpreadConstraint) -> SpreadConstraint:
-    """Return one constraint, with what it leaves out filled in."""
+    """Convert a spread constraint, applying defaults."""
     return SpreadConstraint(
         max_skew=read.max_skew,
         topology_key=read.topology_key,
@@ -139,7 +139,6 @@ def _terms(read: Iterable[schema.PodAffinityTerm]) -> tuple[AffinityTerm, ...]:
 
 
 def to_term(read: schema.PodAffinityTerm) -> AffinityTerm:
-    """Return one term as the pod has it."""
     return AffinityTerm(
         topology_key=read.topology_key,
         selector=to_selector(read.label_selector),

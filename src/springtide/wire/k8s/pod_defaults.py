@@ -1,8 +1,7 @@
-"""What the API server would have filled in, for specs that it has never seen.
+"""API server defaulting of resource requests, applied to manifests.
 
-A stored pod is complete: there, a limit without a request asks for nothing. A manifest is not: the
-API server copies limits to missing requests (its defaulting of pods, not of pod templates). Device
-families have webhooks of their own, which are not modelled here.
+The API server copies limits to missing requests in pods, but not in pod templates. Stored pods are
+already defaulted. Device family webhooks are not modelled here.
 """
 
 from typing import Final
@@ -15,7 +14,7 @@ from springtide.model.pod import Container, PodSpec
 from springtide.model.resources import Resources
 
 HUGE_PAGES_PREFIX: Final = "hugepages-"
-# Only these may be overcommitted, so only for these a pod's request follows from its containers.
+# Pod-level requests default to the container sum only for overcommittable resources.
 _OVERCOMMITTED: Final = frozenset({CPU, MEMORY})
 
 
@@ -49,7 +48,7 @@ def _pod_requests(spec: PodSpec) -> Resources:
 
 
 def _container_requests(spec: PodSpec) -> dict[str, Quantity]:
-    """Return what all containers need together: the sum, or more while init containers run."""
+    """Return the effective requests: the container sum, or the init peak if higher."""
     total: dict[str, Quantity] = {}
     sidecars: dict[str, Quantity] = {}
     peak: dict[str, Quantity] = {}

@@ -1,8 +1,7 @@
-"""Objects that say which pods must start together, as far as a plan reads them.
+"""Decodes PodGroups, and the inline groups of a scheduling.k8s.io/v1alpha1 Workload.
 
-`PodGroup` of scheduling.x-k8s.io, of scheduling.volcano.sh and of scheduling.k8s.io, and the groups
-that a `Workload` of scheduling.k8s.io/v1alpha1 has inside. The three kinds share a name, so one
-record takes the fields of all, and the API says which of them count.
+scheduling.k8s.io, scheduling.x-k8s.io and scheduling.volcano.sh all define a PodGroup kind. One
+schema holds all their fields, and the API group selects those that apply.
 """
 
 from collections.abc import Iterator
@@ -22,20 +21,16 @@ ONE_POLICY: Final = "give exactly one of basic and gang."
 
 
 class GangPolicy(ApiStruct, frozen=True):
-    """That pods start together, and how many of them at least."""
-
     min_count: int | None = None
 
 
 class SchedulingPolicy(ApiStruct, frozen=True):
-    """How the pods of a group are scheduled: one by one, or together."""
-
     basic: dict[str, Any] | None = None
     gang: GangPolicy | None = None
 
 
 class PodGroupSpec(ApiStruct, frozen=True):
-    """What the three APIs say of a group; each has its own of these fields."""
+    """The union of the spec fields of the three APIs."""
 
     min_member: int | None = None
     min_task_member: dict[str, int] = msgspec.field(default_factory=dict)
@@ -47,29 +42,23 @@ class PodGroupSpec(ApiStruct, frozen=True):
 
 
 class PodGroup(ApiStruct, frozen=True, tag="PodGroup", tag_field="kind"):
-    """A pod group."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: PodGroupSpec = PodGroupSpec()
 
 
 class InlineGroup(ApiStruct, frozen=True):
-    """A group inside a workload."""
-
     name: str = ""
     policy: SchedulingPolicy | None = None
 
 
 class WorkloadSpec(ApiStruct, frozen=True):
-    """The groups of a workload; templates of groups are not among them."""
+    """The inline pod groups of a Workload; group templates are ignored."""
 
     pod_groups: tuple[InlineGroup, ...] = ()
 
 
 class Workload(ApiStruct, frozen=True, tag="Workload", tag_field="kind"):
-    """A workload."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: WorkloadSpec = WorkloadSpec()
@@ -79,19 +68,16 @@ GangObject = PodGroup | Workload
 
 
 class PodGroupCollector:
-    """The groups read so far."""
-
     def __init__(self) -> None:
         self._groups: dict[tuple[str, str, str], gang.PodGroup] = {}
         self._workloads: set[tuple[str, str]] = set()
 
     @property
     def groups(self) -> tuple[gang.PodGroup, ...]:
-        """Return all groups."""
         return tuple(self._groups.values())
 
     def keep(self, read: GangObject) -> bool:
-        """Keep an object, and return whether it is the first of its name; raises MalformedObject."""
+        """Add an object; return False for a duplicate, or raise MalformedObjectError."""
         if not read.metadata.name:
             raise MalformedObjectError("metadata.name", "the object has no name; give it one.")
         if isinstance(read, Workload):
@@ -112,7 +98,7 @@ class PodGroupCollector:
 
 
 def to_pod_group(read: PodGroup) -> gang.PodGroup:
-    """Return the model record of a pod group, or raise MalformedObject."""
+    """Convert a PodGroup, or raise MalformedObjectError."""
     spec, minimum, tasks = read.spec, None, dict[str, int]()
     if not read.api_version:
         raise MalformedObjectError("apiVersion", f"it is missing; give one of {', '.join(APIS)}.")

@@ -1,4 +1,4 @@
-"""What services and controllers select pods by, gathered from their objects."""
+"""Collects the pod selectors of Services and controllers."""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -11,14 +11,12 @@ from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 
 
 class SelectorCollector:
-    """The selectors read so far."""
-
     def __init__(self) -> None:
         self._services: dict[str, dict[str, Mapping[str, str]]] = defaultdict(dict)
         self._controllers: dict[ControllerKey, LabelSelector | Mapping[str, str]] = {}
 
     def keep(self, read: schema.Service | schema.ReplicationController) -> bool:
-        """Keep an object's selector, and return whether it is the first of its name."""
+        """Add an object's selector and return False for a duplicate."""
         metadata, selector = read.metadata, read.spec.selector
         namespace = metadata.namespace or DEFAULT_NAMESPACE
         if isinstance(read, schema.Service):
@@ -32,12 +30,11 @@ class SelectorCollector:
         return is_new
 
     def add(self, reference: ControllerKey, selector: schema.LabelSelector | None) -> None:
-        """Keep what a workload selects its pods by."""
+        """Add a workload's selector."""
         found = to_selector(selector)
         if found is not None:
             self._controllers[reference] = found
 
     def selecting(self) -> PodSelectors:
-        """Return all selectors."""
         services = {name: tuple(found.values()) for name, found in self._services.items()}
         return PodSelectors(services=services, controllers=dict(self._controllers))

@@ -1,8 +1,7 @@
-"""Pod specs as model specs: one shared object for equal ones.
+"""Converts and interns pod specs.
 
-A spec is found by the bytes of its parts, so that only the first of many replicas is converted.
-`is_manifest` reads a spec that no API server has seen, and fills in what one would: the host ports
-of pods on the host's network, and the requests that follow from limits.
+Specs are cached by their raw fragments, so only the first replica is converted. `is_manifest`
+applies API server defaults: host ports for `hostNetwork` pods, and requests from limits.
 """
 
 from collections.abc import Hashable, Iterable
@@ -41,18 +40,18 @@ _PORTS: Final = msgspec.json.Decoder(tuple[schema.ContainerPort, ...])
 def to_spec(
     read: schema.PodSpec, parts: DecodeCache, *, path: str = "spec", is_manifest: bool = False
 ) -> PodSpec:
-    """Return the shared model spec, or raise MalformedObject."""
+    """Return the interned model spec, or raise MalformedObjectError."""
     key = _key(read, is_manifest=is_manifest)
 
     def make() -> PodSpec:
-        made = _SpecConverter(read, parts, path=path, is_manifest=is_manifest).spec()
-        return apply_request_defaults(made) if is_manifest else made
+        result = _SpecConverter(read, parts, path=path, is_manifest=is_manifest).spec()
+        return apply_request_defaults(result) if is_manifest else result
 
     return parts.spec(key, make)
 
 
 def _key(read: schema.PodSpec, *, is_manifest: bool) -> Hashable:
-    """Return all that decides about the spec, hashable, without converting any of it."""
+    """Return a cache key of all relevant fields, without converting them."""
     return (
         _containers_key(read.containers),
         _containers_key(read.init_containers),
@@ -67,7 +66,7 @@ def _key(read: schema.PodSpec, *, is_manifest: bool) -> Hashable:
         read.preemption_policy,
         read.scheduling_gates,
         read.resource_claims,
-        # The names of other volumes are made up for each pod.
+        # Other volumes have generated names that differ per pod.
         tuple([each for each in read.volumes if each.decides]),
         is_manifest,
         read.host_network,
@@ -91,7 +90,7 @@ def _containers_key(containers: tuple[schema.Container, ...]) -> Hashable:
 
 
 class _SpecConverter:
-    """One spec on its way into the model, with the path for complaints."""
+    """Converts one spec, tracking the field path for errors."""
 
     __slots__ = ("_has_host_ports", "_is_manifest", "_parts", "_path", "_read")
 
@@ -102,7 +101,7 @@ class _SpecConverter:
         self._parts = parts
         self._path = path
         self._is_manifest = is_manifest
-        # The API server fills in the host ports of pods that it stores.
+        # Stored pods already have their host ports defaulted.
         self._has_host_ports = is_manifest and read.host_network
 
     def spec(self) -> PodSpec:
@@ -220,7 +219,7 @@ def required_features(read: schema.PodSpec) -> tuple[str, ...]:
 
 
 def to_volumes(read: Iterable[schema.Volume], *, is_manifest: bool) -> tuple[Volume, ...]:
-    """Return the volumes in order; a claim that a controller will write has no name to go by."""
+    """Return the volumes that affect filtering, except claims yet to be created."""
     found = (_volume(each, is_manifest=is_manifest) for each in read)
     return tuple(each for each in found if each is not None)
 
@@ -247,7 +246,7 @@ def _disk(read: schema.Volume, *, is_manifest: bool) -> DiskVolume | None:
         return DiskVolume(
             kind=DiskKind.RBD,
             name=rbd.image,
-            # The API server fills in the pool of pods that it stores.
+            # Stored pods already have the pool defaulted.
             pool=rbd.pool or (DEFAULT_POOL if is_manifest else ""),
             monitors=rbd.monitors,
             is_read_only=rbd.read_only,

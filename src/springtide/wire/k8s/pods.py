@@ -1,7 +1,6 @@
-"""Pod objects as model pods.
+"""Converts Pod objects to model pods.
 
-A stored pod is read as it stands. A manifest, a pod without uid and status, has never met an API
-server: it is read as admission would leave it.
+A stored pod is converted as is. A manifest, which has no UID or status, gets admission defaults.
 """
 
 from collections.abc import Hashable
@@ -37,7 +36,7 @@ def is_manifest(read: schema.Pod) -> bool:
 
 
 def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -> Pod:
-    """Return the model record of a pod, or raise MalformedObject."""
+    """Convert a Pod, or raise MalformedObjectError."""
     metadata, status = read.metadata, read.status or _NO_STATUS
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the pod has no name; give it one.")
@@ -108,7 +107,11 @@ def _is_init_done(statuses: tuple[schema.ContainerStatus, ...]) -> bool:
 
 
 def to_resize(status: schema.PodStatus, spec: PodSpec, parts: DecodeCache) -> PodResize | None:
-    """Return what the status reports beyond the spec, None if that is nothing."""
+    """Return the in-place resize status (KEP-1287, KEP-5419).
+
+    Returns None in the usual case: the reported resources equal the spec and no resize is
+    infeasible.
+    """
     is_infeasible = _is_infeasible(status.conditions)
     key = (
         spec,
@@ -165,7 +168,7 @@ def _reports(
 
 
 def _repeats(report: ContainerResize, spec: PodSpec) -> bool:
-    # A status of a container that the spec does not have counts nowhere.
+    # Statuses of containers that are not in the spec are ignored.
     requests = next((each.requests for each in _containers(spec) if each.name == report.name), None)
     return requests is None or all(
         reported is None or reported == requests for reported in (report.allocated, report.actuated)
@@ -177,6 +180,6 @@ def _containers(spec: PodSpec) -> tuple[Container, ...]:
 
 
 def _is_infeasible(conditions: tuple[schema.Condition, ...]) -> bool:
-    # The first condition of the type decides, as in the API's own helper.
+    # The first condition of this type applies, as in Kubernetes.
     pending = next((each for each in conditions if each.type == RESIZE_PENDING), None)
     return pending is not None and pending.reason == INFEASIBLE

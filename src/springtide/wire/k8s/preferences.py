@@ -1,7 +1,6 @@
-"""What a pod's spec would like, as a model record; only scores read it.
+"""Converts the pod fields that affect only scoring, if the caller requests them.
 
-It is converted once for equal words, and only if whoever reads the objects asked for it. What an
-API server merges into the selectors of affinity terms is merged here for manifests.
+For manifests, label keys are merged into affinity selectors as the API server would.
 """
 
 from collections.abc import Iterable, Mapping
@@ -21,7 +20,7 @@ _AFFINITY = msgspec.json.Decoder(schema.Affinity)
 def to_preferences(
     read: schema.PodSpec, parts: DecodeCache, *, labels: Mapping[str, str] | None = None
 ) -> Preferences:
-    """Return what the spec would like, or raise MalformedObject; `labels` are a manifest's."""
+    """Convert preferences, or raise MalformedObjectError; pass `labels` for manifests."""
     if not parts.with_preferences:
         return NO_PREFERENCES
     images = _images(read)

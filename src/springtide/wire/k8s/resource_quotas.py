@@ -1,7 +1,7 @@
-"""ResourceQuota objects (v1).
+"""Decodes ResourceQuotas.
 
-The API server takes any name under `limits.` and enforces those of cpu and memory itself. Which of
-the others are devices, and whether an amount makes sense for them, only their families know.
+The API server accepts any name under `limits.` but enforces only native resources there. Device
+families recognize and validate the others.
 """
 
 import msgspec
@@ -14,28 +14,20 @@ from springtide.wire.k8s.schema import ABSENT, ApiStruct, Metadata
 
 
 class ScopeSelector(ApiStruct, frozen=True):
-    """Selects the pods that a quota applies to."""
-
     match_expressions: tuple[QuotaScope, ...] = ()
 
 
 class QuotaStatus(ApiStruct, frozen=True):
-    """The usage that the API server has recorded."""
-
     used: msgspec.Raw = ABSENT
 
 
 class QuotaSpec(ApiStruct, frozen=True):
-    """What may be had at most, by names of the quota's own."""
-
     hard: msgspec.Raw = ABSENT
     scopes: tuple[str, ...] = ()
     scope_selector: ScopeSelector = ScopeSelector()
 
 
 class ResourceQuota(ApiStruct, frozen=True, tag="ResourceQuota", tag_field="kind"):
-    """What the pods of a namespace may have together."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: QuotaSpec = QuotaSpec()
@@ -43,7 +35,7 @@ class ResourceQuota(ApiStruct, frozen=True, tag="ResourceQuota", tag_field="kind
 
 
 def to_quota(read: ResourceQuota, parts: DecodeCache) -> NamespaceQuota:
-    """Return the model record of a quota, or raise MalformedObject."""
+    """Convert a ResourceQuota, or raise MalformedObjectError."""
     metadata = read.metadata
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the quota has no name; give it one.")
@@ -54,7 +46,7 @@ def to_quota(read: ResourceQuota, parts: DecodeCache) -> NamespaceQuota:
         limits=tuple(
             (name.removeprefix(LIMITS_PREFIX), amount)
             for name, amount in hard
-            # Names without a domain are Kubernetes' own.
+            # Names without a domain are native resources.
             if name.startswith(LIMITS_PREFIX) and "/" in name
         ),
         hard=tuple(

@@ -1,7 +1,7 @@
-"""ResourceSlices, DeviceClasses and DeviceTaintRules as model records.
+"""Converts ResourceSlices, DeviceClasses and DeviceTaintRules.
 
-An attribute that is named without a domain belongs to the driver of its slice. List
-attributes, which a default scheduler does not read either, are left out.
+An attribute without a domain gets the driver's. List attributes are ignored, as kube-scheduler does
+by default. Invalid objects raise MalformedObjectError.
 """
 
 from collections.abc import Iterable, Mapping
@@ -30,7 +30,6 @@ from springtide.wire.k8s.decode_cache import parse_resources
 
 
 def to_slice(read: dra_schema.ResourceSlice) -> ResourceSlice:
-    """Return the record of a slice, or raise MalformedObject."""
     spec = read.spec
     return ResourceSlice(
         name=read.metadata.name,
@@ -54,7 +53,6 @@ def to_slice(read: dra_schema.ResourceSlice) -> ResourceSlice:
 
 
 def to_device_class(read: dra_schema.DeviceClass) -> DeviceClass:
-    """Return the record of a class, or raise MalformedObject."""
     return DeviceClass(
         name=read.metadata.name,
         selectors=to_selectors(read.spec.selectors, path="spec.selectors"),
@@ -64,7 +62,6 @@ def to_device_class(read: dra_schema.DeviceClass) -> DeviceClass:
 
 
 def to_taint_rule(read: dra_schema.DeviceTaintRule) -> TaintRule:
-    """Return the record of a taint rule, or raise MalformedObject."""
     spec = read.spec
     if spec.taint is None:
         raise MalformedObjectError("spec.taint", "this field is required and missing; add it.")
@@ -82,7 +79,7 @@ def to_taint_rule(read: dra_schema.DeviceTaintRule) -> TaintRule:
 
 
 def to_selectors(read: Iterable[dra_schema.Selector], *, path: str) -> tuple[str, ...]:
-    """Return the expressions of selectors, or raise MalformedObject for one without."""
+    """Return the CEL expression of each selector."""
     expressions = []
     for index, each in enumerate(read):
         if each.cel is None or not each.cel.expression:
@@ -93,7 +90,6 @@ def to_selectors(read: Iterable[dra_schema.Selector], *, path: str) -> tuple[str
 
 
 def to_terms(read: dra_schema.NodeSelector | None) -> tuple[NodeSelectorTerm, ...] | None:
-    """Return the terms of a node selector, None if there is none."""
     if read is None:
         return None
     return tuple(
@@ -114,11 +110,11 @@ def _scope(read: dra_schema.ResourceSliceSpec | dra_schema.BasicDevice) -> NodeS
 def _device(read: dra_schema.Device, driver: str, *, path: str) -> SliceDevice:
     if not read.name:
         raise MalformedObjectError(f"{path}.name", "the device has no name; give it one.")
-    about = read if read.basic is None else read.basic
+    details = read if read.basic is None else read.basic
     path = path if read.basic is None else f"{path}.basic"
     attributes = (
         (_qualified_name(name, driver), _value(each, f'{path}.attributes["{name}"]'))
-        for name, each in (about.attributes or {}).items()
+        for name, each in (details.attributes or {}).items()
     )
     return SliceDevice(
         name=read.name,
@@ -127,19 +123,19 @@ def _device(read: dra_schema.Device, driver: str, *, path: str) -> SliceDevice:
                 ((name, each) for name, each in attributes if each is not None), key=itemgetter(0)
             )
         ),
-        capacity=_capacities(about, path=f"{path}.capacity"),
+        capacity=_capacities(details, path=f"{path}.capacity"),
         consumes=tuple(
             CounterSet(
                 each.counter_set,
                 _counters(each.counters, f"{path}.consumesCounters[{index}].counters"),
             )
-            for index, each in enumerate(about.consumes_counters)
+            for index, each in enumerate(details.consumes_counters)
         ),
-        scope=_scope(about),
-        taints=about.taints,
-        allows_multiple=bool(about.allow_multiple_allocations),
-        binds_to_node=bool(about.binds_to_node),
-        binding_conditions=about.binding_conditions,
+        scope=_scope(details),
+        taints=details.taints,
+        allows_multiple=bool(details.allow_multiple_allocations),
+        binds_to_node=bool(details.binds_to_node),
+        binding_conditions=details.binding_conditions,
     )
 
 
@@ -196,9 +192,8 @@ def _optional_amount(read: dra_schema.Amount | None, path: str) -> Quantity | No
 
 
 def to_amount(read: dra_schema.Amount, path: str) -> Quantity:
-    """Return a quantity, or raise MalformedObject."""
     try:
         return quantity.from_json(read)
-    except quantity.MalformedQuantityError as fault:
-        reason = f'"{fault.text}" is not a quantity; write one like 500m or 16Gi.'
-        raise MalformedObjectError(path, reason) from fault
+    except quantity.MalformedQuantityError as error:
+        reason = f'"{error.text}" is not a quantity; write one like 500m or 16Gi.'
+        raise MalformedObjectError(path, reason) from error

@@ -1,4 +1,4 @@
-"""The scale of a workload, whatever its kind, and where a StatefulSet begins to count."""
+"""Decodes the scale subresource, and the start ordinal of a StatefulSet."""
 
 from typing import Final
 
@@ -34,11 +34,11 @@ _STATEFUL_SET: Final = msgspec.json.Decoder(_StatefulSet)
 
 
 def decode_scale(data: bytes | msgspec.Raw) -> WorkloadScale:
-    """Read a Scale object, or raise MalformedObject."""
+    """Read a Scale object, or raise MalformedObjectError."""
     read = decode_typed(data, _SCALE)
     return WorkloadScale(wanted=read.spec.replicas, current=read.status.replicas)
 
 
 def decode_ordinals_start(data: bytes | msgspec.Raw) -> int:
-    """Return the first ordinal of a StatefulSet, or raise MalformedObject."""
+    """Return the first ordinal of a StatefulSet, or raise MalformedObjectError."""
     return decode_typed(data, _STATEFUL_SET).spec.ordinals.start

@@ -1,7 +1,7 @@
-"""Storage objects as model records, gathered into one `Storage`.
+"""Converts and collects the storage objects of an input.
 
-Only claims and capacities have a namespace. What binding is about is kept as it stands: an
-annotation says that it is complete, and an older one still names classes.
+An annotation marks a completed binding, and the legacy storage class annotation overrides the
+field. Invalid objects raise MalformedObjectError.
 """
 
 from collections.abc import Callable, Mapping
@@ -35,8 +35,6 @@ RecordT = TypeVar("RecordT")
 
 
 class StorageCollector:
-    """The storage objects read so far."""
-
     def __init__(self) -> None:
         self._claims: dict[str, VolumeClaim] = {}
         self._volumes: dict[str, PersistentVolume] = {}
@@ -47,7 +45,7 @@ class StorageCollector:
         self._attachments: dict[str, Attachment] = {}
 
     def keep(self, read: storage_schema.StorageObject) -> bool:
-        """Keep an object, and return whether it is the first of its name; or MalformedObject."""
+        """Add an object and return False for a duplicate."""
         metadata = read.metadata
         if not metadata.name:
             raise MalformedObjectError("metadata.name", "the object has no name; give it one.")
@@ -74,7 +72,6 @@ class StorageCollector:
         return is_first
 
     def storage(self) -> StorageObjects:
-        """Return all that was read."""
         attached: dict[str, tuple[str, ...]] = {}
         for each in self._attachments.values():
             if each.volume:
@@ -90,24 +87,23 @@ class StorageCollector:
         )
 
 
-def _add_if_absent(kept: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
-    if key in kept:
+def _add_if_absent(records: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
+    if key in records:
         return False
-    kept[key] = make()
+    records[key] = make()
     return True
 
 
 def to_claim(read: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
-    """Return the record of a claim, or raise MalformedObject."""
-    metadata, spec, notes = read.metadata, read.spec, read.metadata.annotations
+    metadata, spec, claim_annotations = read.metadata, read.spec, read.metadata.annotations
     return VolumeClaim(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
         uid=metadata.uid,
-        class_name=_class_name(notes, spec.storage_class_name),
+        class_name=_class_name(claim_annotations, spec.storage_class_name),
         volume=spec.volume_name,
-        is_bound=bool(spec.volume_name) and BIND_COMPLETED in notes,
-        selected_node=notes.get(SELECTED_NODE),
+        is_bound=bool(spec.volume_name) and BIND_COMPLETED in claim_annotations,
+        selected_node=claim_annotations.get(SELECTED_NODE),
         access_modes=spec.access_modes,
         mode=spec.volume_mode,
         requested=_storage(spec.resources.requests, "spec.resources.requests"),
@@ -120,7 +116,6 @@ def to_claim(read: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
 
 
 def to_volume(read: storage_schema.PersistentVolume) -> PersistentVolume:
-    """Return the record of a volume, or raise MalformedObject."""
     metadata, spec = read.metadata, read.spec
     csi = spec.csi or storage_schema.CsiSource()
     return PersistentVolume(
@@ -141,7 +136,6 @@ def to_volume(read: storage_schema.PersistentVolume) -> PersistentVolume:
 
 
 def to_class(read: storage_schema.StorageClass) -> StorageClass:
-    """Return the record of a storage class."""
     return StorageClass(
         name=read.metadata.name,
         provisioner=read.provisioner,
@@ -154,7 +148,6 @@ def to_class(read: storage_schema.StorageClass) -> StorageClass:
 
 
 def to_csi_node(read: storage_schema.CSINode) -> CsiNode:
-    """Return the record of a node's drivers."""
     return CsiNode(
         read.metadata.name,
         tuple(
@@ -165,7 +158,6 @@ def to_csi_node(read: storage_schema.CSINode) -> CsiNode:
 
 
 def to_driver(read: storage_schema.CSIDriver) -> CsiDriver:
-    """Return the record of a driver."""
     return CsiDriver(
         name=read.metadata.name,
         reports_capacity=bool(read.spec.storage_capacity),
@@ -174,7 +166,6 @@ def to_driver(read: storage_schema.CSIDriver) -> CsiDriver:
 
 
 def to_capacity(read: storage_schema.CSIStorageCapacity) -> StorageCapacity:
-    """Return the record of a capacity, or raise MalformedObject."""
     return StorageCapacity(
         namespace=read.metadata.namespace or DEFAULT_NAMESPACE,
         name=read.metadata.name,
@@ -186,7 +177,6 @@ def to_capacity(read: storage_schema.CSIStorageCapacity) -> StorageCapacity:
 
 
 def to_attachment(read: storage_schema.VolumeAttachment) -> Attachment:
-    """Return the record of an attachment."""
     volume = read.spec.source.persistent_volume_name or ""
     return Attachment(read.metadata.name, read.spec.node_name, volume)
 
@@ -206,9 +196,9 @@ def _amount(read: str | float | None, path: str) -> Quantity | None:
         return None
     try:
         return quantity.from_json(read)
-    except quantity.MalformedQuantityError as fault:
-        reason = f'"{fault.text}" is not a quantity; write one like 500m or 16Gi.'
-        raise MalformedObjectError(path, reason) from fault
+    except quantity.MalformedQuantityError as error:
+        reason = f'"{error.text}" is not a quantity; write one like 500m or 16Gi.'
+        raise MalformedObjectError(path, reason) from error
 
 
 def _selector(read: storage_schema.LabelSelector | None) -> LabelSelector | None:

@@ -1,4 +1,4 @@
-"""The fields of storage objects that we read, in the shape in which the API writes them."""
+"""The fields of storage objects that scheduling uses."""
 
 from typing import TypeAlias
 
@@ -7,21 +7,15 @@ from springtide.wire.k8s.schema import ApiStruct, Metadata, Quantities, Required
 
 
 class LabelSelector(ApiStruct, frozen=True):
-    """A label selector."""
-
     match_labels: dict[str, str] | None = None
     match_expressions: tuple[LabelSelectorRequirement, ...] = ()
 
 
 class ClaimRequests(ApiStruct, frozen=True):
-    """How much a claim asks for."""
-
     requests: Quantities | None = None
 
 
 class VolumeClaimSpec(ApiStruct, frozen=True):
-    """What a claim wants."""
-
     access_modes: tuple[str, ...] = ()
     resources: ClaimRequests = ClaimRequests()
     selector: LabelSelector | None = None
@@ -32,14 +26,10 @@ class VolumeClaimSpec(ApiStruct, frozen=True):
 
 
 class PhaseStatus(ApiStruct, frozen=True):
-    """How far an object is."""
-
     phase: str = ""
 
 
 class PersistentVolumeClaim(ApiStruct, frozen=True, tag="PersistentVolumeClaim", tag_field="kind"):
-    """A claim."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: VolumeClaimSpec = VolumeClaimSpec()
@@ -47,29 +37,21 @@ class PersistentVolumeClaim(ApiStruct, frozen=True, tag="PersistentVolumeClaim",
 
 
 class ClaimReference(ApiStruct, frozen=True):
-    """The claim that a volume is reserved for."""
-
     namespace: str = ""
     name: str = ""
     uid: str = ""
 
 
 class VolumeNodeAffinity(ApiStruct, frozen=True):
-    """From which nodes a volume can be reached."""
-
     required: RequiredNodeAffinity | None = None
 
 
 class CsiSource(ApiStruct, frozen=True):
-    """A volume of a CSI driver."""
-
     driver: str = ""
     volume_handle: str = ""
 
 
 class VolumeSpec(ApiStruct, frozen=True):
-    """What a volume is."""
-
     capacity: Quantities | None = None
     access_modes: tuple[str, ...] = ()
     claim_ref: ClaimReference | None = None
@@ -81,8 +63,6 @@ class VolumeSpec(ApiStruct, frozen=True):
 
 
 class PersistentVolume(ApiStruct, frozen=True, tag="PersistentVolume", tag_field="kind"):
-    """A volume."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: VolumeSpec = VolumeSpec()
@@ -90,21 +70,15 @@ class PersistentVolume(ApiStruct, frozen=True, tag="PersistentVolume", tag_field
 
 
 class TopologyExpression(ApiStruct, frozen=True):
-    """Values of one label."""
-
     key: str = ""
     values: tuple[str, ...] = ()
 
 
 class TopologyTerm(ApiStruct, frozen=True):
-    """Expressions that a node must all meet."""
-
     match_label_expressions: tuple[TopologyExpression, ...] = ()
 
 
 class StorageClass(ApiStruct, frozen=True, tag="StorageClass", tag_field="kind"):
-    """A class of storage."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     provisioner: str = ""
@@ -113,50 +87,36 @@ class StorageClass(ApiStruct, frozen=True, tag="StorageClass", tag_field="kind")
 
 
 class VolumeLimit(ApiStruct, frozen=True):
-    """How many volumes of a driver a node can attach."""
-
     count: int | None = None
 
 
 class NodeDriver(ApiStruct, frozen=True):
-    """A driver that is installed on a node."""
-
     name: str = ""
     allocatable: VolumeLimit | None = None
 
 
 class CSINodeSpec(ApiStruct, frozen=True):
-    """The drivers of a node."""
-
     drivers: tuple[NodeDriver, ...] | None = None
 
 
 class CSINode(ApiStruct, frozen=True, tag="CSINode", tag_field="kind"):
-    """The drivers of the node of the same name."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: CSINodeSpec = CSINodeSpec()
 
 
 class CSIDriverSpec(ApiStruct, frozen=True):
-    """How a driver behaves."""
-
     storage_capacity: bool | None = None
     prevent_pod_scheduling_if_missing: bool | None = None
 
 
 class CSIDriver(ApiStruct, frozen=True, tag="CSIDriver", tag_field="kind"):
-    """A driver."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: CSIDriverSpec = CSIDriverSpec()
 
 
 class CSIStorageCapacity(ApiStruct, frozen=True, tag="CSIStorageCapacity", tag_field="kind"):
-    """What a driver can still provide."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     storage_class_name: str = ""
@@ -166,21 +126,15 @@ class CSIStorageCapacity(ApiStruct, frozen=True, tag="CSIStorageCapacity", tag_f
 
 
 class AttachmentSource(ApiStruct, frozen=True):
-    """What is attached."""
-
     persistent_volume_name: str | None = None
 
 
 class AttachmentSpec(ApiStruct, frozen=True):
-    """What is attached where."""
-
     node_name: str = ""
     source: AttachmentSource = AttachmentSource()
 
 
 class VolumeAttachment(ApiStruct, frozen=True, tag="VolumeAttachment", tag_field="kind"):
-    """A volume that is attached to a node."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: AttachmentSpec = AttachmentSpec()

@@ -1,7 +1,7 @@
-"""Which rules beyond resources and nodes a pod spec invokes.
+"""Lists the pod spec fields that filtering does not evaluate, for reports.
 
-Disks that a CSI driver stands in for and claims that are still to be written are decided by plugins
-that an answer may not have looked at. They are only named here, so that the answer can say so. Preferences never exclude a node and have names of their own.
+These are CSI-migrated disks, claims that a controller has yet to create, and preferences, which
+never exclude a node.
 """
 
 from collections.abc import Iterable
@@ -43,15 +43,15 @@ def _affinity(read: schema.Affinity) -> tuple[str, ...]:
 
 
 def _volumes(volumes: tuple[schema.Volume, ...], *, is_manifest: bool) -> tuple[str, ...]:
-    is_unwritten = any(_is_generated_claim(each, is_manifest=is_manifest) for each in volumes)
+    is_generated = any(_is_generated_claim(each, is_manifest=is_manifest) for each in volumes)
     return (
-        *((CLAIM_VOLUMES,) if is_unwritten else ()),
+        *((CLAIM_VOLUMES,) if is_generated else ()),
         *((DISK_VOLUMES,) if any(_is_migrated(each) for each in volumes) else ()),
     )
 
 
 def _is_generated_claim(volume: schema.Volume, *, is_manifest: bool) -> bool:
-    """Return whether a controller will make the claim together with the pod."""
+    """Return whether a controller will create the claim along with the pod."""
     claim = volume.persistent_volume_claim
     return (claim is not None and not claim.claim_name) or (
         is_manifest and volume.ephemeral is not None
@@ -59,6 +59,6 @@ def _is_generated_claim(volume: schema.Volume, *, is_manifest: bool) -> bool:
 
 
 def _is_migrated(volume: schema.Volume) -> bool:
-    """Return whether a CSI driver stands in for the disk, whose limit is not counted here."""
+    """Return whether the disk is CSI-migrated; its attach limit is not checked."""
     kinds = (volume.gce_persistent_disk, volume.aws_elastic_block_store, volume.azure_disk)
     return any(kind is not None for kind in kinds)

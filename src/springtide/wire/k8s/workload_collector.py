@@ -26,8 +26,6 @@ CONFLICT = "it is given twice with different specs, and the first one counts. Re
 
 
 class WorkloadCollector:
-    """The workloads read so far."""
-
     def __init__(self) -> None:
         self.entries: dict[WorkloadKey, WorkloadEntry] = {}
         self.runtimes: dict[WorkloadKey, schema.CustomResource] = {}
@@ -36,7 +34,7 @@ class WorkloadCollector:
     def keep(
         self, read: Replicated | schema.CustomResource, source: str, raw: msgspec.Raw | None
     ) -> bool:
-        """Keep an object and return False for a duplicate; raises MalformedObject.
+        """Keep an object and return False for a duplicate; raises MalformedObjectError.
 
         A manifest updates the stored workload of the same name, whichever is read first.
         """

@@ -78,7 +78,7 @@ class WorkloadEntry(msgspec.Struct, frozen=True, gc=False):
 
 
 def to_daemon_set(read: schema.DaemonSet, parts: DecodeCache) -> DaemonSet:
-    """Return the model record of a daemon set, or raise MalformedObject."""
+    """Convert a DaemonSet, or raise MalformedObjectError."""
     if not read.metadata.name:
         raise MalformedObjectError("metadata.name", "the DaemonSet has no name; give it one.")
     template = read.spec.template
@@ -100,9 +100,7 @@ def to_daemon_set(read: schema.DaemonSet, parts: DecodeCache) -> DaemonSet:
 
 
 def _add_daemon_tolerations(spec: PodSpec, *, has_host_network: bool) -> PodSpec:
-    troubles = (
-        (*_NODE_CONDITION_TAINTS, _NO_NETWORK) if has_host_network else _NODE_CONDITION_TAINTS
-    )
-    added = (Toleration(key=key, operator="Exists", effect=effect) for key, effect in troubles)
+    taints = (*_NODE_CONDITION_TAINTS, _NO_NETWORK) if has_host_network else _NODE_CONDITION_TAINTS
+    added = (Toleration(key=key, operator="Exists", effect=effect) for key, effect in taints)
     missing = tuple(each for each in added if each not in spec.tolerations)
     return msgspec.structs.replace(spec, tolerations=spec.tolerations + missing)

@@ -1,8 +1,7 @@
-"""KubeSchedulerConfiguration v1: from a document to the records of `model.scheduler`.
+"""Loads KubeSchedulerConfiguration v1, with the error messages of kube-scheduler 1.37.
 
-Everything that kube-scheduler 1.37 says about a document it says here too, in its words: `golang`
-reads JSON as Go's decoder does, `decoding` adds versions, kinds and plugin arguments, `defaults`
-fills in what was left out, `validation` and `arguments` say which values cannot be.
+`unmarshal` emulates Go's JSON decoder, `decoder` handles versions and plugin arguments, and
+`defaults` applies defaults. `validation` and `argument_validation` check the values.
 """
 
 from springtide.wire.kubescheduler.argument_validation import CONSTRUCTION_VALIDATORS

@@ -1,8 +1,7 @@
-"""Which plugin arguments cannot be.
+"""Validation of plugin arguments.
 
-Most are refused with the configuration. Those of NodeResourcesFit are only looked at when the
-plugin is made, so that they are told without a path to the profile, and not at all where no profile
-uses the plugin; kube-scheduler does it like that.
+As in kube-scheduler, NodeResourcesFit arguments are validated only when the plugin is constructed.
+Their errors have no profile path, and do not occur if no profile uses the plugin.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -45,7 +44,6 @@ _SCORE_RANGE: Final = f"not in valid range [0, {SCORE_MAX}]"
 
 
 def validate_arguments(path: FieldPath, args: Any) -> Violations:
-    """Yield what is wrong with a plugin's arguments that stand at this path."""
     check = _CHECKS.get(type(args))
     return iter(()) if check is None else check(path, args)
 
@@ -93,7 +91,7 @@ def _term(path: FieldPath, term: NodeTermConfig) -> Iterator[ConfigViolation]:
 
 
 def _with_null(text: str, path: FieldPath, term: NodeTermConfig) -> str:
-    """Return the text with values that were not given shown as null instead of as a list."""
+    """Print omitted values as null instead of an empty list, as Go does."""
     for name, conditions in (
         ("Expressions", term.match_expressions),
         ("Fields", term.match_fields),
@@ -144,15 +142,15 @@ def _constraint(path: FieldPath, read: DefaultSpreadConstraint) -> Violations:
     elif read.when_unsatisfiable not in ACTIONS:
         yield unsupported((*path, "whenUnsatisfiable"), read.when_unsatisfiable, ACTIONS)
     if read.label_selector is not None:
-        why = "constraint must not define a selector, as they deduced for each pod"
-        yield forbidden((*path, "labelSelector"), why)
+        reason = "constraint must not define a selector, as they deduced for each pod"
+        yield forbidden((*path, "labelSelector"), reason)
 
 
 def _volume_binding(path: FieldPath, args: arguments.VolumeBindingArgs) -> Violations:
     timeout_s = args.bind_timeout_seconds or 0
     if timeout_s < 0:
-        why = "invalid BindTimeoutSeconds, should not be a negative value"
-        yield invalid((*path, "bindTimeoutSeconds"), timeout_s, why)
+        reason = "invalid BindTimeoutSeconds, should not be a negative value"
+        yield invalid((*path, "bindTimeoutSeconds"), timeout_s, reason)
     yield from _shape((*path, "shape"), args.shape)
 
 
@@ -174,7 +172,7 @@ _CHECKS: Final[Mapping[type, Callable[[FieldPath, Any], Violations]]] = {
 }
 
 
-# When a plugin is made
+# Validation at plugin construction
 
 
 def _fit(args: NodeResourcesFitArgs) -> Violations:
@@ -194,8 +192,8 @@ def _strategy(path: FieldPath, read: ScoringStrategy) -> Violations:
         yield unsupported((*path, "type"), read.type, STRATEGIES)
     for index, each in enumerate(read.resources):
         if not 0 < each.weight <= PERCENT_MAX:
-            why = f"resource weight of {each.name} not in valid range (0, {PERCENT_MAX}]"
-            yield invalid((*path, "resources", index, "weight"), each.weight, why)
+            reason = f"resource weight of {each.name} not in valid range (0, {PERCENT_MAX}]"
+            yield invalid((*path, "resources", index, "weight"), each.weight, reason)
     at, ratio = (*path, "requestedToCapacityRatio"), read.requested_to_capacity_ratio
     if read.type != RATIO and ratio is not None:
         yield forbidden(at, f"must be nil when type is not {RATIO}")
@@ -221,11 +219,11 @@ def _shape(path: FieldPath, points: Sequence[ShapePoint]) -> Violations:
 
 
 def _fit_error(args: Any) -> str | None:
-    found = [fault.text for fault in _fit(args)]
+    found = [error.text for error in _fit(args)]
     return join_errors(found) if found else None
 
 
 CONSTRUCTION_VALIDATORS: Final[Mapping[str, Callable[[Any], str | None]]] = {
     "NodeResourcesFit": _fit_error
 }
-"""By plugin, what keeps it from being made with its arguments, as one text."""
+"""By plugin, a function that returns its construction error, if any."""

@@ -1,8 +1,4 @@
-"""A document as kube-scheduler decodes it: version and kind, fields, plugin arguments, defaults.
-
-`from_text` reads a whole file as the scheduler does, of which only the first YAML document counts.
-`from_json` reads one document that has been found already.
-"""
+"""Decodes a configuration like kube-scheduler; failures raise SchedulerConfigError."""
 
 import json
 from typing import Any, Final
@@ -40,7 +36,7 @@ _KINDS: Final = frozenset({KIND, *(f"{name}Args" for name in ARGUMENTS)})
 
 
 def from_text(text: str) -> SchedulerConfiguration:
-    """Return what a file says, defaults filled in, or raise Complaint."""
+    """Decode a file and apply defaults; only the first YAML document is used."""
     if text.lstrip().startswith("{"):
         return apply_defaults(_decode(_json(text), shown=text, strictness=StrictErrors([])))
     value, repeated = _yaml(text)
@@ -49,10 +45,9 @@ def from_text(text: str) -> SchedulerConfiguration:
 
 
 def from_json(data: bytes, *, is_yaml: bool = False) -> SchedulerConfiguration:
-    """Return what a document says, defaults filled in, or raise Complaint.
+    """Decode one JSON document and apply defaults.
 
-    Of a document that was YAML the fields are told by name instead of by place, as the scheduler
-    does it.
+    With `is_yaml`, errors are reported in sorted key order, as kube-scheduler does.
     """
     value = msgspec.json.decode(data)
     if is_yaml:
@@ -61,7 +56,6 @@ def from_json(data: bytes, *, is_yaml: bool = False) -> SchedulerConfiguration:
 
 
 def decode_without_defaults(data: bytes) -> SchedulerConfiguration:
-    """Return what a document says and nothing more, or raise Complaint."""
     text = data.decode()
     return _decode(_json(text), shown=text, strictness=StrictErrors([]))
 
@@ -79,56 +73,56 @@ def _decode(node: Any, *, shown: str, strictness: StrictErrors) -> SchedulerConf
     return configuration
 
 
-def _strict(complaints: list[SchedulerConfigError]) -> SchedulerConfigError:
-    texts = ", ".join(each.text for each in complaints)
-    return SchedulerConfigError(f"strict decoding error: {texts}", complaints[0].path)
+def _strict(errors: list[SchedulerConfigError]) -> SchedulerConfigError:
+    texts = ", ".join(each.text for each in errors)
+    return SchedulerConfigError(f"strict decoding error: {texts}", errors[0].path)
 
 
-# Texts
+# Parsing
 
 
 def _json(text: str) -> Any:
     try:
         return parse(text)
-    except json.JSONDecodeError as fault:
-        raise SchedulerConfigError(f"{_META}{_go_syntax(fault, text)}") from fault
+    except json.JSONDecodeError as error:
+        raise SchedulerConfigError(f"{_META}{_go_syntax(error, text)}") from error
 
 
-def _go_syntax(fault: json.JSONDecodeError, text: str) -> str:
-    rest = text[fault.pos :].lstrip()
+def _go_syntax(error: json.JSONDecodeError, text: str) -> str:
+    rest = text[error.pos :].lstrip()
     if not rest:
         return "unexpected end of JSON input"
     found = f"invalid character '{rest[0]}'"
-    if fault.msg == "Extra data":
+    if error.msg == "Extra data":
         return f"{found} after top-level value"
-    if fault.msg == "Expecting ',' delimiter":
-        is_object = text[: fault.pos].count("{") > text[: fault.pos].count("}")
+    if error.msg == "Expecting ',' delimiter":
+        is_object = text[: error.pos].count("{") > text[: error.pos].count("}")
         after = "object key:value pair" if is_object else "array element"
         return f"{found} after {after}"
-    if fault.msg == "Expecting ':' delimiter":
+    if error.msg == "Expecting ':' delimiter":
         return f"{found} after object key"
-    if fault.msg.startswith("Expecting property name"):
+    if error.msg.startswith("Expecting property name"):
         return f"{found} looking for beginning of object key string"
     return f"{found} looking for beginning of value"
 
 
 def _yaml(text: str) -> tuple[Any, list[SchedulerConfigError]]:
-    """Return the first document, and which of its keys are given twice."""
+    """Return the first document and the errors for duplicate keys."""
     repeated: list[tuple[str, int]] = []
     try:
         found = yaml.load_documents(text.encode(), "", repeated=repeated)
-    except MalformedDocumentError as fault:
-        raise SchedulerConfigError(_yaml_text(fault)) from fault
+    except MalformedDocumentError as error:
+        raise SchedulerConfigError(_yaml_text(error)) from error
     if not repeated:
         return (found[0].value if found else None), []
     lines = "".join(f'\n  line {line}: key "{key}" already set in map' for key, line in repeated)
     return found[0].value, [SchedulerConfigError(f"yaml: unmarshal errors:{lines}")]
 
 
-def _yaml_text(fault: MalformedDocumentError) -> str:
-    """Return a parser's complaint as Go words it: without place where it concerns line 1."""
-    what = fault.reason.removeprefix("this is not YAML: ").removesuffix(".")
-    return f"yaml: {what}" if fault.line == 1 else f"yaml: line {fault.line}: {what}"
+def _yaml_text(error: MalformedDocumentError) -> str:
+    """Format a YAML error as Go does, which omits the position for line 1."""
+    what = error.reason.removeprefix("this is not YAML: ").removesuffix(".")
+    return f"yaml: {what}" if error.line == 1 else f"yaml: line {error.line}: {what}"
 
 
 # Versions and kinds
@@ -200,8 +194,8 @@ def _plugin_config(config: PluginConfig, path: FieldPath, strictness: StrictErro
     inner = StrictErrors([])
     try:
         args = _arguments(config, of, inner)
-    except SchedulerConfigError as fault:
-        raise SchedulerConfigError(where + fault.text, (*path, "args", *fault.path)) from fault
+    except SchedulerConfigError as error:
+        raise SchedulerConfigError(where + error.text, (*path, "args", *error.path)) from error
     if inner.complaints:
         nested = _strict([_for_plugin(config.name, _strict(inner.complaints))])
         first = (*path, "args", *inner.complaints[0].path)
@@ -217,13 +211,13 @@ def _arguments(config: PluginConfig, of: type, strictness: StrictErrors) -> Any:
         if (group, version) != (GROUP, VERSION) or kind not in _KINDS:
             raise _unregistered(*found)
         args = read(config.args, of, strictness) if kind == wanted else None
-    except SchedulerConfigError as fault:
-        raise _for_plugin(config.name, fault) from fault
+    except SchedulerConfigError as error:
+        raise _for_plugin(config.name, error) from error
     if args is None:
         got = f"were not of type {wanted}.{GROUP}, got {kind}.{GROUP}"
         raise SchedulerConfigError(f"args for plugin {config.name} {got}", ("kind",))
     return args
 
 
-def _for_plugin(name: str, fault: SchedulerConfigError) -> SchedulerConfigError:
-    return SchedulerConfigError(f"decoding args for plugin {name}: {fault.text}", fault.path)
+def _for_plugin(name: str, error: SchedulerConfigError) -> SchedulerConfigError:
+    return SchedulerConfigError(f"decoding args for plugin {name}: {error.text}", error.path)

@@ -1,4 +1,4 @@
-"""What kube-scheduler 1.37 fills in where a configuration leaves something out."""
+"""The configuration defaults of kube-scheduler 1.37."""
 
 from collections.abc import Callable, Iterable
 from typing import Any, Final
@@ -45,7 +45,7 @@ DEFAULT_PLUGINS: Final = (
     Plugin("DefaultBinder"),
     Plugin("NodeDeclaredFeatures"),
 )
-"""The plugins of every profile, for all extension points that they have."""
+"""The default `multiPoint` plugins."""
 
 _RESOURCES: Final = (ResourceSpec("cpu", 1), ResourceSpec("memory", 1))
 _SHAPE: Final = (ShapePoint(0, 10), ShapePoint(100, 0))
@@ -56,7 +56,6 @@ def _seconds(count: int) -> Duration:
 
 
 def apply_defaults(read: SchedulerConfiguration) -> SchedulerConfiguration:
-    """Return the configuration with everything filled in."""
     is_profiling = _or_default(read.enable_profiling, default=True)
     return replace(
         read,
@@ -107,12 +106,12 @@ def _client_connection(read: ClientConnection) -> ClientConnection:
 
 
 def _profiles(read: tuple[SchedulerProfile, ...]) -> tuple[SchedulerProfile, ...]:
-    # Among several, every profile has to say for whom it is.
-    nameless = DEFAULT_SCHEDULER if len(read) == 1 else ""
+    # With several profiles, each must set schedulerName.
+    default_name = DEFAULT_SCHEDULER if len(read) == 1 else ""
     return tuple(
         replace(
             _profile(each),
-            scheduler_name=nameless if each.scheduler_name is None else each.scheduler_name,
+            scheduler_name=default_name if each.scheduler_name is None else each.scheduler_name,
         )
         for each in read
     )
@@ -120,24 +119,24 @@ def _profiles(read: tuple[SchedulerProfile, ...]) -> tuple[SchedulerProfile, ...
 
 def _profile(read: SchedulerProfile) -> SchedulerProfile:
     plugins = read.plugins or Plugins()
-    by_default = PluginSet(enabled=DEFAULT_PLUGINS)
+    defaults = PluginSet(enabled=DEFAULT_PLUGINS)
     sets = {name: _merge(PluginSet(), getattr(plugins, name)) for name in Plugins.__struct_fields__}
-    sets["multi_point"] = _merge(by_default, plugins.multi_point)
+    sets["multi_point"] = _merge(defaults, plugins.multi_point)
     merged = Plugins(**sets)
     return replace(
         read, plugins=merged, plugin_config=tuple(_plugin_config(read.plugin_config, merged))
     )
 
 
-def _merge(by_default: PluginSet, custom: PluginSet) -> PluginSet:
-    """Return the default plugins as changed: those named again keep their place."""
+def _merge(defaults: PluginSet, custom: PluginSet) -> PluginSet:
+    """Merge custom plugins into the defaults; overridden ones keep their position."""
     disabled = custom.disabled_names
-    again = {plugin.name: index for index, plugin in enumerate(custom.enabled)}
+    overrides = {plugin.name: index for index, plugin in enumerate(custom.enabled)}
     kept = (
-        [] if ALL_PLUGINS in disabled else [p for p in by_default.enabled if p.name not in disabled]
+        [] if ALL_PLUGINS in disabled else [p for p in defaults.enabled if p.name not in disabled]
     )
-    replaced = {again[plugin.name] for plugin in kept if plugin.name in again}
-    enabled = [custom.enabled[again[p.name]] if p.name in again else p for p in kept]
+    replaced = {overrides[plugin.name] for plugin in kept if plugin.name in overrides}
+    enabled = [custom.enabled[overrides[p.name]] if p.name in overrides else p for p in kept]
     added = [p for index, p in enumerate(custom.enabled) if index not in replaced]
     return PluginSet(
         enabled=(*enabled, *added), disabled=tuple(Plugin(each.name) for each in custom.disabled)
@@ -158,7 +157,7 @@ def _plugin_config(read: Iterable[PluginConfig], plugins: Plugins) -> Iterable[P
 
 
 def apply_argument_defaults(args: Any) -> Any:
-    """Return a plugin's arguments with everything filled in; plain data stays as it is."""
+    """Apply a plugin's defaults; arguments of unknown plugins are unchanged."""
     fill = _DEFAULTERS.get(type(args))
     return args if fill is None else fill(args)
 

@@ -1,4 +1,4 @@
-"""How Go names the types of the configuration; its complaints about types contain these names."""
+"""The Go type names that appear in kube-scheduler's decoding errors."""
 
 from typing import Final
 
@@ -25,7 +25,7 @@ _ELSEWHERE: Final[dict[type, str]] = {
     scheduler_config.ClientConnection: "v1alpha1.ClientConnectionConfiguration",
 }
 
-# Fields that Go keeps in a struct of their own, which JSON does not show.
+# Fields of embedded Go structs, which are inlined in JSON.
 EMBEDDED: Final = dict.fromkeys(
     ("enableProfiling", "enableContentionProfiling"), "DebuggingConfiguration"
 )
@@ -62,7 +62,7 @@ ARGUMENTS: Final[dict[str, type]] = {
     "PodTopologySpread": arguments.PodTopologySpreadArgs,
     "VolumeBinding": arguments.VolumeBindingArgs,
 }
-"""Plugins whose arguments have a type, and that type."""
+"""The argument type of each known plugin."""
 
 
 def go_name(cls: type) -> str:

@@ -1,4 +1,4 @@
-"""A JSON text as Go's decoder sees it: numbers as written, members in order and repeated."""
+"""A JSON tree that preserves number literals, member order and duplicate keys."""
 
 import json
 from typing import Any, Final, NoReturn
@@ -12,7 +12,7 @@ DIGITS_MAX: Final = 40
 
 
 class SchedulerConfigError(Exception):
-    """A document is refused; `text` is what kube-scheduler says, `path` where."""
+    """kube-scheduler would reject the document with the message `text`."""
 
     def __init__(self, text: str, path: FieldPath = ()) -> None:
         super().__init__(text)
@@ -21,33 +21,32 @@ class SchedulerConfigError(Exception):
 
 
 class JsonNumber(str):
-    """A JSON number as it was written."""
+    """An unparsed number literal."""
 
     __slots__ = ()
 
 
 class JsonMembers(list[tuple[str, Any]]):
-    """The members of a JSON object, in their order and with repeated names."""
+    """The members of an object in order, including duplicates."""
 
     __slots__ = ()
 
     def get(self, name: str) -> Any:
-        """Return the last value of this name, None without one."""
+        """Return the last value with this name, or None."""
         return dict(self).get(name)
 
 
 class StrictErrors(msgspec.Struct):
-    """Complaints about fields that are unknown or given twice; they are told together."""
+    """Collects unknown and duplicate fields, which are reported together."""
 
     complaints: list[SchedulerConfigError]
 
     def add(self, what: str, path: FieldPath) -> None:
-        """Note one field."""
         self.complaints.append(SchedulerConfigError(f'{what} field "{format_path(path)}"', path))
 
 
 def parse(text: str) -> Any:
-    """Return the JSON text as `Members`, lists, texts, `Number`s, booleans and None."""
+    """Parse JSON, using `JsonMembers` for objects and `JsonNumber` for numbers."""
     return json.loads(
         text,
         object_pairs_hook=JsonMembers,
@@ -58,12 +57,11 @@ def parse(text: str) -> Any:
 
 
 def _reject_constant(name: str) -> NoReturn:
-    """Refuse NaN and Infinity, which Python takes for numbers and JSON does not."""
+    """Reject NaN and Infinity, which Python accepts but JSON does not."""
     raise json.JSONDecodeError("Expecting value", name, 0)
 
 
 def to_plain(node: Any) -> Any:
-    """Return a parsed value as plain data."""
     match node:
         case JsonMembers():
             return {name: to_plain(value) for name, value in node}
@@ -76,7 +74,7 @@ def to_plain(node: Any) -> Any:
 
 
 def kind_of(node: Any) -> str:
-    """Return what Go calls a JSON value of this kind."""
+    """Return Go's name for the JSON type of a value."""
     match node:
         case JsonMembers():
             return "object"

@@ -1,4 +1,4 @@
-"""A configuration in the input: read, validated, and where it stands for later complaints."""
+"""Loads a scheduler configuration, keeping its origin for later errors."""
 
 from typing import Final, NoReturn
 
@@ -18,11 +18,11 @@ _REMOVED: Final = (*REMOVED_PLUGINS, "SelectorSpread")
 
 
 def read(data: bytes, *, origin: Origin) -> LoadedSchedulerConfig:
-    """Return the configuration that a document states, or raise InvalidDocument."""
+    """Decode and validate a configuration, or raise InvalidDocumentError."""
     try:
         configuration = from_json(convert_to_v1(data), is_yaml=origin.document is not None)
-    except SchedulerConfigError as fault:
-        raise origin.fault(fault.path, f"kube-scheduler refuses this: {fault.text}") from fault
+    except SchedulerConfigError as error:
+        raise origin.fault(error.path, f"kube-scheduler refuses this: {error.text}") from error
     found = validate_configuration(configuration)
     if found:
         _raise_violations(found, origin)
@@ -30,7 +30,7 @@ def read(data: bytes, *, origin: Origin) -> LoadedSchedulerConfig:
 
 
 def _raise_violations(found: tuple[ConfigViolation, ...], origin: Origin) -> NoReturn:
-    """Raise the first fault at its place; the others are told with it."""
+    """Raise one error with all violations, located at the first."""
     first, *others = found
     also = "".join(f"; {each.text}" for each in others)
     raise origin.fault(first.path, f"kube-scheduler refuses this: {first.reason}{also}")
@@ -39,12 +39,16 @@ def _raise_violations(found: tuple[ConfigViolation, ...], origin: Origin) -> NoR
 def startup_error(
     given: LoadedSchedulerConfig, path: tuple[str | int, ...], text: str
 ) -> InvalidDocumentError:
-    """Return the fault of a configuration with which kube-scheduler does not start."""
+    """Return the error for a configuration that kube-scheduler fails to start with."""
     return given.origin.fault(path, f"kube-scheduler does not start with this: {text}")
 
 
 def convert_to_v1(data: bytes) -> bytes:
-    """Return a JSON configuration as v1; any other version is left to the decoder."""
+    """Convert a v1beta2 or v1beta3 configuration to v1; leave others unchanged.
+
+    This drops the two bind addresses of v1beta2 and plugins that have since been removed. Those
+    score nodes or count in-tree disks, and no result depends on either.
+    """
     document = msgspec.json.decode(data)
     if not isinstance(document, dict) or document.get("apiVersion") not in _OLDER:
         return data

@@ -1,7 +1,7 @@
-"""JSON into typed records as Go's strict decoder does it, with its complaints word for word.
+"""Converts JSON to records like Go's strict decoder, with identical error messages.
 
-The first value of a wrong type is told with the Go type that it should have had; unknown and
-repeated fields are collected. Names are case-sensitive, null leaves a field as it is.
+The first type mismatch is reported with its Go type; unknown and duplicate fields are collected.
+Names are case-sensitive, and null leaves a field unset.
 """
 
 import base64
@@ -37,22 +37,22 @@ _ZEROS: Final[dict[type, Any]] = {
     inspect.IntType: 0,
     inspect.FloatType: 0.0,
 }
-# These decide which type an object is, and are no fields of the type.
+# These select the type and are not fields of it.
 _META: Final = frozenset({"apiVersion", "kind"})
 
 
 def read(node: Any, of: type[T], strictness: StrictErrors) -> T:
-    """Return the parsed object as this record, or raise Complaint about a value's type."""
-    reading = _Unmarshaler(strictness)
-    value = reading.value(node, inspect.type_info(of), _Location())
-    if reading.wrong is not None:
-        raise reading.wrong
+    """Convert parsed JSON to a record; a type mismatch raises SchedulerConfigError."""
+    unmarshaler = _Unmarshaler(strictness)
+    value = unmarshaler.value(node, inspect.type_info(of), _Location())
+    if unmarshaler.wrong is not None:
+        raise unmarshaler.wrong
     record: T = value
     return record
 
 
 class _Location(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the reader is: the path, and the struct and fields as Go names them."""
+    """The current field path, with its Go struct and field names."""
 
     path: FieldPath = ()
     owner: str = ""
@@ -82,7 +82,7 @@ class _Unmarshaler:
         self.wrong: SchedulerConfigError | None = None
 
     def value(self, node: Any, of: inspect.Type, at: _Location) -> Any:
-        """Return the value of a node, the type's zero value where there is none."""
+        """Convert a node; null gives the type's zero value."""
         if isinstance(of, inspect.AnyType):
             return node
         if isinstance(of, inspect.UnionType):
@@ -161,8 +161,8 @@ class _Unmarshaler:
             return self._mistyped(node, inspect.StrType(), at, default=Duration())
         try:
             return Duration(parse_duration_ns(node or ""))
-        except MalformedDurationError as fault:
-            return self._fail(str(fault), at.path, default=Duration())
+        except MalformedDurationError as error:
+            return self._fail(str(error), at.path, default=Duration())
 
     def _mistyped(
         self, node: Any, of: inspect.Type, at: _Location, *, what: str = "", default: Any = None
@@ -176,7 +176,7 @@ class _Unmarshaler:
         return self._fail(text, at.path, default=_zero(of) if default is None else default)
 
     def _fail(self, text: str, path: FieldPath, *, default: Any = b"") -> Any:
-        """Keep the first complaint; reading goes on, as in Go."""
+        """Record the first error and continue, as Go does."""
         if self.wrong is None:
             self.wrong = SchedulerConfigError(text, path)
         return default
@@ -198,7 +198,7 @@ def _is_list(node: Any) -> bool:
 
 
 def _broken_at(text: str) -> int:
-    """Return where base64 breaks: at a foreign character, or in the last, short quantum."""
+    """Return the offset of an invalid character, or of an incomplete final quantum."""
     matched = _BASE64.match(text)
     end = matched.end() if matched is not None else 0
     return end if end < len(text) else len(text) // 4 * 4

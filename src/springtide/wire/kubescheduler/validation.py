@@ -1,4 +1,4 @@
-"""Which values of a decoded configuration cannot be, in kube-scheduler's order and words."""
+"""Validates a configuration, with kube-scheduler's messages in the same order."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
@@ -35,7 +35,6 @@ REMOVED_PLUGINS: Final = frozenset({"AzureDiskLimits", "CinderLimits", "EBSLimit
 
 
 def validate_configuration(configuration: SchedulerConfiguration) -> tuple[ConfigViolation, ...]:
-    """Return everything that kube-scheduler refuses about the configuration."""
     return tuple(_violations(configuration))
 
 
@@ -44,8 +43,8 @@ def _violations(read: SchedulerConfiguration) -> Violations:
     yield from _leader_election(read.leader_election)
     parallelism = read.parallelism or 0
     if parallelism <= 0:
-        why = "should be an integer value greater than zero"
-        yield invalid(("parallelism",), parallelism, why)
+        reason = "should be an integer value greater than zero"
+        yield invalid(("parallelism",), parallelism, reason)
     yield from _profiles(read.profiles)
     yield from _percentage((), read.percentage_of_nodes_to_score)
     yield from _backoff(read.pod_initial_backoff_seconds or 0, read.pod_max_backoff_seconds or 0)
@@ -69,12 +68,12 @@ def _leader_election(read: LeaderElection) -> Violations:
         if span.nanoseconds <= 0:
             yield invalid(("leaderElection", name), span, "must be greater than zero")
     if read.lease_duration < read.renew_deadline:
-        # The value shown is the deadline.
-        why = "must be greater than `RenewDeadline`"
-        yield invalid(("leaderElection", "leaseDuration"), read.renew_deadline, why)
+        # kube-scheduler prints the renew deadline as the value.
+        reason = "must be greater than `RenewDeadline`"
+        yield invalid(("leaderElection", "leaseDuration"), read.renew_deadline, reason)
     if read.resource_lock != LEASES:
-        why = f'resourceLock value must be "{LEASES}"'
-        yield invalid(("leaderElection", "resourceLock"), read.resource_lock, why)
+        reason = f'resourceLock value must be "{LEASES}"'
+        yield invalid(("leaderElection", "resourceLock"), read.resource_lock, reason)
 
 
 def _percentage(path: FieldPath, value: int | None) -> Violations:
@@ -87,8 +86,8 @@ def _backoff(initial_s: int, longest_s: int) -> Violations:
     if initial_s <= 0:
         yield invalid(("podInitialBackoffSeconds",), initial_s, "must be greater than 0")
     if longest_s < initial_s:
-        why = "must be greater than or equal to PodInitialBackoffSeconds"
-        yield invalid(("podMaxBackoffSeconds",), longest_s, why)
+        reason = "must be greater than or equal to PodInitialBackoffSeconds"
+        yield invalid(("podMaxBackoffSeconds",), longest_s, reason)
 
 
 # Profiles
@@ -113,15 +112,15 @@ def _profiles(profiles: Sequence[SchedulerProfile]) -> Violations:
 
 def _removed(path: FieldPath, plugins: Plugins) -> Violations:
     for point, each in plugins.points():
-        # Plugins for several points are not looked at here.
+        # kube-scheduler does not check multiPoint plugins here.
         for index, plugin in enumerate(each.enabled if point != "multiPoint" else ()):
             if plugin.name in REMOVED_PLUGINS:
                 yield _was_removed((*path, "plugins", point, "enabled", index), plugin.name)
 
 
 def _was_removed(path: FieldPath, name: str) -> ConfigViolation:
-    why = f'was invalid in version "{VERSION}" (KubeSchedulerConfiguration is version "{GROUP}/{VERSION}")'
-    return invalid(path, name, why)
+    reason = f'was invalid in version "{VERSION}" (KubeSchedulerConfiguration is version "{GROUP}/{VERSION}")'
+    return invalid(path, name, reason)
 
 
 def _plugin_config(path: FieldPath, profile: SchedulerProfile) -> Violations:
@@ -137,7 +136,7 @@ def _plugin_config(path: FieldPath, profile: SchedulerProfile) -> Violations:
 
 
 def _queue_sort(profiles: Sequence[SchedulerProfile]) -> Violations:
-    """Yield where profiles would put pods in a different order, for they share one queue."""
+    """Check that all profiles sort identically, because they share one queue."""
     first = _queue_sort_of(profiles[0])
     name = first.enabled[0].name if first.enabled else ""
     if len(first.enabled) > 1:
@@ -181,8 +180,8 @@ def _extenders(extenders: Sequence[Extender]) -> Violations:
     for index, extender in enumerate(extenders):
         path = ("extenders", index)
         if extender.prioritize_verb and extender.weight <= 0:
-            why = "must have a positive weight applied to it"
-            yield invalid((*path, "weight"), extender.weight, why)
+            reason = "must have a positive weight applied to it"
+            yield invalid((*path, "weight"), extender.weight, reason)
         yield from _managed(path, extender, managed)
     binders = sum(bool(each.bind_verb) for each in extenders)
     if binders > 1:

@@ -1,4 +1,4 @@
-"""Faults of fields, each with its path and kube-scheduler's complete text."""
+"""Field validation errors with kube-scheduler's messages."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -12,7 +12,7 @@ from springtide.wire.validation import FieldPath, format_path
 
 
 class ConfigViolation(msgspec.Struct, frozen=True, kw_only=True):
-    """What is wrong with the field at this path; the text begins with the path."""
+    """An invalid field; `text` starts with the path."""
 
     path: FieldPath
     text: str
@@ -29,38 +29,31 @@ _REQUIRED: Final = "Required value"
 
 
 def invalid(path: FieldPath, value: str | int | Duration, why: str) -> ConfigViolation:
-    """Return the fault of a value that cannot be."""
-    told = str(value) if isinstance(value, int) else field_errors.go_quote(str(value))
-    return make_violation(path, f"Invalid value: {told}: {why}")
+    formatted = str(value) if isinstance(value, int) else field_errors.go_quote(str(value))
+    return make_violation(path, f"Invalid value: {formatted}: {why}")
 
 
 def unsupported(path: FieldPath, value: str, supported: Sequence[str]) -> ConfigViolation:
-    """Return the fault of a value outside an enumeration."""
     return ConfigViolation(
         path=path, text=field_errors.unsupported(format_path(path), value, supported)
     )
 
 
 def required(path: FieldPath, why: str = "") -> ConfigViolation:
-    """Return the fault of a value that is missing."""
     return make_violation(path, f"{_REQUIRED}: {why}" if why else _REQUIRED)
 
 
 def duplicate(path: FieldPath, value: str) -> ConfigViolation:
-    """Return the fault of a value that is given twice."""
     return make_violation(path, f"Duplicate value: {field_errors.go_quote(value)}")
 
 
 def forbidden(path: FieldPath, why: str) -> ConfigViolation:
-    """Return the fault of a value that must not be given."""
     return make_violation(path, f"Forbidden: {why}")
 
 
 def make_violation(path: FieldPath, what: str) -> ConfigViolation:
-    """Return a fault in words of its own."""
     return ConfigViolation(path=path, text=f"{format_path(path)}: {what}")
 
 
 def validate_label_name(path: FieldPath, name: str) -> Violations:
-    """Yield what keeps a text from being the name of a label."""
-    return (invalid(path, name, fault) for fault in label_key_errors(name))
+    return (invalid(path, name, error) for error in label_key_errors(name))

@@ -66,7 +66,7 @@ class _ConfigMap(Schema, frozen=True):
 
 
 def read_status(value: object, origin: Origin) -> tuple[GroupStatus, ...]:
-    """Return the node groups in the ConfigMap, or raise InvalidDocument."""
+    """Return the node groups in the ConfigMap, or raise InvalidDocumentError."""
     text = strict.read(value, _ConfigMap, origin=origin).data.status
     if text.lstrip().startswith("Cluster-autoscaler status at"):
         parts = _TEXT_NAME.split(text)

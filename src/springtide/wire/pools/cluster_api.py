@@ -76,7 +76,7 @@ class MachineObject(Schema, frozen=True):
 def read_machine_group(
     kind: str, value: object, origin: Origin, templates: Mapping[str, MachineObject]
 ) -> PoolSpec:
-    """Return the pool of a MachineDeployment or MachinePool, or raise InvalidDocument."""
+    """Return the pool of a MachineDeployment or MachinePool, or raise InvalidDocumentError."""
     read = strict.read(value, MachineObject, origin=origin)
     reference = read.spec.template.spec.infrastructure_ref
     machine = templates.get(f"{reference.kind}/{read.metadata.namespace}/{reference.name}", read)

@@ -55,7 +55,7 @@ class _ClusterConfig(Schema, frozen=True):
 
 
 def read_cluster_config(value: object, origin: Origin) -> list[PoolSpec]:
-    """Return the managed and self-managed node groups, or raise InvalidDocument."""
+    """Return the managed and self-managed node groups, or raise InvalidDocumentError."""
     config = strict.read(value, _ClusterConfig, origin=origin)
     return [
         *(_pool(each, config, origin, is_managed=True) for each in config.managed_node_groups),

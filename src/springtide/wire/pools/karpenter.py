@@ -70,7 +70,7 @@ class _NodePool(Schema, frozen=True):
 
 
 def read_node_pool(value: object, origin: Origin) -> PoolSpec:
-    """Return the pool, or raise InvalidDocument."""
+    """Return the pool, or raise InvalidDocumentError."""
     pool = strict.read(value, _NodePool, origin=origin)
     name, metadata, claim = pool.metadata.name, pool.spec.template.metadata, pool.spec.template.spec
     labels = {**metadata.labels, KARPENTER_POOL: name}

@@ -1,7 +1,7 @@
-"""The formats of the simulation service (simulation contract, v1).
+"""Wire formats of the simulation service (v1).
 
-`arguments` and `result` are a filter call without state, `standing` the pods that a node carries with it;
-`calls` and `answers` are those of sessions and estimates.
+`arguments`, `result` and `simulated_pods` cover stateless filter requests. `requests` and
+`responses` cover sessions and estimates.
 """
 
 from springtide.wire.simulation.arguments import (

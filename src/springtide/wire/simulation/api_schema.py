@@ -1,6 +1,7 @@
-"""The bodies of a filter call as types: for documents of the API, and for clients that read answers.
+"""Simulated filter body types, for the OpenAPI document and for clients.
 
-Calls are not read by them, because keys come in any case and nodes go back as they were sent.
+The server does not decode with them, because keys are case-insensitive and nodes are echoed
+verbatim.
 """
 
 from collections.abc import Mapping
@@ -13,9 +14,9 @@ from springtide.wire.simulation.result import CONTRACT
 
 
 class SimulationArgs(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """A pod, and the nodes that it is asked about, as whole objects.
+    """A pod and its candidate nodes as full objects.
 
-    Fields are spelled as Go names them, and read in any case.
+    Field names are case-insensitive.
     """
 
     pod: Pod
@@ -34,10 +35,10 @@ class SimulationResult(
         "error": "Error",
     },
 ):
-    """Which nodes would take the pod, why the others would not, and what it would get where.
+    """The feasible nodes, and rejection reasons for the others.
 
-    With a text in Error, the call as a whole was not answered. `allocations` are by node the annotations
-    that the live scheduler would write.
+    A non-empty Error means that the request failed. `allocations` holds, by node, the annotations
+    that the extender would write.
     """
 
     nodes: NodesKept | None = None

@@ -1,8 +1,7 @@
-"""The body of a filter call about nodes that do not exist: `ExtenderArgs` with a pod and whole nodes.
+"""Decodes simulated filter requests: `ExtenderArgs` with a pod and full Node objects.
 
-Nodes are kept as they were sent, because those that fit go back byte for byte; of each only what says which
-devices it has is read. Keys are read in any case, as Go does; callers that spell them as Go writes them
-are read in one pass.
+Nodes stay raw, because feasible ones are echoed byte for byte; only their metadata is decoded. Keys
+are case-insensitive, with a single-pass fast path for Go's spelling.
 """
 
 from typing import Final
@@ -18,20 +17,20 @@ from springtide.wire.k8s import DecodeCache, decode_pod
 
 ABSENT: Final = msgspec.Raw()
 HEAD_BYTES: Final = 4 << 10
-"""Within the first so many bytes of a node its metadata is looked for alone."""
+"""The fast path looks for a node's metadata within this prefix."""
 _NEXT: Final = b'},"spec":'
 
 
 class MalformedRequestError(DocumentError):
-    """The call cannot be read; the message says what is wrong with it."""
+    """The request cannot be decoded."""
 
 
 class InvalidRequestError(DocumentError):
-    """The call is read, but asks for what cannot be answered."""
+    """The request is well-formed but invalid."""
 
 
 class SimulatedFilterRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """One pod and the nodes that it is asked about, with the objects as they were sent."""
+    """A pod and its candidate nodes; `objects` holds the raw nodes."""
 
     pod: Pod
     nodes: tuple[Node, ...]
@@ -68,21 +67,21 @@ _NODE: Final = msgspec.json.Decoder(_Node)
 def read_filter_request(
     data: Buffer, parts: DecodeCache, *, nodes_max: int
 ) -> SimulatedFilterRequest:
-    """Return what a call asks, or raise MalformedCall or InvalidCall."""
+    """Decode a request, or raise MalformedRequestError or InvalidRequestError."""
     pod, objects = _split(data)
     if len(objects) > nodes_max:
         raise InvalidRequestError(
             f"Nodes has {len(objects)} nodes, at most {nodes_max} are taken at once"
         )
-    nodes = tuple(_node(each, place) for place, each in enumerate(objects))
+    nodes = tuple(_node(each, index) for index, each in enumerate(objects))
     _require_unique_names(nodes)
     return SimulatedFilterRequest(pod=_pod(pod, parts), nodes=nodes, objects=objects)
 
 
 def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
-    """Return the metadata of a node, without reading the rest where that can be told apart.
+    """Decode a node's metadata, skipping the much larger remainder if possible.
 
-    What follows metadata is most of a node. Whatever precedes it and closes to an object was whole.
+    If the text before `spec` closes to a valid object, its metadata is complete.
     """
     view = memoryview(raw)
     if view.nbytes <= HEAD_BYTES:
@@ -101,11 +100,11 @@ def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
 
 
 def read_node(raw: msgspec.Raw | bytes, where: str) -> Node:
-    """Return of a node what says which devices it has, or raise MalformedCall."""
+    """Decode a node's name, labels and annotations, or raise MalformedRequestError."""
     try:
         metadata = _metadata(raw)
-    except reading.DECODE_ERRORS as fault:
-        raise MalformedRequestError(f"{where} cannot be read: {fault}") from fault
+    except reading.DECODE_ERRORS as error:
+        raise MalformedRequestError(f"{where} cannot be read: {error}") from error
     if not metadata.name:
         raise InvalidRequestError(f"{where} has no name: give it one in metadata.name")
     return Node(
@@ -116,11 +115,11 @@ def read_node(raw: msgspec.Raw | bytes, where: str) -> Node:
 
 
 def read_pod(raw: msgspec.Raw | bytes, where: str, parts: DecodeCache) -> Pod:
-    """Return a pod as it stands, or raise MalformedCall."""
+    """Decode a pod without admission defaults, or raise MalformedRequestError."""
     try:
         return decode_pod(raw, parts)
-    except (MalformedObjectError, *reading.DECODE_ERRORS) as fault:
-        raise MalformedRequestError(f"{where} cannot be read: {fault}") from fault
+    except (MalformedObjectError, *reading.DECODE_ERRORS) as error:
+        raise MalformedRequestError(f"{where} cannot be read: {error}") from error
 
 
 def _split(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
@@ -150,8 +149,8 @@ def _split_case_insensitive(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Ra
     return members["pod"], items or ()
 
 
-def _node(raw: msgspec.Raw, place: int) -> Node:
-    return read_node(raw, f"Nodes.items[{place}]")
+def _node(raw: msgspec.Raw, index: int) -> Node:
+    return read_node(raw, f"Nodes.items[{index}]")
 
 
 def _pod(raw: msgspec.Raw, parts: DecodeCache) -> Pod:

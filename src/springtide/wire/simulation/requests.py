@@ -1,7 +1,7 @@
-"""What is asked of sessions and estimates: the bodies of the calls under `/v1`.
+"""Request bodies of the session and estimate endpoints under `/v1`.
 
-Unknown fields are errors, since a misspelt one that is passed over would give a wrong answer. Objects of
-Kubernetes within them are whole objects, as the API server has them; of those unknown fields are ignored.
+Unknown fields are rejected, because an ignored typo would give a wrong result. They are ignored
+within embedded Kubernetes objects.
 """
 
 from collections.abc import Mapping
@@ -30,25 +30,25 @@ Pod = Annotated[Raw, Meta(description="A Pod object, as the API server has it.")
 
 
 class DynamicFields(StrEnum):
-    """What becomes of what a copied registration says of one node alone: ids, health, cordons."""
+    """Whether to reset the node-specific device fields: IDs, health and cordons."""
 
     RESET = "reset"
     KEEP = "keep"
 
 
 class EstimateRules(StrEnum):
-    """What an estimate looks at: devices and all rules of kube-scheduler, or devices alone."""
+    """Whether an estimate checks all kube-scheduler filters, or only devices."""
 
     ALL = "all"
     DEVICES = "devices"
 
 
 class _Body(msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True):
-    """A part of a call in which every field counts."""
+    """The base class of requests, which reject unknown fields."""
 
 
 class Copies(_Body, frozen=True, kw_only=True):
-    """Copies of one template: `count` nodes, named after it or `namePrefix`, `-<number>` behind it."""
+    """Copies of a template node, named `<namePrefix or template name>-<number>`."""
 
     template: Node
     count: Count = 1
@@ -57,7 +57,7 @@ class Copies(_Body, frozen=True, kw_only=True):
 
 
 class OpenSession(_Body, frozen=True, kw_only=True):
-    """Opens a session on these nodes; `dynamicFields` holds for nodes that are added later, too."""
+    """Opens a session on these nodes; `dynamicFields` also applies to nodes added later."""
 
     operation_id: OperationId
     nodes: tuple[Node, ...] = ()
@@ -67,9 +67,9 @@ class OpenSession(_Body, frozen=True, kw_only=True):
 
 
 class Evaluate(_Body, frozen=True, kw_only=True):
-    """Asks which nodes take each of these pods by itself, of all nodes unless some are named.
+    """Evaluates each pod independently on the named `nodes`, or on all nodes by default.
 
-    `allocations` asks for the annotations that the pod would get, too, on every node that fits.
+    `allocations` also returns the annotations that the pod would get on each feasible node.
     """
 
     pods: Annotated[tuple[Pod, ...], Meta(min_length=1)]
@@ -78,7 +78,7 @@ class Evaluate(_Body, frozen=True, kw_only=True):
 
 
 class Change(_Body, frozen=True, kw_only=True):
-    """Changes a session: `fork`, `revert` and `commit` say no more than that."""
+    """The fields common to all mutations; the whole body of `fork`, `revert` and `commit`."""
 
     operation_id: OperationId
     if_revision: Annotated[
@@ -87,21 +87,21 @@ class Change(_Body, frozen=True, kw_only=True):
 
 
 class Placing(_Body, frozen=True, kw_only=True):
-    """A pod, and the node that it is to be placed on."""
+    """A pod and its target node."""
 
     pod: Pod
     node: str
 
 
 class Place(Change, frozen=True, kw_only=True):
-    """Places pods, one after the other; with `allOrNothing` none unless all of them fit."""
+    """Places pods in order; with `allOrNothing`, only if all of them fit."""
 
     pods: Annotated[tuple[Placing, ...], Meta(min_length=1)]
     all_or_nothing: bool = False
 
 
 class Remove(Change, frozen=True, kw_only=True):
-    """Takes pods away, by uid."""
+    """Removes pods by UID."""
 
     pods: Annotated[tuple[str, ...], Meta(min_length=1)]
 
@@ -114,13 +114,13 @@ class AddNodes(Change, frozen=True, kw_only=True):
 
 
 class RemoveNodes(Change, frozen=True, kw_only=True):
-    """Takes nodes away, by name, with the pods on them."""
+    """Removes nodes by name, along with their pods."""
 
     nodes: Annotated[tuple[str, ...], Meta(min_length=1)]
 
 
 class EstimateTemplate(_Body, frozen=True, kw_only=True):
-    """What one more node of a group would be, and how many there may be; 0 does not bound."""
+    """A node template and its node limit; 0 means unlimited."""
 
     node: Node
     name: str = ""
@@ -128,14 +128,14 @@ class EstimateTemplate(_Body, frozen=True, kw_only=True):
 
 
 class PodGroup(_Body, frozen=True, kw_only=True):
-    """So many pods that are equal to this one."""
+    """A number of identical pods."""
 
     pod: Pod
     count: Count = 1
 
 
 class Estimate(_Body, frozen=True, kw_only=True):
-    """Asks how many nodes of each template these pods would need, each template by itself."""
+    """Estimates how many nodes the pods need, independently for each template."""
 
     templates: Annotated[tuple[EstimateTemplate, ...], Meta(min_length=1)]
     pods: Annotated[tuple[PodGroup, ...], Meta(min_length=1)]
@@ -156,13 +156,13 @@ REQUEST_TYPES: Mapping[str, type[msgspec.Struct]] = {
     "commit": Change,
     "estimate": Estimate,
 }
-"""Every call that has a body, by its name."""
+"""Request body types by operation name."""
 
 RequestT = TypeVar("RequestT", bound=msgspec.Struct)
 
 
 class InvalidBodyError(DocumentError):
-    """The body of a call is not what it should be; `field` is where, empty for the whole body."""
+    """A request body is invalid; `field` is the path, empty for the whole body."""
 
     def __init__(self, field: str, reason: str) -> None:
         super().__init__(f"{field}: {reason}" if field else f"the body: {reason}")
@@ -170,27 +170,27 @@ class InvalidBodyError(DocumentError):
 
 
 def read_body(data: Buffer, of: type[RequestT]) -> RequestT:
-    """Return the body of a call, or raise InvalidBody for its first fault."""
+    """Decode a request body, or raise InvalidBodyError."""
     try:
         return msgspec.json.decode(data, type=of)
-    except msgspec.ValidationError as fault:
-        # Objects may be large, and stay undecoded: only where something is wrong it is looked for.
-        found = to_object_error(fault, _plain(data))
-        raise InvalidBodyError(found.field, found.reason) from fault
-    except _DECODE_ERRORS as fault:
-        raise _unreadable(fault) from fault
+    except msgspec.ValidationError as error:
+        # Embedded objects may be large, so decode them only to locate an error.
+        found = to_object_error(error, _plain(data))
+        raise InvalidBodyError(found.field, found.reason) from error
+    except _DECODE_ERRORS as error:
+        raise _unreadable(error) from error
 
 
 _DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
 def _plain(data: Buffer) -> object:
-    """Return a body as plain data: what is wrong in the beginning may not be all that is."""
+    """Decode to plain data; a syntax error may follow the first validation error."""
     try:
         return msgspec.json.decode(data)
-    except _DECODE_ERRORS as fault:
-        raise _unreadable(fault) from fault
+    except _DECODE_ERRORS as error:
+        raise _unreadable(error) from error
 
 
-def _unreadable(fault: Exception) -> InvalidBodyError:
-    return InvalidBodyError("", f"this is not JSON: {fault}; send one JSON object.")
+def _unreadable(error: Exception) -> InvalidBodyError:
+    return InvalidBodyError("", f"this is not JSON: {error}; send one JSON object.")

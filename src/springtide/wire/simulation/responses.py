@@ -1,6 +1,6 @@
-"""What sessions and estimates answer: the bodies of answers under `/v1`.
+"""Response bodies of the session and estimate endpoints under `/v1`.
 
-Times are RFC 3339 in UTC. Annotations are those that the live scheduler would write on the pod.
+Times are RFC 3339 in UTC. Allocations are the annotations that the extender would write on the pod.
 """
 
 from collections.abc import Mapping
@@ -13,11 +13,11 @@ Annotations = Mapping[str, str]
 
 
 class _Response(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A part of an answer; all fields are always there."""
+    """The base class of responses; all fields are always present."""
 
 
 class SessionAnswer(_Response, frozen=True, kw_only=True):
-    """A session as it is after the call: every answer to a change begins with this."""
+    """The session state after a request, included in the response to every mutation."""
 
     id: str
     revision: int
@@ -29,7 +29,7 @@ class SessionAnswer(_Response, frozen=True, kw_only=True):
 
 
 class Refused(_Response, frozen=True, kw_only=True):
-    """Nodes that refuse a pod for one reason; evicting pods cannot help the unresolvable."""
+    """Nodes that reject a pod for one reason; if `unresolvable`, preemption cannot help."""
 
     reason: str
     unresolvable: bool
@@ -37,9 +37,9 @@ class Refused(_Response, frozen=True, kw_only=True):
 
 
 class PodEvaluation(_Response, frozen=True, kw_only=True):
-    """Which nodes take one pod: every node that was asked is in it once.
+    """The result for one pod; every evaluated node appears once.
 
-    `allocations` are by node, of all that fit if they were asked for.
+    `allocations`, if requested, holds the annotations for each feasible node.
     """
 
     pod: str
@@ -50,7 +50,7 @@ class PodEvaluation(_Response, frozen=True, kw_only=True):
 
 
 class EvaluationAnswer(_Response, frozen=True, kw_only=True):
-    """What the nodes of a session say at its present revision, pod by pod in the order of the call."""
+    """Results at the session's current revision, in request order."""
 
     id: str
     revision: int
@@ -59,7 +59,7 @@ class EvaluationAnswer(_Response, frozen=True, kw_only=True):
 
 
 class PlaceResult(_Response, frozen=True, kw_only=True):
-    """What became of one pod: its annotations if it was placed, else the reason."""
+    """The annotations of a placed pod, or the reason why it was not placed."""
 
     uid: str
     node: str
@@ -70,13 +70,13 @@ class PlaceResult(_Response, frozen=True, kw_only=True):
 
 
 class PlaceAnswer(SessionAnswer, frozen=True, kw_only=True):
-    """What became of every pod, in the order of the call."""
+    """The result for each pod, in request order."""
 
     results: tuple[PlaceResult, ...]
 
 
 class PlacedPod(_Response, frozen=True, kw_only=True):
-    """A pod that stands on a node of a session."""
+    """A pod placed on a node of the session."""
 
     namespace: str
     name: str
@@ -86,40 +86,40 @@ class PlacedPod(_Response, frozen=True, kw_only=True):
 
 
 class RemoveAnswer(SessionAnswer, frozen=True, kw_only=True):
-    """The pods that were taken away, with what they held."""
+    """The removed pods and their allocations."""
 
     removed: tuple[PlacedPod, ...]
 
 
 class NodeContent(_Response, frozen=True, kw_only=True):
-    """A node of a session with the pods on it, in the order in which they were placed."""
+    """A node and its pods, in placement order."""
 
     name: str
     pods: tuple[PlacedPod, ...]
 
 
 class SessionContent(SessionAnswer, frozen=True, kw_only=True):
-    """What is placed where."""
+    """The session's nodes and pods."""
 
     content: tuple[NodeContent, ...]
 
 
 class GroupShare(_Response, frozen=True, kw_only=True):
-    """How many pods of a group, by its place in the call."""
+    """A pod count for one group, identified by its index in the request."""
 
     group: int
     pods: int
 
 
 class NodeLoad(_Response, frozen=True, kw_only=True):
-    """Nodes with the same pods on them."""
+    """A number of nodes with identical pods."""
 
     nodes: int
     pods: tuple[GroupShare, ...]
 
 
 class LeftOver(_Response, frozen=True, kw_only=True):
-    """Pods of a group that no node of the template takes, or for which no further node is permitted."""
+    """Pods of a group that do not fit the template or exceed the node limit."""
 
     group: int
     pods: int
@@ -128,10 +128,10 @@ class LeftOver(_Response, frozen=True, kw_only=True):
 
 
 class TemplateEstimate(_Response, frozen=True, kw_only=True):
-    """What the pods need of one template.
+    """The estimate for one template.
 
-    `loads` adds up to all nodes, in the order in which they are added; `limited` says that pods are left
-    because no further node is permitted.
+    `loads` covers all nodes, in the order in which they are added. `limited` means that pods remain
+    because the node limit was reached.
     """
 
     template: str
@@ -143,7 +143,7 @@ class TemplateEstimate(_Response, frozen=True, kw_only=True):
 
 
 class EstimateAnswer(_Response, frozen=True, kw_only=True):
-    """What the pods need of each template by itself; `nowhere` are the groups that no template takes."""
+    """An independent estimate per template; `nowhere` lists the groups that fit none."""
 
     estimates: tuple[TemplateEstimate, ...]
     nowhere: tuple[int, ...]
@@ -151,10 +151,10 @@ class EstimateAnswer(_Response, frozen=True, kw_only=True):
 
 
 class Problem(_Response, frozen=True, kw_only=True):
-    """Why a call could not be answered (RFC 9457); nothing was changed.
+    """Problem details (RFC 9457) of a failed request, which changed nothing.
 
-    `revision` is that of the session where the call was for another one, `field` the part of the body that
-    is wrong.
+    `revision` is the session's current revision after a revision conflict. `field` is the invalid
+    field of the body.
     """
 
     type: str
@@ -178,4 +178,4 @@ RESPONSE_TYPES: Mapping[str, type[msgspec.Struct]] = {
     "get": SessionContent,
     "estimate": EstimateAnswer,
 }
-"""Every answer, by the name of its call."""
+"""Response types by operation name."""

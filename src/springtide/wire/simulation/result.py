@@ -1,7 +1,7 @@
-"""The answer to a filter call about nodes that do not exist: `ExtenderFilterResult` with what we add.
+"""Encodes simulated filter responses: an extended `ExtenderFilterResult`.
 
-Every standard field is there, nodes that fit byte for byte as they were sent. `allocations` and `contract`
-are read by callers that know of them, and passed over by others.
+Feasible nodes are echoed byte for byte. Standard clients ignore the additional `allocations` and
+`contract` fields.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,7 +15,7 @@ EMPTY_OBJECT: Final = msgspec.Raw(b"{}")
 
 
 class ErrorClass(StrEnum):
-    """Why a call as a whole could not be answered. Public: `Error` begins with it."""
+    """The category of a failed request. Public API: `Error` starts with it."""
 
     MALFORMED = "Malformed"
     INVALID = "Invalid"
@@ -26,9 +26,9 @@ class ErrorClass(StrEnum):
 
 
 class AnnotationTemplate(msgspec.Struct, frozen=True, kw_only=True):
-    """Annotations that a pod would get on several nodes, whose names go where `marker` stands.
+    """Annotations that several nodes share, with `marker` as a placeholder.
 
-    `nodes` are the names, each with what stands for it in the annotations.
+    `nodes` pairs each node name with its replacement for the marker.
     """
 
     annotations: Mapping[str, str]
@@ -47,7 +47,7 @@ class _Rest(
         "error": "Error",
     },
 ):
-    """All fields but the nodes, which may be tens of megabytes and are joined to it."""
+    """All fields except the nodes, which may be tens of megabytes and are spliced in."""
 
     node_names: None = None
     failed_nodes: Mapping[str, str] | None = None
@@ -60,7 +60,7 @@ class _Rest(
 _ENCODER: Final = msgspec.json.Encoder()
 
 ResponseChunks = list[bytes | memoryview]
-"""An answer; joined, it is a JSON text."""
+"""Chunks that concatenate to a JSON response."""
 
 
 def simulation_result(
@@ -70,36 +70,33 @@ def simulation_result(
     unresolvable: Mapping[str, str],
     allocations: Iterable[AnnotationTemplate] = (),
 ) -> ResponseChunks:
-    """Return the answer with the nodes that fit, why the others do not, and what the pod would get.
-
-    It is in pieces, because nodes may be tens of megabytes and are where the call has them.
-    """
+    """Encode a response as chunks that reference the request's nodes without copying."""
     rest = _Rest(
         failed_nodes=failed,
         failed_and_unresolvable_nodes=unresolvable,
         allocations=_by_node(allocations),
     )
-    pieces: ResponseChunks = [b'{"Nodes":{"metadata":{},"items":[']
+    chunks: ResponseChunks = [b'{"Nodes":{"metadata":{},"items":[']
     for each in fitting:
-        pieces += (memoryview(each), b",")
-    if len(pieces) > 1:
-        pieces.pop()
-    pieces += (b"]},", _ENCODER.encode(rest)[1:])
-    return pieces
+        chunks += (memoryview(each), b",")
+    if len(chunks) > 1:
+        chunks.pop()
+    chunks += (b"]},", _ENCODER.encode(rest)[1:])
+    return chunks
 
 
 def simulation_error(kind: ErrorClass, why: str) -> ResponseChunks:
-    """Return the answer that a call as a whole could not be answered."""
+    """Encode the response to a failed request."""
     return [b'{"Nodes":null,', _ENCODER.encode(_Rest(error=f"{kind}: {why}"))[1:]]
 
 
 def _by_node(allocations: Iterable[AnnotationTemplate]) -> msgspec.Raw:
-    """Return annotations by node; equal ones are written once, and copied with the names put in."""
-    pieces = []
+    """Encode annotations by node, encoding each template only once."""
+    chunks = []
     for each in allocations:
         text, marker = _ENCODER.encode(each.annotations), each.marker.encode()
-        pieces += [
-            _ENCODER.encode(name) + b":" + text.replace(marker, known_as.encode())
-            for name, known_as in each.nodes
+        chunks += [
+            _ENCODER.encode(name) + b":" + text.replace(marker, replacement.encode())
+            for name, replacement in each.nodes
         ]
-    return msgspec.Raw(b"{" + b",".join(pieces) + b"}")
+    return msgspec.Raw(b"{" + b",".join(chunks) + b"}")

@@ -1,8 +1,7 @@
-"""The pods that stand on a node, in its annotation `springtide.io/simulated-pods`, in placement order.
+"""Decodes the node annotation `springtide.io/simulated-pods`.
 
-A JSON list of objects. Each is a pod in short, by `namespace`, `name`, `uid`, `annotations` and the
-resources of its containers; or, to save the work of placing it again, with its `allocations` as a
-simulation returned them.
+It is a JSON list of abbreviated pods in placement order. An entry may include the `allocations`
+that an earlier simulation returned, so that the pod need not be placed again.
 """
 
 from collections.abc import Mapping
@@ -15,7 +14,7 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import DecodeCache
 
 PODS_MAX: Final = 1_000
-"""Pods on one node; kubelets run a quarter of that."""
+"""The limit per node, four times what kubelets run."""
 
 
 class _Container(msgspec.Struct, frozen=True, rename="camel"):
@@ -25,8 +24,6 @@ class _Container(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class SimulatedPodEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One pod that stands on a node."""
-
     namespace: str = "default"
     name: str = ""
     uid: str = ""
@@ -40,36 +37,36 @@ _PODS: Final = msgspec.json.Decoder(tuple[SimulatedPodEntry, ...] | None)
 
 
 def read_simulated_pods(text: str, parts: DecodeCache) -> tuple[Pod, ...] | str:
-    """Return the pods in the annotation, or what is wrong with it."""
+    """Return the pods in the annotation, or an error message."""
     try:
         read = _PODS.decode(text) or ()
-    except (msgspec.MsgspecError, RecursionError) as fault:
-        return str(fault)
+    except (msgspec.MsgspecError, RecursionError) as error:
+        return str(error)
     if len(read) > PODS_MAX:
         return f"{len(read)} pods are more than {PODS_MAX}"
     try:
-        pods = tuple(_pod(each, place, parts) for place, each in enumerate(read))
-    except MalformedObjectError as fault:
-        return str(fault)
+        pods = tuple(_pod(each, index, parts) for index, each in enumerate(read))
+    except MalformedObjectError as error:
+        return str(error)
     if len({pod.uid for pod in pods}) < len(pods):
         return "two pods have the same uid"
     return pods
 
 
-def _pod(read: SimulatedPodEntry, place: int, parts: DecodeCache) -> Pod:
+def _pod(read: SimulatedPodEntry, index: int, parts: DecodeCache) -> Pod:
     if not read.uid and not read.name:
-        raise MalformedObjectError(f"[{place}]", "the pod has neither uid nor name; give it one.")
+        raise MalformedObjectError(f"[{index}]", "the pod has neither uid nor name; give it one.")
     return Pod(
         namespace=read.namespace,
         name=read.name or read.uid,
         uid=read.uid or f"{read.namespace}/{read.name}",
         annotations={**read.annotations, **read.allocations},
-        # What stands on a node is bound, so that what is written on it counts.
+        # Mark the pod as bound, so that its allocation annotations apply.
         node_name="-",
         phase="Running",
         spec=PodSpec(
-            containers=_containers(read.containers, f"[{place}].containers", parts),
-            init_containers=_containers(read.init_containers, f"[{place}].initContainers", parts),
+            containers=_containers(read.containers, f"[{index}].containers", parts),
+            init_containers=_containers(read.init_containers, f"[{index}].initContainers", parts),
         ),
     )
 
@@ -77,7 +74,7 @@ def _pod(read: SimulatedPodEntry, place: int, parts: DecodeCache) -> Pod:
 def _containers(
     read: tuple[_Container, ...], path: str, parts: DecodeCache
 ) -> tuple[Container, ...]:
-    return tuple(_container(each, f"{path}[{place}]", parts) for place, each in enumerate(read))
+    return tuple(_container(each, f"{path}[{index}]", parts) for index, each in enumerate(read))
 
 
 def _container(read: _Container, path: str, parts: DecodeCache) -> Container:

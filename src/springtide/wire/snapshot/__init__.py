@@ -1,8 +1,8 @@
-"""A cluster as one document that can be handed to others.
+"""Shareable cluster snapshots.
 
-`objects` selects the objects and `trimming` removes sensitive fields. `anonymous` applies the
-allowlists in `fields` and `words`, with pseudonyms from `names`, after a first pass in `survey`.
-`labels`, `devices` (annotations) and `expressions` (CEL) handle text that has a format of its own.
+`objects` selects the objects and `redaction` removes sensitive fields. `anonymizer` applies the
+allowlists in `fields` and `words`, using `pseudonyms`, after a first pass in `survey`.
+`annotation_rules` and `expressions` (CEL) handle text that has its own format.
 """
 
 from springtide.wire.snapshot.anonymizer import anonymize_objects

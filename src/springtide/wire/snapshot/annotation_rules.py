@@ -1,7 +1,6 @@
-"""Annotations: those that decide something, with other names inside and otherwise as they are.
+"""Anonymises the annotations that affect scheduling, and drops all others.
 
-What device plugins write there are small formats of their own; ids of devices are changed in place,
-and everything that can be counted stays. Annotations that nobody reads are left out.
+Device IDs are replaced within each plugin's format; quantities are preserved.
 """
 
 import re
@@ -17,7 +16,7 @@ from springtide.wire.snapshot.words import is_amount, is_key_known, is_value, wo
 Rewrite = Callable[[str, Pseudonyms], str]
 
 _IDS: Final = word_set("id uuid gpuuuid miguuid")
-# What a device is called by its maker, and how it is cut.
+# Fields that hold a device model or partition profile.
 _MODEL_FIELDS: Final = word_set("type mode profile name devicevendor temp")
 # In lower case: Go's JSON decoder ignores case.
 _FIELDS: Final = (
@@ -43,7 +42,6 @@ _DEVICE_KEYS: Final = (
 
 
 def anonymize_annotations(annotations: Mapping[str, Any], names: Pseudonyms) -> dict[str, Any]:
-    """Return the annotations that decide something."""
     kept = {}
     for key, value in annotations.items():
         if (rewrite := _rule(key)) and (new_key := _key(key, names)):
@@ -86,7 +84,7 @@ def _handshake(text: str, names: Pseudonyms) -> str:
 
 
 def _ids(text: str, names: Pseudonyms) -> str:
-    """Rewrite ids that are separated by commas; blanks around them stay."""
+    """Rewrite comma-separated IDs, preserving whitespace."""
     return ",".join(
         part.replace(part.strip(), names.device(part.strip())) if part.strip() else part
         for part in text.split(",")
@@ -94,7 +92,7 @@ def _ids(text: str, names: Pseudonyms) -> str:
 
 
 def _records(text: str, names: Pseudonyms) -> str:
-    """Rewrite records of a device each: JSON, or fields of which the first is its id."""
+    """Rewrite device records: JSON, or delimited fields that start with the ID."""
     if text.lstrip().startswith(("[", "{")):
         return _json(text, names)
     return ";".join(
@@ -114,7 +112,7 @@ def _json(text: str, names: Pseudonyms) -> str:
     try:
         return msgspec.json.encode(_plain(msgspec.json.decode(text), "", names)).decode()
     except (msgspec.DecodeError, RecursionError):
-        # It stays as unreadable as it is, with other words.
+        # Replace the words but keep the value malformed.
         return _tokens(text, names)
 
 
@@ -134,7 +132,7 @@ def _plain(value: Any, field: str, names: Pseudonyms) -> Any:
 
 
 def _words(text: str, names: Pseudonyms) -> str:
-    """Rewrite a text of which only that is known: it is about devices."""
+    """Rewrite a device annotation of unknown format."""
     if text.lstrip().startswith(("[", "{")):
         return _json(text, names)
     return _tokens(text, names)

@@ -184,7 +184,7 @@ class _Anonymizer:
         return f"{found['scheme']}://{self._names.domain(found['host'])}"
 
     def _image(self, word: str) -> str:
-        """Return the image's name: with a tag, as where the scheduler compares them."""
+        """Return an image pseudonym, defaulting the tag as kube-scheduler does."""
         has_tag = ":" in word.rpartition("/")[2]
         return f"{self._names.name(word if has_tag else f'{word}:latest', 'image')}:1"
 

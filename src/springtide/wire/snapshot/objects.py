@@ -1,7 +1,7 @@
-"""The objects of all sources that decide something about scheduling, as plain data, one after the other.
+"""Selects the objects that affect scheduling, as plain data with lists flattened.
 
-Lists are taken apart. Kinds that decide nothing are counted and left out, Secrets among them; of a
-ConfigMap only the entries stay that hold a configuration that a plan reads.
+Other kinds, including Secrets, are counted and dropped. ConfigMaps keep only the entries that
+planning reads.
 """
 
 from collections import Counter
@@ -27,7 +27,7 @@ _KEPT: Final = {(each.group, each.kind) for each in RESOURCES} - {("", "ConfigMa
 
 
 class SelectedObjects(msgspec.Struct, frozen=True, kw_only=True):
-    """What is kept, in the order of the input, and how many of which kinds are not."""
+    """The selected objects in input order, and the number omitted by kind."""
 
     objects: tuple[Object, ...]
     left_out: dict[str, int]
@@ -35,7 +35,7 @@ class SelectedObjects(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def select_objects(sources: Sequence[InputSource]) -> SelectedObjects:
-    """Return the objects of all sources, or raise MalformedDocument."""
+    """Return the objects of all sources, or raise MalformedDocumentError."""
     left_out: Counter[str] = Counter()
     kept = []
 
@@ -57,7 +57,7 @@ def select_objects(sources: Sequence[InputSource]) -> SelectedObjects:
 
 
 def _items(value: object) -> Iterator[object]:
-    """Yield the object, or those of the list that it is; those of a PodList carry no kind."""
+    """Yield an object or a list's items, filling in the kind for typed lists."""
     items = value.get("items") if isinstance(value, dict) else None
     if not isinstance(value, dict) or not _kind(value).endswith("List") or items is None:
         yield value
@@ -70,7 +70,7 @@ def _items(value: object) -> Iterator[object]:
 
 
 def _select(value: object) -> Object | None:
-    """Return the object if it decides something, as far as it does."""
+    """Return the part of an object that affects scheduling, or None."""
     if not isinstance(value, dict):
         return None
     kind, version = _kind(value), value.get("apiVersion")

@@ -1,7 +1,7 @@
-"""Made-up names: the same one for the same word, everywhere, and none that tells the word.
+"""Deterministic pseudonyms.
 
-A name is a keyed digest of the word, so that nobody without the key can try words out, and everybody
-with it gets the same names again. Where a form counts (ids, addresses, keys of labels) it is kept.
+Each is an HMAC of the original, so it is reproducible with the key and resists dictionary attacks
+without it. IDs, addresses and label keys keep their format.
 """
 
 import hashlib
@@ -17,7 +17,7 @@ from typing import Final
 from springtide.wire.snapshot.words import PART, is_address, is_key_known, is_model, is_value
 
 LENGTH: Final = 10
-# `GPU-` and the like, then the id, then the place of an instance inside its card.
+# A prefix such as `GPU-`, the ID, and an optional MIG instance suffix.
 _DEVICE: Final = re.compile(
     r"(?P<kind>(?:GPU|MIG|DCU|MLU|XPU|NPU)-)?(?P<id>[^\[]*)(?P<place>\[[0-9-]{1,7}\])?"
 )
@@ -44,7 +44,7 @@ class Pseudonyms:
 
     @property
     def given(self) -> dict[str, str]:
-        """Return every word with what took its place."""
+        """Return the mapping from originals to pseudonyms."""
         return dict(self._given)
 
     def rank(self, words: Iterable[str], *, pods: Container[str]) -> None:
@@ -82,7 +82,7 @@ class Pseudonyms:
         )
 
     def name(self, word: str, prefix: str = "x") -> str:
-        """Return the name of a word, fit for objects, hosts and values of labels."""
+        """Return a pseudonym that is a valid object name, hostname and label value."""
         rank = self._ranks.get(word, "")
         return self._once(word, lambda digest: f"{rank}{prefix}-{_letters(digest)}")
 
@@ -97,7 +97,7 @@ class Pseudonyms:
         )
 
     def key(self, word: str) -> str:
-        """Return the key of a label or the name of a resource, with a domain if it has one."""
+        """Return a pseudonym for a label key or resource name, including any domain."""
         domain, slash, _ = word.rpartition("/")
         before = f"{self.domain(domain)}/" if slash else ""
         return self._once(word, lambda digest: f"{before}key-{_letters(digest)}")
@@ -109,11 +109,11 @@ class Pseudonyms:
         return self._once(word, lambda digest: f"d-{_letters(digest)}.example")
 
     def uid(self, word: str) -> str:
-        """Return an id in the form of the API's."""
+        """Return a pseudonym in UUID format."""
         return word and self._once(word, lambda digest: str(uuid.UUID(bytes=digest[:16])))
 
     def device(self, word: str) -> str:
-        """Return the id of a device: how it starts and a place inside the card stay."""
+        """Return a pseudonym for a device ID, keeping its prefix and MIG suffix."""
         matched = _DEVICE.fullmatch(word)
         if matched is None or not matched["id"]:
             return self.name(word) if word else word
@@ -122,20 +122,20 @@ class Pseudonyms:
         return self._once(card, lambda digest: kind + str(uuid.UUID(bytes=digest[:16]))) + place
 
     def address(self, word: str) -> str:
-        """Return an address that belongs to nobody."""
+        """Return an address in the reserved range 240.0.0.0/4."""
         return self._once(word, _address)
 
     def _once(self, word: str, make: Callable[[bytes], str]) -> str:
-        made = self._given.get(word)
+        result = self._given.get(word)
         round_ = 0
-        while made is None:
+        while result is None:
             digest = hmac.digest(self._key, f"{round_} {word}".encode(), hashlib.sha256)
             candidate = make(digest)
             if candidate not in self._taken:
-                made = self._given[word] = candidate
+                result = self._given[word] = candidate
                 self._taken.add(candidate)
             round_ += 1
-        return made
+        return result
 
 
 def _letters(digest: bytes) -> str:

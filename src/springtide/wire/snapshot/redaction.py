@@ -1,8 +1,8 @@
-"""What is left out of every object, because it decides nothing and may say too much.
+"""Removes fields that may be sensitive and do not affect scheduling.
 
-Values of environment variables (their names stay), arguments and commands unless they are wanted,
-probes and hooks, who wrote which field, the last applied manifest, and parameters of storage drivers.
-Whatever shape an object has, broken ones too, the rest stays as it is.
+These are environment variable values, commands and arguments (unless requested), probes, lifecycle
+hooks, managed fields, the last applied configuration and driver parameters. Everything else is
+unchanged, even in malformed objects.
 """
 
 from typing import Any, Final
@@ -21,12 +21,11 @@ _CONTAINER_FIELDS: Final = frozenset(
     {"livenessProbe", "readinessProbe", "startupProbe", "lifecycle"}
 )
 _ARGUMENTS: Final = frozenset({"command", "args"})
-# Of classes, volumes and drivers: what is said to the driver.
+# Parameters that classes and volumes pass to drivers.
 _DRIVER_FIELDS: Final = frozenset({"parameters", "volumeAttributes"})
 
 
 def redact_object(value: Object, *, keeps_arguments: bool = False) -> Object:
-    """Return the object without what is left out."""
     return {
         key: _part(item, key, keeps_arguments)
         for key, item in value.items()
@@ -43,7 +42,7 @@ def _part(value: Any, field: str, keeps_arguments: bool) -> Any:  # noqa: FBT001
         return value
     if field == "annotations":
         return {key: item for key, item in value.items() if key != LAST_APPLIED}
-    # Keys of labels and of ConfigMaps are anybody's words, none of ours.
+    # Keys of labels and ConfigMap data are user text, not field names.
     if field in {"labels", "matchLabels", "data"}:
         return value
     return _map(value, keeps_arguments)

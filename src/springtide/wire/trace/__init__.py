@@ -1,8 +1,7 @@
-"""The CSV files of the public GPU trace `openb`, and of others in its format: bytes to records.
+"""Reads CSV files in the format of the public `openb` GPU trace.
 
-`nodes` reads machines, `pods` reads pods, `golden` the recorded order, ranks and placements of a
-replay. `table` is the one reader of CSV below them. A fault names file, line and column and says what
-to do; a file is read whole or not at all.
+`openb` reads nodes and pods, and `golden` the recorded results of a replay. Any error rejects the
+whole file and gives the line, column and remedy.
 """
 
 from springtide.model.trace import TraceNode, TracePod

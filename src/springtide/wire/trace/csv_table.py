@@ -1,4 +1,9 @@
-"""Names of rows: each stands in a table once."""
+"""A tolerant CSV reader whose errors give the line and column.
+
+Columns may be in any order and case, separated by commas, semicolons, tabs or bars. Titles,
+comments, empty rows and columns, and surrounding spaces are skipped. Missing, misspelt or duplicate
+columns, rows of the wrong width and encodings other than UTF-8 and UTF-16 are errors.
+"""
 
 import csv
 import io
@@ -12,7 +17,7 @@ from springtide.wire.errors import InvalidDocumentError, MalformedDocumentError
 from springtide.wire.source import to_utf8
 
 AMOUNT_MAX: Final = 2**40
-"""More of anything than one machine has; sums of a million stay exact."""
+"""Exceeds any node's capacity, and a million such values still sum exactly."""
 SHOWN_CHARACTERS_MAX: Final = 40
 _INTEGER: Final = re.compile(r"[0-9]{1,15}(?:[.,]00?)?|[0-9](?:[.,][0-9]{1,14})?[eE]\+?[0-9]{1,2}")
 """pandas writes 8 as 8.0, and R writes 1e+05. 8.000 is ambiguous and rejected."""
@@ -21,7 +26,7 @@ _TITLE_LINES_MAX: Final = 20
 
 
 class CsvRow:
-    """One row of a table; cells are read by the name of their column."""
+    """A row whose cells are accessed by column name."""
 
     __slots__ = ("_cells", "_columns", "_source", "line")
 
@@ -34,7 +39,7 @@ class CsvRow:
         self.line = line
 
     def text(self, column: str) -> str:
-        """Return a cell, empty where the table has no such column."""
+        """Return a cell, or an empty string if the column is absent."""
         index = self._columns.get(column)
         return "" if index is None else self._cells[index]
 
@@ -50,7 +55,7 @@ class CsvRow:
         return text
 
     def amount(self, column: str, *, at_most: int = AMOUNT_MAX) -> int:
-        """Return a cell as a whole number from 0 on."""
+        """Return a cell as a non-negative integer."""
         text = self.text(column)
         if _INTEGER.fullmatch(text):
             number = float(text.replace(",", "."))
@@ -60,18 +65,18 @@ class CsvRow:
         raise self.fault(column, reason)
 
     def optional(self, column: str) -> int | None:
-        """Return a cell as a whole number, None where it is empty."""
+        """Return a cell as an integer, or None if it is empty."""
         return self.amount(column) if self.text(column) else None
 
     def fault(self, column: str, reason: str) -> InvalidDocumentError:
-        """Return the fault of one cell."""
+        """Return an error located at one cell."""
         return InvalidDocumentError(self._source, line=self.line, field=column, reason=reason)
 
 
 def read_rows(
     data: bytes, *, source: str, required: Sequence[str], optional: Sequence[str] = ()
 ) -> Iterator[CsvRow]:
-    """Yield the rows below the header, or raise a DocumentFault."""
+    """Yield the rows below the header, or raise a DocumentError."""
     text = _text(data, source)
     skipped, delimiter = _find_header(text, required)
     lines = _records(text, source, skipped=skipped, delimiter=delimiter)
@@ -98,7 +103,7 @@ def read_rows(
 
 
 def quote_cell(text: str) -> str:
-    """Return a cell as a message quotes it."""
+    """Truncate and quote a cell for an error message."""
     if len(text) > SHOWN_CHARACTERS_MAX:
         text = text[:SHOWN_CHARACTERS_MAX] + "…"
     return repr(text)
@@ -108,12 +113,12 @@ def _text(data: bytes, source: str) -> str:
     data = to_utf8(data)
     try:
         return data.decode()
-    except UnicodeDecodeError as fault:
-        line = data.count(b"\n", 0, fault.start) + 1
+    except UnicodeDecodeError as error:
+        line = data.count(b"\n", 0, error.start) + 1
         remedy = "save the file as UTF-8."
         raise MalformedDocumentError(
             source, line=line, reason="the text is not UTF-8;", remedy=remedy
-        ) from fault
+        ) from error
 
 
 def _column_name(cell: str) -> str:
@@ -133,7 +138,7 @@ def _find_header(text: str, required: Sequence[str]) -> tuple[int, str]:
 def _records(
     text: str, source: str, *, skipped: int, delimiter: str
 ) -> Iterator[tuple[int, list[str]]]:
-    """Yield line and cells of each record that is not blank; the line is its last."""
+    """Yield the last line number and the cells of each non-blank record."""
     lines = (line.rstrip("\r\n ") + "\n" for line in io.StringIO(text, newline=""))
     for number, title in enumerate(islice(lines, skipped), 1):
         if sum(cell.strip().isdecimal() for cell in title.split(delimiter)) > 1:
@@ -145,14 +150,14 @@ def _records(
             cells = [cell.strip() for cell in record]
             if any(cells[1:]) or (any(cells) and not cells[0].startswith(("#", "```"))):
                 yield skipped + reader.line_num, cells
-    except csv.Error as fault:
+    except csv.Error as error:
         remedy = "close each quote that is opened, and write a quote inside a cell twice."
         raise MalformedDocumentError(
             source,
             line=skipped + reader.line_num,
-            reason=f"this is no CSV: {fault};",
+            reason=f"this is no CSV: {error};",
             remedy=remedy,
-        ) from fault
+        ) from error
 
 
 def _columns(
@@ -181,14 +186,14 @@ def _columns(
 
 
 class UniqueNames:
-    """The names that a table has so far, and the lines they stand on."""
+    """Checks that the names in a column are unique."""
 
     def __init__(self, column: str) -> None:
         self._column = column
         self._lines: dict[str, int] = {}
 
     def taken(self, row: CsvRow) -> str:
-        """Return the row's name, or raise the fault that an earlier row has it."""
+        """Return the row's name, or raise InvalidDocumentError for a duplicate."""
         name = row.named(self._column)
         if name.lower() in {"total", "totals", "grand total"}:
             raise row.fault(self._column, "this looks like a row of totals; remove or rename it.")

@@ -1,8 +1,8 @@
-"""A recorded replay of a trace: in which order pods came, how nodes rank, and where pods went.
+"""Reads a recorded replay: arrival order, node ranks and placements.
 
-`arrivals` are `seq,pod,clone`, `ranks` are `rank,sn`, `placements` have a column a policy whose cells
-are `sn`, `sn:0-3` with the GPUs that the pod got, or `-` where it fits nowhere. Rows are numbered from 0
-without a gap, so that a file cut off in the middle or joined wrongly is noticed.
+Arrivals have the columns `seq,pod,clone` and ranks `rank,sn`. Placements have one column per
+policy, with cells `sn`, `sn:0-3` (GPU indices) or `-` (unschedulable). Rows must be numbered
+consecutively from 0, which detects missing rows and bad concatenation.
 """
 
 import re
@@ -19,21 +19,21 @@ PLACEMENT_COLUMNS: Final = ("fgd", "bestfit", "gpu_packing", "gpu_clustering", "
 
 
 class TraceArrival(msgspec.Struct, frozen=True, gc=False):
-    """One pod that comes: its name in the pod list, and whether it is a clone of that pod."""
+    """An arriving pod: its name in the pod list, and whether it is a clone."""
 
     pod: str
     is_clone: bool
 
 
 class TracePlacement(msgspec.Struct, frozen=True):
-    """Where a pod went: the node's name and the indices of its GPUs."""
+    """The node and GPU indices assigned to a pod."""
 
     node: str
     gpus: tuple[int, ...] = ()
 
 
 def read_arrivals(data: bytes, *, source: str) -> tuple[TraceArrival, ...]:
-    """Return who comes, in order, or raise a DocumentFault."""
+    """Return the arrivals in order, or raise a DocumentError."""
     table = read_rows(data, source=source, required=("seq", "pod", "clone"))
     return tuple(
         TraceArrival(row.named("pod"), bool(row.amount("clone", at_most=1)))
@@ -42,14 +42,14 @@ def read_arrivals(data: bytes, *, source: str) -> tuple[TraceArrival, ...]:
 
 
 def read_ranks(data: bytes, *, source: str) -> tuple[str, ...]:
-    """Return the names of the nodes, the first among equals first, or raise a DocumentFault."""
+    """Return the node names in tie-break order, or raise a DocumentError."""
     names = UniqueNames("sn")
     table = read_rows(data, source=source, required=("rank", "sn"))
     return tuple(names.taken(row) for row in _numbered(table, "rank"))
 
 
 def read_placements(data: bytes, *, source: str) -> Mapping[str, tuple[TracePlacement | None, ...]]:
-    """Return for each policy of the file where every arrival went, None for nowhere."""
+    """Return the placement of each arrival by policy; None means unschedulable."""
     table = read_rows(data, source=source, required=("seq",), optional=PLACEMENT_COLUMNS)
     found: dict[str, list[TracePlacement | None]] = {}
     for row in _numbered(table, "seq"):

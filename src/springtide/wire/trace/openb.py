@@ -1,8 +1,8 @@
-"""The pods of a trace: what each asks for, which models of GPU it takes, and when it came.
+"""Reads the node and pod lists of a trace.
 
-`name,cpu_milli,memory_mib,num_gpu,gpu_milli` must be there; `gpu_spec` (models joined by `|`) and times
-may be. What a pod asks of its GPUs must make sense together: nothing of none, a part of one, or all of
-several.
+Nodes need the columns `sn,cpu_milli,memory_mib,gpu,model`, and pods
+`name,cpu_milli,memory_mib,num_gpu,gpu_milli`. Times and `gpu_spec` (models separated by `|`) are
+optional. A pod requests no GPU, a fraction of one, or whole GPUs.
 """
 
 from typing import Final
@@ -25,7 +25,7 @@ _OPTIONAL: Final = (
 
 
 def read_pods(data: bytes, *, source: str) -> tuple[TracePod, ...]:
-    """Return the pods in the order of the file, or raise a DocumentFault."""
+    """Return the pods in the order of the file, or raise a DocumentError."""
     names = UniqueNames("name")
     table = read_rows(data, source=source, required=_REQUIRED, optional=_OPTIONAL)
     return tuple(_pod(row, names) for row in table)
@@ -73,7 +73,7 @@ def _models(row: CsvRow) -> tuple[str, ...]:
 
 
 def read_nodes(data: bytes, *, source: str) -> tuple[TraceNode, ...]:
-    """Return the machines in the order of the file, or raise a DocumentFault."""
+    """Return the nodes in file order, or raise a DocumentError."""
     names = UniqueNames("sn")
     return tuple(_node(row, names) for row in read_rows(data, source=source, required=_COLUMNS))
 

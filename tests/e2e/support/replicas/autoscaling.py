@@ -1,7 +1,7 @@
-"""Native autoscalers on a real control plane: our adapter behind its API server, and workloads that they scale.
+"""Helpers for HPAs and the metrics adapter on a real control plane.
 
-The adapter runs beside the cluster, which reaches it by a Service of an external name. What it asks for
-samples is a stand-in whose samples never grow old.
+The API server reaches the adapter through an ExternalName Service. Samples come from a fake
+Prometheus and never go stale.
 """
 
 import base64
@@ -26,7 +26,7 @@ from tests.support.harness.ports import free_port
 E: Final = "hpa_expect_replicas"
 S: Final = "hpa_stateful_index"
 RECORDED: Final = "hpa_recorded_index"
-"""The same as the second, with what is written down."""
+"""The stateful index, including protection records."""
 PLAIN: Final = "rooms_waiting"
 """A metric that is not rounded."""
 NAME: Final = "springtide-replicas-adapter"
@@ -44,7 +44,7 @@ FAST: Final = (
 
 
 class ServerProcess(msgspec.Struct, frozen=True, kw_only=True):
-    """One of our programs beside a control plane, and its ports."""
+    """A Springtide server process and its ports."""
 
     plane: ControlPlane
     name: str
@@ -52,11 +52,10 @@ class ServerProcess(msgspec.Struct, frozen=True, kw_only=True):
     pages: int
 
     def kill(self) -> None:
-        """End it as a machine without power would."""
         self.plane.processes.stop(self.name, how=signal.SIGKILL)
 
     def again(self) -> None:
-        """Start it again."""
+        """Restart the server."""
         self.plane.processes.again(self.name)
         self.wait()
 
@@ -109,14 +108,14 @@ def serve(
 
 
 def certify(plane: ControlPlane, name: str, authority: trustme.CA) -> None:
-    """Write a certificate of an authority for one of them."""
+    """Write a serving certificate signed by `authority`."""
     pair = authority.issue_cert("127.0.0.1", f"springtide-replicas-{name}.kube-system.svc")
     pair.private_key_pem.write_to_path(str(plane.site.file(f"{name}.key")))
     pair.cert_chain_pems[0].write_to_path(str(plane.site.file(f"{name}.pem")))
 
 
 def adapter(plane: ControlPlane, api: FakePrometheus, *, upstream: str = "") -> ServerProcess:
-    """Start an adapter that asks often, and passes other metrics through if there is an upstream."""
+    """Start an adapter with a short refresh interval and an optional upstream."""
     index = {"name": S, "role": "index", "refresh": "200ms", "hold": "1s"}
     document: Object = {
         "kind": "ReplicasAdapterConfiguration",
@@ -134,7 +133,7 @@ def adapter(plane: ControlPlane, api: FakePrometheus, *, upstream: str = "") -> 
 
 
 def register(plane: ControlPlane, port: int) -> None:
-    """Register the adapter, and wait until the API server has found it."""
+    """Create the APIService and wait until it is available."""
     spec = {"type": "ExternalName", "externalName": "localhost"}
     plane.create(SERVICES, {"metadata": {"name": NAME}, "spec": spec})
     reference: Object = {"name": NAME, "namespace": "kube-system", "port": port}
@@ -157,7 +156,7 @@ def register(plane: ControlPlane, port: int) -> None:
 
 
 def value(plane: ControlPlane, metric: str, target: str) -> str:
-    """Return what the API server says of a metric, the code of a refusal."""
+    """Return a metric's value through the API server, or the error code."""
     path = f"{ROOT}/namespaces/default/{metric}?labelSelector=hpa_target_name%3D{target}"
     try:
         (item,) = plane.ask("GET", path)["items"]
@@ -170,21 +169,21 @@ def value(plane: ControlPlane, metric: str, target: str) -> str:
 def export(
     api: FakePrometheus, target: str, expected: int | None, indices: Sequence[int] = ()
 ) -> None:
-    """Let the members of a workload say how many there should be, and which of them hold state."""
+    """Publish a workload's expected replica count and stateful indexes."""
     before = [each for each in api.samples if each.labels["hpa_target_name"] != target]
     after = FakePrometheus()
     place = {"target": target, "namespace": "default"}
-    # In the future, so that they stay new as long as the test.
+    # Future timestamps keep the samples fresh for the whole test.
     if expected is not None:
         after.put_member(E, expected, member=f"{target}-0", age_s=-3600, **place)
     for ordinal, index in enumerate(indices):
         after.put_member(S, index, member=f"{target}-{ordinal}", age_s=-3600, **place)
-    # At once: a query sees the one or the other.
+    # Replace the samples atomically.
     api.samples = [*before, *after.samples]
 
 
 def stateful_set(name: str, replicas: int) -> Object:
-    """Return a StatefulSet whose pods ask for next to nothing."""
+    """Return a StatefulSet with minimal requests."""
     labels = {"app": name}
     container = {"name": "main", "image": "registry.invalid/work:1"}
     return {
@@ -203,7 +202,7 @@ def stateful_set(name: str, replicas: int) -> Object:
 
 
 def scaler(name: str, *metrics: str) -> Object:
-    """Return an autoscaler that goes by absolute numbers, exactly and at once."""
+    """Return an HPA that follows absolute counts without tolerance or delay."""
     selector = {"matchLabels": {"hpa_target_name": name}}
     target = {"type": "AverageValue", "averageValue": "1"}
     rule = {
@@ -230,17 +229,16 @@ def scaler(name: str, *metrics: str) -> Object:
 
 
 def replicas(plane: ControlPlane, name: str) -> tuple[int, int]:
-    """Return how many replicas a StatefulSet should have, and has."""
+    """Return a StatefulSet's desired and current replicas."""
     found = plane.ask("GET", f"{SETS}/{name}")
     return found["spec"]["replicas"], found["status"].get("replicas", 0)
 
 
 def wait_for_replicas(plane: ControlPlane, name: str, number: int) -> None:
-    """Wait until a StatefulSet should have, and has, so many replicas."""
     eventually(lambda: replicas(plane, name), lambda found: found == (number, number), limit_s=120)
 
 
 def condition(plane: ControlPlane, name: str) -> Any:
-    """Return what an autoscaler says of its metrics."""
+    """Return an HPA's ScalingActive condition."""
     listed = plane.ask("GET", f"{SCALERS}/{name}").get("status", {}).get("conditions", [])
     return next((each for each in listed if each["type"] == "ScalingActive"), {})

@@ -1,7 +1,4 @@
-"""Where members of tests meet: a real etcd, a real Prometheus that scrapes every second, and lines to both.
-
-Workloads share them, each under keys and labels of its own.
-"""
+"""A real etcd and Prometheus shared by test workloads, each with its own keys and labels."""
 
 import base64
 import json
@@ -28,8 +25,6 @@ SCRAPE: Final = "1s"
 
 
 class SharedBackends:
-    """Both servers, as long as the block."""
-
     def __init__(self, folder: Path, processes: Processes, aside: BackgroundLoop) -> None:
         self.folder = folder
         self.processes = processes
@@ -46,7 +41,7 @@ class SharedBackends:
         return found
 
     def start_prometheus(self, path: str) -> None:
-        """Start it, and wait until it answers."""
+        """Start Prometheus and wait until it is ready."""
         jobs = [{"files": [f"{self._targets}/*.json"], "refresh_interval": "1s"}]
         scraped = {"job_name": "members", "file_sd_configs": jobs}
         pace = {"scrape_interval": SCRAPE, "scrape_timeout": SCRAPE}
@@ -65,7 +60,7 @@ class SharedBackends:
         eventually(self._answers, bool, limit_s=30)
 
     def scrape(self, name: str, targets: list[str], *, every: str = SCRAPE) -> None:
-        """Have Prometheus scrape these from now on."""
+        """Set a workload's scrape targets."""
         pace = {"__scrape_interval__": every, "__scrape_timeout__": SCRAPE}
         body = json.dumps([{"targets": targets, "labels": pace}])
         half = self._targets / f"{name}.part"
@@ -73,7 +68,7 @@ class SharedBackends:
         half.rename(self._targets / f"{name}.json")
 
     def forget(self, name: str) -> None:
-        """Have Prometheus scrape them no more."""
+        """Remove a workload's scrape targets."""
         (self._targets / f"{name}.json").unlink()
 
     def query(self, text: str) -> list[float]:
@@ -84,20 +79,18 @@ class SharedBackends:
         return [float(each["value"][1]) for each in found]
 
     def line(self, before: int) -> TcpProxy:
-        """Return a line to a port that ends with this."""
+        """Return a proxy to a port; `close` stops it."""
         return self.aside.done(self._stack.enter_async_context(tcp_proxy(before)))
 
     def put(self, key: str, text: str) -> None:
-        """Write over a key."""
         self.aside.done(self.etcd.do(api.put(key, text)))
 
     def keys(self, prefix: str) -> list[str]:
-        """Return the keys that begin like this."""
         answer = self.aside.done(self.etcd.do(api.get(prefix, is_prefix=True)))
         return sorted(each.key.decode() for each in answer.found[0].kvs)
 
     def history(self, key: str) -> list[dict[str, Any]]:
-        """Return all that a key has held since it was made, or since etcd forgot, in its order."""
+        """Return a key's values since its creation or the last compaction, oldest first."""
         found: list[dict[str, Any]] = []
         revision = 0
         while (kept := self._at(key, revision)) is not None:
@@ -106,7 +99,7 @@ class SharedBackends:
         return found[::-1]
 
     def close(self) -> None:
-        """End all lines."""
+        """Close all proxies."""
         self.aside.done(self._stack.aclose())
         self.aside.done(self.etcd.hand.close())
 
@@ -132,7 +125,7 @@ class SharedBackends:
 
 @contextmanager
 def shared_backends(folder: Path) -> Iterator[SharedBackends]:
-    """Run both as long as the block; skip the test where one of them is missing."""
+    """Run etcd and Prometheus, or skip the test if either is missing."""
     prometheus = shutil.which(PROMETHEUS)
     if program() is None:
         pytest.skip(MISSING)

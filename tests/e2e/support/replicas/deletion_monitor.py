@@ -1,4 +1,4 @@
-"""Watches over pods that hold state while a test goes on: none of them may be deleted."""
+"""Asserts that no pod is deleted while it holds state."""
 
 import threading
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ POLL_S: Final = 0.1
 
 
 class DeletionMonitor:
-    """The pods that hold state now, and those that were lost all the same."""
+    """`holding` are the pods with state; `lost` are those deleted despite it."""
 
     def __init__(self, plane: ControlPlane, app: str) -> None:
         self.holding: frozenset[str] = frozenset()
@@ -22,15 +22,15 @@ class DeletionMonitor:
         self._path = f"{PODS}?labelSelector=app%3D{app}"
 
     def watch(self) -> None:
-        """Look until told to end."""
+        """Poll until stopped."""
         while not self.ended.wait(POLL_S):
-            # Whoever is drained afterwards may go, so what is held is looked at first.
+            # Read the set before listing the pods.
             holding = self.holding
             self.lost |= holding - surviving_pods(self._plane, self._path)
 
 
 def surviving_pods(plane: ControlPlane, path: str) -> frozenset[str]:
-    """Return the pods that are there and stay."""
+    """Return the pods that exist and are not terminating."""
     listed = plane.ask("GET", path)["items"]
     return frozenset(
         each["metadata"]["name"] for each in listed if "deletionTimestamp" not in each["metadata"]
@@ -39,7 +39,7 @@ def surviving_pods(plane: ControlPlane, path: str) -> frozenset[str]:
 
 @contextmanager
 def deletion_monitor(plane: ControlPlane, app: str) -> Iterator[DeletionMonitor]:
-    """Watch over the pods of an app as long as the block; none may have been lost."""
+    """Monitor an app's pods and assert that none is lost."""
     found = DeletionMonitor(plane, app)
     thread = threading.Thread(target=found.watch)
     thread.start()

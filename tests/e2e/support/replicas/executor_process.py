@@ -1,4 +1,4 @@
-"""Our executor in a process of its own, which a test starts, kills, ends and looks into."""
+"""Runs and inspects an executor process."""
 
 import json
 import os
@@ -24,7 +24,7 @@ LIMIT_S: Final = 30.0
 
 
 class ExecutorProcess:
-    """One executor with its state, to be killed by leaving the block; members are ended by others."""
+    """A context manager that kills the executor on exit, but not its members."""
 
     def __init__(
         self,
@@ -70,11 +70,9 @@ class ExecutorProcess:
 
     @property
     def log(self) -> Path:
-        """Return where it writes what it does."""
         return self.folder / f"{self.name}.log"
 
     def start(self) -> None:
-        """Start it."""
         command = [sys.executable, "-m", "springtide", "replicas", "execute"]
         with self.log.open("ab") as log:
             self._process = subprocess.Popen(
@@ -86,7 +84,7 @@ class ExecutorProcess:
             )
 
     def end(self, how: signal.Signals = signal.SIGTERM) -> int:
-        """End it if it runs, and return its code."""
+        """Stop the process and return its exit code."""
         process, self._process = self._process, None
         if process is None:
             return 0
@@ -94,13 +92,13 @@ class ExecutorProcess:
         return process.wait(STOP_S)
 
     def wait(self) -> int:
-        """Wait until it ends by itself, and return its code."""
+        """Wait for the process to exit and return its code."""
         assert self._process is not None
         process, self._process = self._process, None
         return process.wait(STOP_S)
 
     def page(self, path: str) -> bytes:
-        """Return a page, empty while there is none."""
+        """GET an endpoint; return empty bytes if it is unavailable."""
         try:
             url = f"http://127.0.0.1:{self.port}{path}"
             with urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
@@ -112,12 +110,12 @@ class ExecutorProcess:
             return b""
 
     def status(self) -> dict[str, Any]:
-        """Return where it stands, empty while it does not say."""
+        """Return the status, or an empty dict if it is unavailable."""
         found: dict[str, Any] = json.loads(self.page("/v1/status") or b"{}")
         return found
 
     def until(self, **facts: Any) -> dict[str, Any]:
-        """Wait until it stands so."""
+        """Wait until the status has these fields."""
         return eventually(
             self.status,
             lambda found: all(found.get(name) == fact for name, fact in facts.items()),
@@ -125,11 +123,10 @@ class ExecutorProcess:
         )
 
     def until_it_says(self, words: str) -> dict[str, Any]:
-        """Wait until its last decision has these words."""
+        """Wait until the reason of the last decision contains `words`."""
         return eventually(self.status, lambda found: words in found.get("why", ""), limit_s=LIMIT_S)
 
     def metric(self, name: str) -> float:
-        """Return one of its own metrics."""
         text = self.page("/metrics").decode()
         (value,) = (
             sample.value
@@ -140,7 +137,7 @@ class ExecutorProcess:
         return value
 
     def events(self, name: str) -> list[dict[str, Any]]:
-        """Return what it logged under a name."""
+        """Return the log entries of an event."""
         lines = (json.loads(each) for each in self.log.read_text().splitlines() if each[:1] == "{")
         return [each for each in lines if each["event"] == name]
 
@@ -154,7 +151,7 @@ def publish_metrics(
     serving: Iterable[int] = (),
     target: str = "chat",
 ) -> None:
-    """Have members say how many are wanted, and which must keep serving."""
+    """Publish the expected replica count and the stateful index."""
     api.samples = [each for each in api.samples if each.labels["hpa_target_name"] != target]
     api.put_member("hpa_expect_replicas", expect, member="a", target=target)
     api.put_member("hpa_status_generation", generation, member="a", target=target)

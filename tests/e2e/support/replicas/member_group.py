@@ -1,4 +1,4 @@
-"""All members of a workload, as processes that are started together and end with a block."""
+"""Runs all members of a workload as processes."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -16,13 +16,11 @@ ROUND_S: Final = 3.0
 STATUS_AGE_S: Final = 6.0
 DATA_AGE_S: Final = 4.0
 STEADY: Final = 70
-"""So many rooms of each member need as many members as there are; they need one less from 60 down."""
+"""Rooms per member that keep the replica count stable; scale-down starts at 60."""
 CALM: Final = 20
 
 
 class MemberGroup:
-    """All members of a workload."""
-
     def __init__(self, meeting: SharedBackends, name: str, members: list[SidecarProcess]) -> None:
         self.meeting = meeting
         self.name = name
@@ -31,7 +29,7 @@ class MemberGroup:
         self.key = f"/atapp/hpa/default/StatefulSet/apps/v1/{name}"
 
     def __getitem__(self, number: int) -> SidecarProcess:
-        """Return the member of a number, from one."""
+        """Return a member by index, starting at 1."""
         return self.members[number - 1]
 
     def begin(self) -> None:
@@ -40,19 +38,18 @@ class MemberGroup:
         self.wait()
 
     def start(self) -> None:
-        """Start all."""
         for each in self.members:
             each.start()
 
     def wait(self) -> None:
-        """Wait until all serve, a number is decided, and the load counts."""
+        """Wait until all members serve, a count is decided and the metrics are valid."""
         self.until(is_serving)
         self.until_expected(len(self.members))
         self.until(lambda seen: not seen["inputs"][0]["downUnknown"], self.leader())
         self._begun = len(self.meeting.history(self.key)) - 1
 
     def leader(self, *, but: SidecarProcess | None = None) -> SidecarProcess:
-        """Wait for one that decides, and return it."""
+        """Wait for an active leader."""
 
         def look() -> list[SidecarProcess]:
             others = [each for each in self.members if each is not but and each.is_running]
@@ -61,55 +58,54 @@ class MemberGroup:
         return eventually(look, lambda found: len(found) == 1, limit_s=LIMIT_S)[0]
 
     def load(self, rooms: int) -> None:
-        """Let every application hold so many rooms."""
+        """Set every application's room count."""
         for each in self.members:
             each.application.rooms = rooms
 
     def until(
         self, is_so: Callable[[Object], bool], *members: SidecarProcess, limit_s: float = LIMIT_S
     ) -> None:
-        """Wait until something can be seen at these members, at all of them if none is named."""
+        """Wait for a status condition on these members, by default on all."""
         for each in members or self.members:
             eventually(each.status, lambda seen: bool(seen) and is_so(seen), limit_s=limit_s)
 
     def until_expected(
         self, count: int, *members: SidecarProcess, limit_s: float = LIMIT_S
     ) -> None:
-        """Wait until a round to so many is over."""
+        """Wait until the round to `count` replicas is done."""
         self.until(lambda seen: is_done(seen, count), *members, limit_s=limit_s)
 
     def history(self) -> list[Object]:
-        """Return every status there was, from the one with which all had begun."""
+        """Return every status since start-up completed."""
         return self.meeting.history(self.key)[self._begun :]
 
     def generations(self) -> list[int]:
-        """Return the generations there were, each once for as long as it stayed."""
+        """Return the generation history without consecutive duplicates."""
         found = [int(each["generation"]) for each in self.history()]
         return [each for at, each in enumerate(found) if at == 0 or found[at - 1] != each]
 
     def records(self) -> list[int]:
-        """Return the numbers that are written down to hold state."""
+        """Return the indexes that have a protection record."""
         kept = self.meeting.keys(f"{self.key}/.ready/")
         return sorted(int(each.rpartition("/")[2]) for each in kept)
 
     def order(self, replicas: int) -> None:
-        """Order so many of whoever leads."""
+        """Send a manual override to the leader."""
         self.leader().ask("/v1/replicas", {"replicas": replicas, "force": True})
 
 
 def is_done(seen: Object, count: int) -> bool:
-    """Return whether a member knows of so many replicas, and of no round that still goes on."""
+    """Return whether the status shows a finished round with `count` replicas."""
     found = seen.get("round") or {}
     return found.get("phase") == "Done" and found.get("current") == found.get("expect") == count
 
 
 def is_serving(seen: Object) -> bool:
-    """Return whether a member has both labels."""
+    """Return whether a member is Target and Ready."""
     return bool(seen["isTarget"] and seen["isReady"])
 
 
 def is_consecutive(generations: list[int]) -> bool:
-    """Return whether every generation is the one before and one more."""
     return all(after == before + 1 for before, after in pairwise(generations))
 
 
@@ -122,7 +118,7 @@ def member_group(
     begins: bool = True,
     parts: Object | None = None,
 ) -> Iterator[MemberGroup]:
-    """Run so many members as long as the block; they serve, and a number is decided, unless told otherwise."""
+    """Run `count` members; by default, wait until they are stable."""
     with ExitStack() as stack:
         members = []
         for number in range(1, count + 1):
@@ -144,7 +140,7 @@ def member_group(
 def member_groups(
     meeting: SharedBackends, wanted: Mapping[str, Object]
 ) -> Iterator[dict[str, MemberGroup]]:
-    """Run several workloads side by side, each with parts of its own."""
+    """Run several workloads, each with its own configuration."""
     with ExitStack() as stack:
         found = {
             name: stack.enter_context(member_group(meeting, name, begins=False, parts=parts))

@@ -1,6 +1,6 @@
-"""One member as a process of its own, beside an application, behind lines that a test cuts.
+"""Runs a sidecar process behind fault-injecting proxies.
 
-Times are short: a round takes three seconds, a window one, a lease three, and metrics are pulled every second.
+Intervals are short: 3 s for a round and a lease, 1 s for stabilization and metric polling.
 """
 
 import json
@@ -27,7 +27,7 @@ LIMIT_S: Final = 30.0
 PORT_MIN: Final = 20_000
 PORT_MAX: Final = 32_000
 PORTS: Final = 10_000
-"""Where systems give no port to whoever asks for any."""
+"""These ports are below the ephemeral range."""
 
 _SHORT: Final[Object] = {
     "controller": {"enabled": True, "initWait": "1s", "leaseTtl": "3s", "stopGrace": "20s"},
@@ -48,7 +48,7 @@ _SHORT: Final[Object] = {
 
 
 class MemberProxies(msgspec.Struct, frozen=True):
-    """How a member reaches others, and how its page is scraped."""
+    """Proxies to etcd, to Prometheus and to the member's metrics endpoint."""
 
     etcd: TcpProxy
     prometheus: TcpProxy
@@ -56,7 +56,7 @@ class MemberProxies(msgspec.Struct, frozen=True):
 
 
 class SidecarProcess:
-    """One process and its application; it keeps its ports however often it is started."""
+    """A sidecar and its application. Ports stay the same across restarts."""
 
     def __init__(
         self, meeting: SharedBackends, workload: str, number: int, beside: StubApplication
@@ -75,22 +75,20 @@ class SidecarProcess:
 
     @property
     def targets(self) -> list[str]:
-        """Return what is scraped of it."""
+        """Return the scrape targets."""
         return [f"127.0.0.1:{self.lines.pages.port}", self.application.address]
 
     @property
     def url(self) -> str:
-        """Return where operators ask it."""
+        """Return the admin API's URL."""
         return f"http://127.0.0.1:{self._calls}"
 
     @property
     def is_running(self) -> bool:
-        """Return whether it was started and not ended."""
         return self.name in self._meeting.processes
 
     @property
     def process_id(self) -> int:
-        """Return what the system calls it."""
         return self._meeting.processes.process_id(self.name)
 
     def configure(self, document: Mapping[str, Any]) -> None:
@@ -118,56 +116,52 @@ class SidecarProcess:
         self.file.write_text(json.dumps(merged(own, document)), encoding="utf-8")
 
     def start(self) -> None:
-        """Start it; whoever needs it ready waits for that."""
+        """Start the process without waiting for readiness."""
         processes = self._meeting.processes
         command = [sys.executable, "-m", "springtide", "replicas", "run"]
         processes.start(self.name, [*command, f"--config={self.file}", f"--name={self.name}"])
 
     def kill(self) -> None:
-        """End it as a machine without power would."""
         self._meeting.processes.stop(self.name, how=signal.SIGKILL)
 
     def terminate(self) -> None:
-        """Ask it to end, as a kubelet would."""
         os.kill(self.process_id, signal.SIGTERM)
 
     def wait(self) -> int:
-        """Wait until it has ended, and return its code."""
+        """Wait for the process to exit and return its code."""
         return self._meeting.processes.ended(self.name, limit_s=LIMIT_S)
 
     def freeze(self) -> None:
-        """Let it stand still."""
         os.kill(self.process_id, signal.SIGSTOP)
 
     def thaw(self) -> None:
-        """Let it go on."""
         os.kill(self.process_id, signal.SIGCONT)
 
     def cut(self, mode: ProxyMode = ProxyMode.REFUSE) -> None:
-        """Cut its line to etcd."""
+        """Disrupt the connection to etcd."""
         self._meeting.aside.loop.call_soon_threadsafe(self.lines.etcd.turn, mode)
 
     def heal(self) -> None:
-        """Let it reach etcd again."""
+        """Restore the connection to etcd."""
         self.cut(ProxyMode.PASS)
 
     def cut_metrics(self, mode: ProxyMode) -> None:
-        """Do something to its line to Prometheus."""
+        """Set the mode of the connection to Prometheus."""
         self._meeting.aside.loop.call_soon_threadsafe(self.lines.prometheus.turn, mode)
 
     def hide(self, mode: ProxyMode = ProxyMode.REFUSE) -> None:
-        """Do something to the line over which it is scraped."""
+        """Set the mode of incoming scrapes."""
         self.application.is_scraped = mode is ProxyMode.PASS
         self._meeting.aside.loop.call_soon_threadsafe(self.lines.pages.turn, mode)
 
     def ask(self, path: str, body: Object | None = None) -> Any:
-        """Return what it answers to an operator."""
+        """Call the admin API."""
         data = None if body is None else json.dumps(body).encode()
         with urllib.request.urlopen(f"{self.url}{path}", data=data, timeout=ANSWER_S) as answer:
             return json.load(answer)
 
     def status(self) -> Object:
-        """Return what it shows; nothing while it does not answer."""
+        """Return the status, or an empty dict if it is unavailable."""
         try:
             found: Object = self.ask("/v1/status")
         except OSError:
@@ -175,7 +169,7 @@ class SidecarProcess:
         return found
 
     def figure(self, name: str) -> float | None:
-        """Return a metric of it that it has once; None where it is not there."""
+        """Return the value of a single-series metric, or None."""
         url = f"http://127.0.0.1:{self._pages}/metrics"
         with urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
             families = text_string_to_metric_families(answer.read().decode())
@@ -183,14 +177,14 @@ class SidecarProcess:
         return next((each.value for each in samples if each.name == name), None)
 
     def logged(self, event: str) -> list[Object]:
-        """Return what it has logged of an event, however often it was started."""
+        """Return the log entries of an event, across restarts."""
         with self._meeting.processes.log(self.name).open(encoding="utf-8") as lines:
             found = [json.loads(line) for line in lines if line.startswith("{")]
         return [each for each in found if each["event"] == event]
 
 
 def merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Object:
-    """Return a document with what another one says in its places; None takes a field out."""
+    """Merge documents recursively; None removes a field."""
     found = dict(first)
     for name, value in second.items():
         here = found.get(name)
@@ -202,7 +196,7 @@ def merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Object:
 
 
 def document(name: str, parts: Object) -> Object:
-    """Return the configuration of a workload with short times, and with these parts of its own."""
+    """Return a configuration with short intervals, overridden by `parts`."""
     rooms = {
         "metric": "rooms",
         "aggregation": {"operator": "sum"},
@@ -222,7 +216,7 @@ _PORTS: Final = iter(range(PORT_MIN + os.getpid() % PORTS, PORT_MAX))
 
 
 def _port() -> int:
-    """Return a port that no connection of somebody else is given while its owner is being started again."""
+    """Return a non-ephemeral port, which stays free while its owner restarts."""
     for port in _PORTS:
         with socket.socket() as probe, suppress(OSError):
             probe.bind(("127.0.0.1", port))

@@ -1,4 +1,4 @@
-"""Kinds of prometheus-operator, which is not there: definitions that take any field."""
+"""Schemaless CRDs that replace those of prometheus-operator."""
 
 from typing import Final
 
@@ -10,13 +10,11 @@ MONITORING: Final = {"PodMonitor": "podmonitors", "PrometheusRule": "prometheusr
 
 
 def install_monitoring_crds(plane: ControlPlane) -> None:
-    """Let an API server know the kinds of monitoring."""
     for kind, plural in MONITORING.items():
         plane.create(DEFINITIONS, definition(kind, plural))
 
 
 def definition(kind: str, plural: str) -> Object:
-    """Return the definition of a kind with any field."""
     group = "monitoring.coreos.com"
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     version = {

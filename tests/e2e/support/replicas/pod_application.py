@@ -1,7 +1,6 @@
-"""Applications beside members: each answers its checks, hears news, and shows its load to Prometheus.
+"""The application of full-stack pods: serves checks and load metrics, and receives events.
 
-An application gives up what it holds as soon as it is told to leave, unless a test says otherwise. The whole
-load of a workload is shown by the first of its applications, so that it is counted once whoever comes and goes.
+Only a workload's first application exports the load, so that it is counted once during scaling.
 """
 
 import json
@@ -16,7 +15,7 @@ MetricsText = Callable[[str], str]
 
 
 class PodApplication:
-    """One application; what it holds is up to a test unless it `lets_go`."""
+    """With `lets_go` it drains immediately; otherwise the test controls `holds`."""
 
     def __init__(self, name: str, address: str, metrics: MetricsText) -> None:
         self.name = name
@@ -30,7 +29,7 @@ class PodApplication:
         self._thread.start()
 
     def page(self, path: str) -> str:
-        """Return what is answered to a question."""
+        """Return the response body for a path."""
         match path:
             case "/ready":
                 return str(self.is_loaded).lower()
@@ -40,17 +39,16 @@ class PodApplication:
                 return self._metrics(self.name)
 
     def hear(self, news: dict[str, Any]) -> None:
-        """Take news, and hand everything over once new state belongs elsewhere."""
+        """Record an event, and drain on leaving the Target."""
         self.news.append(news)
         if news["kind"] == "target_changed" and (news["isTarget"] or self.lets_go):
             self.holds = news["isTarget"]
 
     def told(self, kind: str) -> list[dict[str, Any]]:
-        """Return the news of a kind."""
+        """Return the received events of one kind."""
         return [each for each in self.news if each["kind"] == kind]
 
     def close(self) -> None:
-        """End."""
         self._server.shutdown()
         self._thread.join()
         self._server.server_close()
@@ -88,4 +86,4 @@ class _Handler(BaseHTTPRequestHandler):
         return self.server.application
 
     def log_message(self, format: str, *args: Any) -> None:  # noqa: A002
-        """Say nothing."""
+        """Suppress request logging."""

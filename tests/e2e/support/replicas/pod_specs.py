@@ -1,4 +1,4 @@
-"""What a kubelet reads of the spec of a pod, and what it writes of its status."""
+"""Pod spec accessors and status builders for the process kubelet."""
 
 from collections.abc import Mapping
 from typing import Any, Final

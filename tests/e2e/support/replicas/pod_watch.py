@@ -1,4 +1,4 @@
-"""What becomes of pods, as the API server tells it: each change of their labels, and how they were when deleted."""
+"""Records changes of the pods' Target and Ready labels, and their values at deletion."""
 
 import json
 import threading
@@ -22,7 +22,7 @@ PodListener = Callable[[str, Object], None]
 
 
 class LabelChange(msgspec.Struct, frozen=True):
-    """A pod with its two labels at a moment; `is_deleted` if somebody has just deleted it."""
+    """A pod's labels at one moment; `is_deleted` marks the start of deletion."""
 
     pod: str
     target: str
@@ -32,13 +32,10 @@ class LabelChange(msgspec.Struct, frozen=True):
 
     @property
     def short(self) -> str:
-        """Return it in a few letters."""
         return f"T{self.target}R{self.ready}" + (" deleted" if self.is_deleted else "")
 
 
 class PodWatch:
-    """Follows the pods of the namespace and keeps what changed."""
-
     def __init__(self, plane: ControlPlane) -> None:
         self.hears: list[PodListener] = []
         self.ended = threading.Event()
@@ -47,15 +44,14 @@ class PodWatch:
         self._told: list[LabelChange] = []
 
     def told(self, prefix: str, *, since_s: float = 0.0) -> list[LabelChange]:
-        """Return all changes of pods whose names begin so, in their order."""
+        """Return the changes of pods with this name prefix, in order."""
         return [each for each in self._told if each.pod.startswith(prefix) and each.at_s >= since_s]
 
     def deletions(self, prefix: str, *, since_s: float = 0.0) -> list[LabelChange]:
-        """Return who was deleted, with the labels of that moment."""
         return [each for each in self.told(prefix, since_s=since_s) if each.is_deleted]
 
     def follow(self) -> None:
-        """Follow until told to end."""
+        """Watch until stopped."""
         listed = self._plane.ask("GET", PODS)
         for each in listed["items"]:
             self._take("ADDED", each)
@@ -95,7 +91,7 @@ class PodWatch:
 
 @contextmanager
 def watching(plane: ControlPlane) -> Iterator[PodWatch]:
-    """Follow pods as long as the block; who follows must not have failed."""
+    """Watch pods in a thread, and assert that the thread survives."""
     found = PodWatch(plane)
     thread = threading.Thread(target=found.follow)
     thread.start()

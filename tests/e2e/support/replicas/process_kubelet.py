@@ -1,7 +1,7 @@
-"""A kubelet whose pods are real processes: one `springtide replicas run` each, with an application beside it.
+"""A fake kubelet that runs each pod as `springtide replicas run` plus an application.
 
-Every pod has a loopback address of its own, and its environment, account and hook are those of its spec. A
-deleted pod is asked by its preStop hook first, then told by SIGTERM, and removed when its process has ended.
+Each pod has its own loopback address, and the environment and ServiceAccount of its spec. Deletion
+runs the preStop hook, sends SIGTERM and waits for the exit.
 """
 
 import signal
@@ -30,11 +30,11 @@ READY_S: Final = 60.0
 PROBE_S: Final = 0.2
 
 Configure = Callable[[str, str, str], Path]
-"""From a pod's name, its address and its kubeconfig to the configuration of its process."""
+"""Maps a pod's name, address and kubeconfig to its configuration file."""
 
 
 class PodHooks:
-    """What pods of one workload need of a kubelet."""
+    """Per-workload callbacks for pod configuration and addresses."""
 
     def __init__(self, configure: Configure, address: Callable[[str], str]) -> None:
         self.configure = configure
@@ -57,18 +57,17 @@ class ProcessKubelet:
         self.metrics = metrics
         self.pods: dict[str, RunningPod] = {}
         self.hooks: dict[str, list[int]] = {}
-        """What the preStop hooks of pods were answered."""
+        """Responses to preStop hooks."""
         self.codes: dict[str, list[int]] = {}
-        """How the processes of pods ended."""
+        """Exit codes by pod."""
         self._of: dict[str, RunningPod] = {}
         self._threads: list[threading.Thread] = []
 
     def register(self) -> None:
-        """Let there be the node."""
         self.plane.create(NODES, api_objects.node_object(FakeNode(name=NODE), when=now()))
 
     def hear(self, kind: str, pod: Object) -> None:
-        """Take notice of a pod."""
+        """Handle a pod watch event."""
         metadata = pod["metadata"]
         uid, app = metadata["uid"], metadata.get("labels", {}).get("app")
         if app not in self.houses or not pod["spec"].get("nodeName"):
@@ -83,7 +82,7 @@ class ProcessKubelet:
             running.deleted.set()
 
     def close(self) -> None:
-        """Let all pods go without asking them."""
+        """Kill all pods without a graceful shutdown."""
         for each in self._of.values():
             each.is_over = True
             each.deleted.set()
@@ -92,8 +91,6 @@ class ProcessKubelet:
 
 
 class RunningPod:
-    """One pod."""
-
     def __init__(self, kubelet: ProcessKubelet, pod: Object) -> None:
         self.name: str = pod["metadata"]["name"]
         self.deleted = threading.Event()
@@ -108,21 +105,19 @@ class RunningPod:
 
     @property
     def application(self) -> PodApplication:
-        """Return what runs beside the member."""
         assert self._application is not None, f"{self.name} does not run"
         return self._application
 
     @property
     def is_running(self) -> bool:
-        """Return whether its process runs."""
         return self._application is not None
 
     def url(self, port: str) -> str:
-        """Return where a port of the pod is, by its name."""
+        """Return the URL of a named port."""
         return f"http://{self.address}:{port_of(container_of(self._pod), port)}"
 
     def run(self) -> None:
-        """Live from the start of the process until the pod is removed."""
+        """Run the pod until it is deleted."""
         self.start()
         self.deleted.wait()
         if self.is_running and not self.is_over:
@@ -132,7 +127,7 @@ class RunningPod:
             self._remove()
 
     def start(self) -> None:
-        """Start the process, and say that the pod runs and when it is ready."""
+        """Start the process and report Running, then Ready."""
         with self._turn:
             self._application = PodApplication(self.name, self.address, self._kubelet.metrics)
             self._report(is_running=True, is_ready=False)
@@ -148,7 +143,7 @@ class RunningPod:
             self._report(is_running=True, is_ready=True)
 
     def kill(self) -> None:
-        """End the process as a lack of memory would; nobody starts it again until a test does."""
+        """Simulate an OOM kill, without an automatic restart."""
         self._end(signal.SIGKILL)
         self._report(is_running=False, is_ready=False)
 
@@ -162,7 +157,7 @@ class RunningPod:
         return [sys.executable, "-m", "springtide", "replicas", "run", f"--config={path}"]
 
     def _account(self) -> str:
-        """Return a kubeconfig with a token of the pod's account, and no other right."""
+        """Return a kubeconfig with the pod's ServiceAccount token."""
         plane, account = self._kubelet.plane, self._pod["spec"]["serviceAccountName"]
         path = f"/api/v1/namespaces/default/serviceaccounts/{account}/token"
         body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
@@ -231,7 +226,7 @@ def _answers(url: str) -> bool:
 
 
 def _unless_gone(work: Callable[[], object]) -> None:
-    """Do it; a pod that is gone, or came again under its name, needs nothing."""
+    """Ignore errors for a pod that was deleted or replaced."""
     try:
         work()
     except HTTPError as fault:

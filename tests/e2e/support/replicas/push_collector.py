@@ -1,4 +1,4 @@
-"""What stands between members and Prometheus where metrics are pushed: it shows what it last had, as if it were new."""
+"""A fake push collector that keeps serving stale samples as fresh."""
 
 import threading
 import urllib.request
@@ -14,7 +14,7 @@ ANSWER_S: Final = 0.5
 
 
 class Collector:
-    """Members would push to it; it fetches instead, and keeps what it got last of each."""
+    """Polls members, instead of receiving pushes, and keeps their last metrics."""
 
     def __init__(self, fleet: MemberGroup) -> None:
         self._pages = {each: "" for member in fleet.members for each in member.targets}
@@ -27,12 +27,10 @@ class Collector:
             each.start()
 
     def text(self) -> str:
-        """Return all that members said last."""
         lines = "".join(self._pages.values()).splitlines()
         return "".join(f"{each}\n" for each in lines if each and not each.startswith("#"))
 
     def close(self) -> None:
-        """End it."""
         self._ended.set()
         for each in self._threads:
             each.join()
@@ -46,19 +44,18 @@ class Collector:
 
 @contextmanager
 def collector(fleet: MemberGroup) -> Iterator[str]:
-    """Run one for a workload as long as the block, and give its address."""
+    """Run a collector for a workload and yield its address."""
     found = Collector(fleet)
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            """Show all."""
             self.send_response(200)
             self.send_header("Content-Type", "text/plain; version=0.0.4")
             self.end_headers()
             self.wfile.write(found.text().encode())
 
         def log_message(self, *_: object) -> None:
-            """Say nothing."""
+            """Suppress request logging."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05})

@@ -1,7 +1,7 @@
-"""Workloads that are nothing but a scale, and metrics that say what a test tells them to.
+"""Scale targets and scripted external metrics for testing the real HPA controller.
 
-A crew is a custom resource: an autoscaler reads and writes its scale as that of any workload, and nobody
-else touches it, so what it has and what it should have are as a row wants it.
+A Crew is a custom resource with a scale subresource and no controller, so each case sets its
+desired and current replicas freely.
 """
 
 import re
@@ -34,18 +34,18 @@ CREWS: Final = f"/apis/{GROUP}/v1/namespaces/default/crews"
 MERGE: Final = "application/merge-patch+json"
 METRICS: Final = ("e", "s")
 DEFAULT_RULES: Final = (UP, DOWN)
-"""Rules as the API server fills them in; tests leave them out, so that it does."""
+"""Omitted from manifests, so that the API server's defaulting is tested."""
 
 
 class HpaObservation(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of a row: each number that was written, and what its autoscaler says of its metrics."""
+    """The replica counts that an HPA wrote, and its ScalingActive reason."""
 
     written: list[int]
     reason: str
 
 
 def slug(name: str) -> str:
-    """Return the name of a row as the API takes it."""
+    """Convert a case ID to an object name."""
     return re.sub(r"[^a-z0-9]+", "-", name.lower())
 
 
@@ -53,7 +53,7 @@ BY_SLUG: Final = {slug(name): row for name, row in ROWS.items()}
 
 
 def define(plane: ControlPlane) -> None:
-    """Let there be crews."""
+    """Install the Crew CRD."""
     columns = {
         "type": "object",
         "properties": {
@@ -92,7 +92,7 @@ def is_served(plane: ControlPlane) -> bool:
 
 
 def answer(path: str, _request: Body) -> ScriptedReply | Body | list[Any]:
-    """Answer what a row says of a metric: as another server of external metrics."""
+    """Serve a case's values as an external metrics API."""
     asked = urlsplit(path)
     selector = parse_qs(asked.query)["labelSelector"][0]
     row = BY_SLUG[selector.partition("=")[2]]
@@ -117,7 +117,7 @@ def _listed(items: Items) -> Body:
 
 
 def create(plane: ControlPlane, name: str, row: HpaCase) -> None:
-    """Create the crew of a row, its ready pods, and its autoscaler."""
+    """Create a case's Crew, ready pods and HPA."""
     scale = row.scale
     kind = {"apiVersion": f"{GROUP}/v1", "kind": "Crew", "metadata": {"name": name}}
     plane.create(CREWS, {**kind, "spec": {"replicas": scale.wanted}})
@@ -129,7 +129,7 @@ def create(plane: ControlPlane, name: str, row: HpaCase) -> None:
 
 
 def ready_pod(plane: ControlPlane, name: str, *, app: str) -> None:
-    """Create a pod that nobody runs and that is ready all the same."""
+    """Create an unscheduled pod that reports Ready."""
     body = a_pod(name, schedulerName="nobody")
     body["metadata"]["labels"] = {"app": app}
     plane.create(PODS, body)
@@ -139,7 +139,6 @@ def ready_pod(plane: ControlPlane, name: str, *, app: str) -> None:
 
 
 def autoscaler(name: str, row: HpaCase) -> Object:
-    """Return the autoscaler of a row."""
     selector = {"matchLabels": {"row": name}}
     key = "averageValue" if row.kind == "AverageValue" else "value"
     behavior = {
@@ -183,14 +182,14 @@ def _rules(rules: Rules, row: HpaCase) -> Object:
 
 
 class ScaleRecorder:
-    """Keeps each number that is written to crews, as it looks at them."""
+    """Records replica count changes by polling."""
 
     def __init__(self, plane: ControlPlane, rows: Mapping[str, HpaCase]) -> None:
         self._plane = plane
         self._written = {name: [row.scale.wanted] for name, row in rows.items()}
 
     def look(self) -> dict[str, HpaObservation]:
-        """Return what has become of all rows so far."""
+        """Poll and return the observations so far."""
         for each in self._plane.ask("GET", CREWS)["items"]:
             written = self._written[each["metadata"]["name"]]
             if each["spec"]["replicas"] != written[-1]:
@@ -213,7 +212,7 @@ def active_reason(scaler: Object) -> str:
 
 
 def simulated(row: HpaCase) -> HpaObservation:
-    """Return what becomes of a row where the stand-in decides, and what it says in the end."""
+    """Return the fake HPA's result for a case."""
     autoscaler = autoscaler_of(row)
     written = reconcile_repeatedly(autoscaler, row.scale, row.answers)
     scale = msgspec.structs.replace(row.scale, wanted=written[-1])

@@ -1,7 +1,7 @@
-"""The whole chain on one machine: members in pods, Prometheus, our adapter and guard, and native autoscalers.
+"""The full replicas stack on one machine: members, Prometheus, adapter, guard and HPAs.
 
-What `springtide replicas manifest` prints is applied as it is, but for the kinds of monitoring, of which the
-scrape configuration is made as their operator would.
+The output of `springtide replicas manifest` is applied unchanged, except that monitoring resources
+are translated to scrape configuration.
 """
 
 import json
@@ -43,8 +43,6 @@ GUARD: Final = "system:serviceaccount:kube-system:springtide-replicas-guard"
 
 
 class FullStack(StackBase):
-    """All of it."""
-
     def __init__(self, plane: ControlPlane, folder: Path) -> None:
         super().__init__(plane, folder)
         self.companies: dict[str, StackWorkload] = {}
@@ -53,17 +51,17 @@ class FullStack(StackBase):
         self._line: TcpProxy
 
     def cut(self, *, is_cut: bool) -> None:
-        """Let members reach the API server no more, or again; nobody else goes that way."""
+        """Partition only the members from the API server, or reconnect them."""
         mode = ProxyMode.REFUSE if is_cut else ProxyMode.PASS
         self._aside.loop.call_soon_threadsafe(self._line.turn, mode)
 
     def says(self, pod: str) -> str:
-        """Return the load that the application of a pod shows."""
+        """Return the load metrics of a pod's application."""
         return self.companies[pod.partition("-")[0]].says(pod)
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Run everything but the workloads as long as the block."""
+        """Run all components except the workloads."""
         with ExitStack() as stack:
             self._aside = stack.enter_context(BackgroundLoop())
             opened = tcp_proxy(self.plane.site.ports.api)
@@ -119,7 +117,7 @@ class FullStack(StackBase):
 
 @contextmanager
 def full_stack(planes: Planes, folder: Path, **companies: dict[str, Any]) -> Iterator[FullStack]:
-    """Run a chain for these workloads as long as the block; nobody in it may have found a bug."""
+    """Run the stack and assert that no component logs an unexpected exception."""
     if shutil.which("prometheus") is None:
         pytest.skip("There is no prometheus: install it.")
     if fetching.find_kubectl() is None:
@@ -134,7 +132,7 @@ def full_stack(planes: Planes, folder: Path, **companies: dict[str, Any]) -> Ite
 
 
 def _plane(planes: Planes) -> ControlPlane:
-    """Return a plane with all its controllers, and somebody who may do anything in the namespace."""
+    """Return a control plane with controllers and a namespace administrator."""
     users = ACCOUNT | {"guard": f"guard-token,{GUARD},8"}
     found = planes(
         PlaneOptions(has_controllers=True, users=users, controller_flags=FAST, grace_s=SILENCE_S)

@@ -1,4 +1,4 @@
-"""What all workloads of a chain stand on: the plane, its kubelet and who watches, and commands as operators give them."""
+"""Shared parts of full-stack tests: control plane, kubelet, pod watch and CLI helpers."""
 
 import subprocess
 import sys
@@ -14,7 +14,7 @@ from tools import kubectl as fetching
 
 
 class StackBase:
-    """The kubelet and the watch begin with the chain."""
+    """`FullStack` starts the kubelet and the watch."""
 
     def __init__(self, plane: ControlPlane, folder: Path) -> None:
         self.plane = plane
@@ -24,7 +24,7 @@ class StackBase:
         self.watch: PodWatch
 
     def kubectl(self, *arguments: str, text: str = "", user: str = "admin") -> str:
-        """Return what kubectl prints."""
+        """Run kubectl, assert success and return its output."""
         done = self.tries(*arguments, text=text, user=user)
         assert done.returncode == 0, done.stderr
         return done.stdout
@@ -32,7 +32,7 @@ class StackBase:
     def tries(
         self, *arguments: str, text: str = "", user: str = "admin"
     ) -> "subprocess.CompletedProcess[str]":
-        """Return what kubectl does."""
+        """Run kubectl without checking its exit code."""
         program = fetching.find_kubectl()
         if program is None:
             pytest.skip(fetching.MISSING)
@@ -41,7 +41,7 @@ class StackBase:
 
 
 def springtide(*words: str) -> str:
-    """Run our command, and return what it prints."""
+    """Run the CLI and return its output."""
     done = subprocess.run(
         [sys.executable, "-m", "springtide", *words], capture_output=True, text=True, check=False
     )

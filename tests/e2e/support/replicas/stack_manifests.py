@@ -1,4 +1,4 @@
-"""The documents of a workload of a chain: its configuration, itself, and how Prometheus finds its members."""
+"""Configuration, workload manifests and scrape settings for full-stack tests."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -12,11 +12,11 @@ from tests.e2e.support.replicas.pod_application import PORT
 CALLS, PAGES = 9398, 9399
 SCRAPE: Final = "1s"
 UP, DOWN = 100, 80
-"""What a member carries before there are more, and below which there are fewer."""
+"""Scale-up and scale-down thresholds per member."""
 
 
 class StackIdentity(msgspec.Struct, frozen=True, kw_only=True):
-    """Which workload it is; `start` is the first ordinal."""
+    """A workload's name and kind; `start` is its first ordinal."""
 
     name: str
     kind: str = "StatefulSet"
@@ -24,7 +24,7 @@ class StackIdentity(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def configuration(identity: StackIdentity, prometheus: str) -> Object:
-    """Return the configuration that all members share, in which a minute is two seconds."""
+    """Return the shared member configuration, with a minute shortened to two seconds."""
     return {
         "apiVersion": "springtide.io/v1alpha1",
         "kind": "ReplicasConfiguration",
@@ -59,7 +59,7 @@ def configuration(identity: StackIdentity, prometheus: str) -> Object:
 
 
 def pod_configuration(document: Object, address: str, kubeconfig: str) -> Object:
-    """Return the configuration of one pod, which has no network of its own here."""
+    """Adapt the configuration to a pod's loopback address."""
     beside = f"http://{address}:{PORT}"
     kubernetes = {**document["store"]["kubernetes"], "kubeconfig": kubeconfig}
     return {
@@ -79,7 +79,7 @@ def pod_configuration(document: Object, address: str, kubeconfig: str) -> Object
 
 
 def workload(identity: StackIdentity, replicas: int) -> Object:
-    """Return the workload as an operator has it before anything of ours."""
+    """Return the unpatched workload."""
     labels = {"app": identity.name}
     container = {
         "name": "member",
@@ -109,7 +109,7 @@ def workload(identity: StackIdentity, replicas: int) -> Object:
 
 
 def targets(addresses: Mapping[str, str]) -> list[Object]:
-    """Return what discovery of pods says of them to Prometheus."""
+    """Return the targets that Prometheus pod discovery would produce."""
     return [
         {
             "targets": [f"{address}:{PAGES}"],
@@ -124,7 +124,7 @@ def targets(addresses: Mapping[str, str]) -> list[Object]:
 
 
 def scrapes(identity: StackIdentity, found: Object, files: Path) -> Sequence[Object]:
-    """Return what an operator of Prometheus makes of a PodMonitor, and the like for applications."""
+    """Translate a PodMonitor as prometheus-operator does, and add the applications."""
     (endpoint,) = found["spec"]["podMetricsEndpoints"]
     words = {"sourceLabels": "source_labels", "targetLabel": "target_label"}
     relabelled = [

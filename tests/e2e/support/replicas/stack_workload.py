@@ -1,4 +1,4 @@
-"""One workload of a chain: its members, what they say, and what operators do with it."""
+"""One workload of a full-stack test: its members, load and operator actions."""
 
 import json
 import urllib.request
@@ -27,9 +27,9 @@ APPS: Final = "/apis/apps/v1/namespaces/default"
 PLURALS: Final = {"StatefulSet": "statefulsets", "Deployment": "deployments"}
 SLOTS: Final = 10
 STABLE_S: Final = 4.0
-"""Several pulls, windows and looks of an autoscaler, in which nothing may happen."""
+"""Spans several metric polls, stabilization windows and HPA syncs."""
 WITHOUT: Final = ("PodMonitor", "PrometheusRule")
-"""Kinds of an operator that is not here."""
+"""prometheus-operator is not installed."""
 OTHERS: Final = (
     "ServiceAccount",
     "Role",
@@ -41,8 +41,6 @@ OTHERS: Final = (
 
 
 class StackWorkload:
-    """One workload: its configuration, its members, and their load."""
-
     def __init__(self, grounds: StackBase, identity: StackIdentity, *, net: int) -> None:
         self.grounds = grounds
         self.identity = identity
@@ -72,11 +70,10 @@ class StackWorkload:
         }
 
     def application(self, pod: str) -> PodApplication:
-        """Return what runs beside a member."""
         return self.grounds.kubelet.pods[pod].application
 
     def status(self, pod: str) -> Any:
-        """Return what a member says of itself, empty while it says nothing."""
+        """Return a member's status, or an empty dict if it is unavailable."""
         running = self.running.get(pod)
         if running is None:
             return {}
@@ -88,7 +85,7 @@ class StackWorkload:
             return {}
 
     def leader(self) -> tuple[str, Any]:
-        """Return who leads and what it says."""
+        """Return the leader's name and status."""
         for pod in self.running:
             said = self.status(pod)
             if said.get("isLeader"):
@@ -96,13 +93,13 @@ class StackWorkload:
         return "", {}
 
     def command(self, *words: str) -> str:
-        """Run one of the commands of members on the leader, as an operator, and return what it prints."""
+        """Run a replicas subcommand against the leader and return its output."""
         pod, _ = eventually(self.leader, lambda found: bool(found[0]))
         url = f"http://{self.running[pod].address}:{CALLS}"
         return springtide("replicas", *words, f"--url={url}")
 
     def says(self, pod: str) -> str:
-        """Return the load that an application shows."""
+        """Return the load metrics of a pod's application."""
         first = next(iter(self.running), "")
         labels = f'service_instance_id="{pod}",hpa_target_api_version="apps/v1"'
         return f"rooms{{{labels}}} {self.load if pod == first else 0}\n"
@@ -110,7 +107,7 @@ class StackWorkload:
     # -- the workload
 
     def replicas(self) -> tuple[int, int, int]:
-        """Return how many replicas it should have, has, and has ready."""
+        """Return desired, current and ready replicas."""
         found = self.grounds.plane.ask("GET", self.path)
         status = found["status"]
         return (
@@ -120,23 +117,23 @@ class StackWorkload:
         )
 
     def settles(self, number: int, *, limit_s: float = 90.0) -> None:
-        """Wait until so many pods are there, ready, and wanted."""
+        """Wait until desired, current and ready replicas equal `number`."""
         eventually(self.replicas, lambda found: set(found) == {number}, limit_s=limit_s)
 
     def carries(self, number: int) -> None:
-        """Set a load for which so many members are needed, and wait until they all serve."""
+        """Set a load that needs `number` members, and wait for them."""
         wanted, _, _ = self.replicas()
         self.load = UP * number - UP // 10 * number if number >= wanted else DOWN * number - 20
         self.settles(number)
         eventually(self.labelled, lambda found: list(found.values()) == ["T1R1"] * number)
 
     def labelled(self) -> dict[str, str]:
-        """Return the two labels of all pods that are not deleted."""
+        """Return the Target and Ready labels of running pods."""
         last = {each.pod: each.short for each in self.grounds.watch.told(f"{self.name}-")}
         return {pod: last[pod] for pod in self.running}
 
     def begins(self, replicas: int, *options: str) -> None:
-        """Apply what the manifest command prints and the patched workload, and wait until all serve."""
+        """Apply the manifests and the patched workload, and wait until it is ready."""
         self.apply(*options)
         plain = self._file("workload", workload(self.identity, replicas))
         patch = self._file("patch", self.prints("--patch", f"--workload={plain}", "-o", "json"))
@@ -151,7 +148,7 @@ class StackWorkload:
         )
 
     def apply(self, *options: str) -> None:
-        """Apply what the manifest command prints."""
+        """Apply the generated manifests."""
         where = ("--namespace=default", f"--selector=app={self.name}")
         without = (f"--without={each}" for each in WITHOUT)
         start = (f"--ordinals-start={self.identity.start}",) if self.identity.start else ()
@@ -160,7 +157,7 @@ class StackWorkload:
         self.grounds.kubectl("apply", "--server-side", "--force-conflicts", "-f", "-", text=text)
 
     def ends(self) -> None:
-        """Delete the workload with its autoscaler, and wait until nobody is left."""
+        """Delete the workload and its HPA, and wait for the pods to go."""
         kubectl = self.grounds.kubectl
         for each in self.running.values():
             each.application.lets_go, each.application.holds = True, False
@@ -169,10 +166,10 @@ class StackWorkload:
         eventually(lambda: list(self.running), lambda found: not found)
 
     def prints(self, *options: str) -> str:
-        """Return what the manifest command prints."""
+        """Return the output of `replicas manifest`."""
         return springtide("replicas", "manifest", f"--config={self._config}", *options)
 
-    # -- what its pods need
+    # -- pod hooks
 
     def _configure(self, pod: str, address: str, kubeconfig: str) -> Path:
         """Write the configuration of one pod."""
@@ -181,14 +178,14 @@ class StackWorkload:
         return path
 
     def _address(self, pod: str) -> str:
-        """Return the address of a pod, and have Prometheus know it."""
+        """Assign a pod's address and add it to the scrape targets."""
         if pod not in self._addresses:
             self._addresses[pod] = f"127.{self._net}.0.{len(self._addresses) + 1}"
             self._targets.write_text(json.dumps(targets(self._addresses)))
         return self._addresses[pod]
 
     def scrapes(self) -> Sequence[Object]:
-        """Return what has Prometheus scrape members and applications."""
+        """Return the scrape configurations."""
         where = ("--namespace=default", f"--selector=app={self.name}", "-o", "json")
         without = (f"--without={each}" for each in OTHERS)
         printed = json.loads(self.prints(*where, *without))
@@ -202,5 +199,5 @@ class StackWorkload:
 
 
 def assert_stable(company: StackWorkload, number: int, *, for_s: float = STABLE_S) -> None:
-    """Say that so many replicas are wanted for a while."""
+    """Assert that the desired replica count stays at `number`."""
     consistently(lambda: company.replicas()[0], lambda found: found == number, for_s=for_s)

@@ -1,4 +1,4 @@
-"""StatefulSets whose members hold state, on a real control plane, and what becomes of them."""
+"""Helpers for autoscaled StatefulSets on a real control plane."""
 
 import time
 from typing import Any, Final
@@ -25,11 +25,11 @@ from tests.support.harness.polling import consistently, eventually
 
 REGISTRATION: Final = f"{APISERVICES}/v1beta1.external.metrics.k8s.io"
 STABLE_S: Final = 3.0
-"""Several rounds of an autoscaler, in which nothing may happen."""
+"""Spans several HPA syncs."""
 
 
 def wait_until_ready(plane: ControlPlane, name: str, number: int) -> None:
-    """Wait until so many pods of a StatefulSet are ready, and no others there."""
+    """Wait until a StatefulSet has exactly `number` pods, all ready."""
     eventually(
         lambda: plane.ask("GET", f"{SETS}/{name}")["status"],
         lambda found: (found.get("readyReplicas"), found.get("replicas")) == (number, number),
@@ -39,7 +39,7 @@ def wait_until_ready(plane: ControlPlane, name: str, number: int) -> None:
 def create_workload(
     plane: ControlPlane, api: FakePrometheus, name: str, number: int, *metrics: str, **spec: Any
 ) -> Object:
-    """Let a workload run whose members all hold state, with an autoscaler; return the autoscaler."""
+    """Create a workload whose members all hold state, and return its HPA."""
     indices = list(range(1, number + 1)) if {S, RECORDED} & set(metrics) else ()
     export(api, name, number, indices)
     body = stateful_set(name, number)
@@ -58,7 +58,7 @@ def delete_workload(plane: ControlPlane, name: str) -> None:
 
 
 def scale(plane: ControlPlane, name: str, number: int) -> None:
-    """Let a StatefulSet have so many replicas, as somebody would by hand."""
+    """Scale a StatefulSet manually."""
     change = {"spec": {"replicas": number}}
     plane.ask("PATCH", f"{SETS}/{name}/scale", change, content_type=MERGE)
 
@@ -69,21 +69,20 @@ def pods(name: str, *ordinals: int) -> frozenset[str]:
 
 
 def assert_stable(plane: ControlPlane, name: str, number: int) -> None:
-    """Say that a StatefulSet has and should have so many replicas for a while."""
+    """Assert that desired and current replicas stay at `number`."""
     consistently(
         lambda: replicas(plane, name), lambda found: found == (number, number), for_s=STABLE_S
     )
 
 
 def wait_for_survivors(plane: ControlPlane, name: str, left: frozenset[str]) -> None:
-    """Wait until these pods of an app are left, and see that they stay for a while."""
+    """Wait until only these pods remain, and assert that they stay."""
     path = f"{PODS}?labelSelector=app%3D{name}"
     eventually(lambda: surviving_pods(plane, path), lambda seen: seen == left)
     consistently(lambda: surviving_pods(plane, path), lambda seen: seen == left, for_s=2.0)
 
 
 def set_ready(plane: ControlPlane, name: str, *, is_ready: bool) -> None:
-    """Let a pod be ready, or not any more."""
     found = plane.ask("GET", f"{PODS}/{name}")
     conditions = [
         {**each, "status": str(is_ready)} if each["type"] == "Ready" else each
@@ -94,7 +93,7 @@ def set_ready(plane: ControlPlane, name: str, *, is_ready: bool) -> None:
 
 
 def wait_for_availability(plane: ControlPlane, status: str) -> None:
-    """Wait until the API server says so of the adapter; it is made to look each time it is asked."""
+    """Wait for the APIService's Available status, forcing a check on each poll."""
 
     def look() -> str:
         change = {"metadata": {"annotations": {"test/looked": str(time.monotonic_ns())}}}

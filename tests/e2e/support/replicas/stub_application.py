@@ -1,4 +1,4 @@
-"""A little application beside a member: it answers checks, keeps what it is told, and exports its rooms."""
+"""A stub application for the sidecar: serves checks and metrics, and records events."""
 
 import json
 import threading
@@ -18,23 +18,20 @@ LABELS: Final = (
 BROKEN: Final = "broken"
 """Instead of `true` or `false`: the check fails."""
 HANGING: Final = "hanging"
-"""Instead of `true` or `false`: the check answers too late."""
+"""Instead of `true` or `false`: the check times out."""
 
 
 class ReceivedEvent(msgspec.Struct, frozen=True):
-    """News that the application was told, and when."""
-
     at_s: float
     news: dict[str, Any]
 
     @property
     def kind(self) -> str:
-        """Return what they are about."""
         return str(self.news["kind"])
 
 
 class StubApplication:
-    """What it answers may be changed at any time."""
+    """Tests can change its responses at any time."""
 
     def __init__(self, workload: str, member: str, *, rooms: int) -> None:
         self.ready = "true"
@@ -54,11 +51,11 @@ class StubApplication:
         self._thread.start()
 
     def news(self, kind: str) -> list[ReceivedEvent]:
-        """Return what it was told of one kind."""
+        """Return the received events of one kind."""
         return [each for each in list(self.told) if each.kind == kind]
 
     def answer(self, path: str) -> str | None:
-        """Return what a question is answered; None where that fails."""
+        """Return the response body, or None for an error."""
         if path == "/metrics":
             return self.page() if self.is_scraped else None
         said = self.ready if path == "/ready" else self.stateful
@@ -67,11 +64,10 @@ class StubApplication:
         return None if said == BROKEN else said
 
     def page(self) -> str:
-        """Return what it exports."""
+        """Return the metrics text."""
         return f"{self.metric}{{{self._labels}}} {self.rooms}\n"
 
     def close(self) -> None:
-        """End it."""
         self._ended.set()
         self._server.shutdown()
         self._thread.join()
@@ -83,14 +79,13 @@ class _Server(ThreadingHTTPServer):
     daemon_threads = True
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """Say nothing of members that are killed in the middle of a question."""
+        """Ignore disconnects of killed members."""
 
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_GET(self) -> None:
-        """Answer a check or a scrape."""
         said = self._application.answer(self.path)
         body = (said or "").encode()
         self.send_response(500 if said is None else 200)
@@ -100,14 +95,13 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def do_POST(self) -> None:
-        """Take news."""
         body = self.rfile.read(int(self.headers["Content-Length"]))
         self._application.told.append(ReceivedEvent(time.monotonic(), json.loads(body)))
         self.send_response(204)
         self.end_headers()
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
     @property
     def _application(self) -> StubApplication:
@@ -117,7 +111,6 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def application(workload: str, member: str, *, rooms: int) -> Iterator[StubApplication]:
-    """Run one as long as the block."""
     found = StubApplication(workload, member, rooms=rooms)
     try:
         yield found

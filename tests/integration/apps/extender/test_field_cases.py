@@ -1,4 +1,4 @@
-"""Situations from the field that are about calls of schedulers, over HTTP."""
+"""Reported production problems with scheduler calls, over HTTP."""
 
 from typing import Any
 

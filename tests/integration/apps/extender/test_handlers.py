@@ -1,4 +1,4 @@
-"""What callers see of an extender: bodies that make no sense, reviews, probes, and who may call."""
+"""Extender handlers: malformed bodies, admission, probes and access control."""
 
 import asyncio
 import base64

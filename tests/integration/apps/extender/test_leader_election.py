@@ -1,4 +1,4 @@
-"""Several replicas: who decides is who runs beside the leading kube-scheduler, and the Service finds it."""
+"""The replica colocated with the leading kube-scheduler leads and gets the Service label."""
 
 from contextlib import AsyncExitStack
 

@@ -1,4 +1,4 @@
-"""Callers that break off, dawdle, flood or talk nonsense harm nobody else, and hold nothing."""
+"""Aborted, slow, flooding and malformed requests affect no other client and leak nothing."""
 
 import asyncio
 import gzip

@@ -1,4 +1,4 @@
-"""/prioritize, and the way of a pod whose node the scheduler chooses: recorded calls, faults, followers."""
+"""/prioritize and reservation at bind: recorded calls, errors and followers."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The path of a pod through a running extender: filter, bind, and what goes wrong on the way."""
+"""Filter and bind through a running extender, including failures."""
 
 import asyncio
 

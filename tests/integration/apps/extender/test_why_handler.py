@@ -1,4 +1,4 @@
-"""/v1/why: the answer of `springtide why` from what the running process knows, while it goes on working."""
+"""/v1/why explains pods from live state without blocking scheduling."""
 
 import asyncio
 from typing import Any, Never

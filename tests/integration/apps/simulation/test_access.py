@@ -1,4 +1,4 @@
-"""Only those may simulate who show that they are listed, and no more often than they may."""
+"""Simulation authentication, authorization and rate limits."""
 
 import asyncio
 import ssl

@@ -1,4 +1,4 @@
-"""The server keeps its promises under load: in order, in time, within bounds, and telling no more than it may."""
+"""The simulation server under load: ordering, timeouts, limits and information exposure."""
 
 import asyncio
 import threading

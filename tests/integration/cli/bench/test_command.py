@@ -1,4 +1,4 @@
-"""`springtide bench openb` from its command line to files, exit codes and what is left behind."""
+"""`springtide bench openb`: options, output files, exit codes and cleanup."""
 
 import csv
 import json

@@ -1,4 +1,4 @@
-"""What a command line may go on with: as click answers, as kubectl asks, as real shells show it."""
+"""Completion through click, kubectl and real shells."""
 
 import os
 import select

@@ -1,4 +1,4 @@
-"""`springtide extender`: its configuration, what is told of one that makes no sense, and its life."""
+"""`springtide extender`: configuration, validation and lifecycle."""
 
 import asyncio
 import signal

@@ -1,4 +1,4 @@
-"""`springtide extender --simulation-only`, and simulations beside a live scheduler: configuration and life."""
+"""Configuration and lifecycle of the simulation server, standalone and as a subprocess."""
 
 import asyncio
 import os

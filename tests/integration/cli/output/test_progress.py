@@ -1,4 +1,4 @@
-"""How far long work is, on a terminal and only there."""
+"""Progress is shown only on a terminal."""
 
 import io
 import os

@@ -1,4 +1,4 @@
-"""What is told beside the answer, from which level on, and that no secret is among it."""
+"""Verbosity levels and secret redaction."""
 
 from pathlib import Path
 

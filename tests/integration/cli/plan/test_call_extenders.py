@@ -1,4 +1,4 @@
-"""`springtide plan --call-extenders` from end to end: a folder, an extender that answers, a shell."""
+"""`springtide plan --call-extenders` with a running extender."""
 
 import json
 import os

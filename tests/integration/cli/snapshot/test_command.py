@@ -1,4 +1,4 @@
-"""`springtide snapshot`: what it reads, where it writes, and what it says."""
+"""`springtide snapshot`: input, output and messages."""
 
 import gzip
 import json

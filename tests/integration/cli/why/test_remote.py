@@ -1,4 +1,4 @@
-"""`springtide why` asks the running extender of a cluster, and reads the cluster where none answers."""
+"""`springtide why` queries the extender and falls back to reading the cluster."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Calls to a real server: what comes back, what goes wrong, and that no call outlasts its time."""
+"""HTTP client responses, errors and timeouts."""
 
 import gzip
 

@@ -1,4 +1,4 @@
-"""Certificates: whom a client trusts, by which name, and what it shows."""
+"""Client TLS: CA bundles, server names and client certificates."""
 
 import ssl
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A cluster over real connections: TLS, credentials, rights that are missing, servers that are ill."""
+"""Reading a cluster: TLS, credentials, missing permissions and server errors."""
 
 import json
 import ssl

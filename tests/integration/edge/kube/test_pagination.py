@@ -1,4 +1,4 @@
-"""One kind page by page: continuation, restarts, versions, retries and their bounds. Nobody waits."""
+"""Paginated lists: continuation, restarts, API versions and retries."""
 
 import asyncio
 from collections.abc import Callable, Sequence

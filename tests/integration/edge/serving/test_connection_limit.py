@@ -1,4 +1,4 @@
-"""So many callers are served at a time; those who do nothing make room, and nobody is turned away."""
+"""The connection limiter evicts idle connections and queues new ones."""
 
 import asyncio
 import ssl

@@ -1,4 +1,4 @@
-"""Servers keep callers within bounds: in size, in time, and in who they are."""
+"""Server size limits, timeouts and client authentication."""
 
 import asyncio
 import ssl

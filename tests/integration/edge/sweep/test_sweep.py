@@ -1,4 +1,4 @@
-"""What every sweep promises, and what those on processes and on a Dask cluster do when it breaks."""
+"""The sweep contract, and failures of process pools and Dask clusters."""
 
 import importlib
 import os

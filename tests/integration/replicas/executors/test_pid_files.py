@@ -1,4 +1,4 @@
-"""Births: one process is told from others of its id, and a lock lives as long as who inherited it."""
+"""PID reuse detection and inherited locks."""
 
 import os
 import subprocess

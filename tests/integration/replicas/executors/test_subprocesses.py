@@ -1,4 +1,4 @@
-"""Commands: their time, their words, and how much of them is read."""
+"""Subprocess timeouts, messages and output limits."""
 
 import asyncio
 import sys

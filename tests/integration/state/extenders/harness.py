@@ -1,4 +1,4 @@
-"""Plans that ask scheduler extenders: small documents, and extenders that answer about them."""
+"""Inputs and extender handlers for plans that call scheduler extenders."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -88,7 +88,6 @@ def run_plan(
 
 
 def requested_nodes(request: Body) -> list[str]:
-    """Returns the names of the nodes that a request asks about."""
     if request["NodeNames"] is not None:
         return list(request["NodeNames"])
     return [each["metadata"]["name"] for each in request["Nodes"]["items"]]
@@ -99,7 +98,7 @@ def accept_all(_path: str, request: Body) -> Body:
 
 
 def licences(_path: str, request: Body) -> Body:
-    """Lets a node pass whose annotation says that it has a licence."""
+    """Accept nodes whose annotation lists a licence."""
     items = request["Nodes"]["items"]
     failed = {
         each["metadata"]["name"]: "no licence left"

@@ -1,4 +1,4 @@
-"""How long and how often extenders are called, and by which certificates they are known."""
+"""Timeouts, call limits and TLS for extender calls."""
 
 import base64
 import ssl

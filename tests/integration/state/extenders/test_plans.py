@@ -1,4 +1,4 @@
-"""Plans that ask scheduler extenders: who is asked about what, and what the plan makes of it."""
+"""Plans that call scheduler extenders."""
 
 import json
 from typing import Any

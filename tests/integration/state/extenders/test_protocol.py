@@ -1,4 +1,4 @@
-"""What extenders answer over HTTP, row by row, and what becomes of it."""
+"""Table-driven handling of extender HTTP responses."""
 
 import gzip
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
-"""Keeps fake nodes with cards alive in a cluster until it is interrupted, for benchmarks and by hand.
+"""Keep fake GPU nodes alive until interrupted, for benchmarks and manual tests.
 
-The cluster is the one that kubectl would talk to, or that of the kubeconfig that is named. The nodes are
-called node-0000, node-0001 and so on, and stay when it ends: without leases they become not ready.
+Uses kubectl's current cluster or --kubeconfig. Nodes are named node-0000, node-0001 and so on. They
+remain after exit and become NotReady.
 """
 
 import argparse

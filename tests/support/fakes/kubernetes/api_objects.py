@@ -1,4 +1,4 @@
-"""The objects and statuses that a kubelet writes, as the API wants them."""
+"""Builders for the objects and statuses that a kubelet writes."""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -19,7 +19,7 @@ CAPACITY: Final[Mapping[str, str]] = MappingProxyType(
 
 
 class FakeNode(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that is nothing but objects of the API: what it has room for, and its devices."""
+    """A node that exists only in the API. `room` is its capacity."""
 
     name: str
     labels: Mapping[str, str] = {}
@@ -39,10 +39,10 @@ def node_object(node: FakeNode, *, when: datetime) -> Body:
 
 
 def node_status(node: FakeNode, *, when: datetime) -> Body:
-    """Return the status of a node that is well."""
+    """Return the status of a healthy node."""
     room = dict(node.room)
     for each in node.devices:
-        # A plugin offers each device as often as it may be shared.
+        # The plugin advertises each device once per slot.
         shares = sum(device.slots for device in each.devices if device.is_healthy)
         room[each.family.resource] = str(shares)
     ready = {
@@ -57,7 +57,6 @@ def node_status(node: FakeNode, *, when: datetime) -> Body:
 
 
 def pod_status(report: ReportPhase, *, when: datetime) -> Body:
-    """Return the status of a pod whose containers do what is reported."""
     is_running = report.phase == "Running"
     told = {"reason": report.reason, "message": report.why}
     listed = {
@@ -71,12 +70,12 @@ def pod_status(report: ReportPhase, *, when: datetime) -> Body:
 
 
 def stamp(when: datetime) -> str:
-    """Return a time as the API writes it."""
+    """Format a metav1.Time."""
     return when.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def micro_stamp(when: datetime) -> str:
-    """Return a time as leases have it."""
+    """Format a metav1.MicroTime."""
     return when.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 

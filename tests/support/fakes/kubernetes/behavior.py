@@ -1,7 +1,7 @@
-"""How a stand-in behaves: well, or as a test orders it to.
+"""Configurable behavior of fake nodes.
 
-A node is given a `Conduct`, which can be changed as it runs; a pod changes some of it for itself by the
-annotations below. With none of either, pods run at once and for ever.
+Pods override their node's behavior with the annotations below. By default they start immediately
+and run forever.
 """
 
 from collections.abc import Mapping
@@ -16,13 +16,13 @@ START_S: Final = "standin.springtide.io/start-s"
 RUN_S: Final = "standin.springtide.io/run-s"
 STOP_S: Final = "standin.springtide.io/stop-s"
 EXIT_CODE: Final = "standin.springtide.io/exit-code"
-"""The code that the containers end with, after `RUN_S`."""
+"""The containers' exit code after `RUN_S`."""
 ALLOCATES: Final = "standin.springtide.io/allocates"
-"""What the device plugin does when it is asked for this pod's devices: one of `Plugin`."""
+"""The `PluginBehavior` for this pod."""
 
 
 class PluginBehavior(StrEnum):
-    """What a device plugin does when it is asked for devices."""
+    """A device plugin's response to Allocate."""
 
     ANSWERS = "answers"
     FAILS = "fails"
@@ -30,10 +30,9 @@ class PluginBehavior(StrEnum):
 
 
 class NodeBehavior(msgspec.Struct, frozen=True, kw_only=True):
-    """Everything that can be ordered.
+    """Delays and failures of a node.
 
-    A node that `is_silent` is as without power: no lease, no status, no answer to anything. Its plugin
-    reports devices and answers handshakes while `is_reporting`.
+    `is_silent` simulates power loss. `is_reporting` enables device registration and handshakes.
     """
 
     is_silent: bool = False
@@ -50,7 +49,7 @@ HEALTHY: Final = NodeBehavior()
 
 
 def behavior_for_pod(conduct: NodeBehavior, annotations: Mapping[str, str]) -> NodeBehavior:
-    """Return what a pod's annotations make of its node's conduct."""
+    """Apply a pod's annotation overrides."""
     return msgspec.structs.replace(
         conduct,
         start_s=float(annotations.get(START_S, conduct.start_s)),

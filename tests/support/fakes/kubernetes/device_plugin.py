@@ -1,9 +1,8 @@
-"""A device plugin as HAMi's are: registers devices, answers the scheduler's handshake, gives devices out.
+"""A fake HAMi device plugin: registration, handshake and allocation.
 
-Which pod it is asked for it is not told: it takes the owner of the node's lock, else a pod of the node
-that is about to be bound. Of that pod's list it takes the first container that is left, writes back what
-remains, and after the last one marks the pod as bound and frees the lock. Whatever goes wrong marks the
-pod as failed, and frees the lock, too.
+Allocate does not identify the pod, so the plugin uses the node lock's owner, or else a pod being
+bound to the node. Each call consumes one container's entry. After the last, or on an error, it sets
+the bind phase and releases the lock.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -37,7 +36,7 @@ _LOCK_PARTS: Final = 3
 
 
 class Family(msgspec.Struct, frozen=True, kw_only=True):
-    """How a family of devices is written down; without `handshake` its plugin answers none."""
+    """A family's resource name and annotations; `handshake` is optional."""
 
     resource: str
     register: str
@@ -62,11 +61,11 @@ class Devices(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AllocationError(Exception):
-    """A container does not get its devices; the message is what the kubelet says of the pod."""
+    """Allocation failed; the kubelet reports the message on the pod."""
 
 
 class PluginCache:
-    """What a plugin can look up at once: its node, and the pods of it. Others' news may come late."""
+    """The plugin's possibly stale view of its node and pods."""
 
     def __init__(self) -> None:
         self.node: Node | None = None
@@ -76,7 +75,7 @@ class PluginCache:
 def pending_annotations(
     devices: Sequence[Devices], annotations: Mapping[str, str], *, when: str
 ) -> dict[str, str]:
-    """Return what a plugin writes on its node in this round: only what is not so already."""
+    """Return the node annotations that need updating."""
     written: dict[str, str] = {}
     for each in devices:
         family, told = each.family, each.family.encode(each.devices)
@@ -91,7 +90,7 @@ def pending_annotations(
 async def allocate(
     cluster: Cluster, name: str, seeing: PluginCache, asked: Pod, *, family: Family
 ) -> None:
-    """Give out what the containers of a pod ask for, or raise NotGiven."""
+    """Allocate devices for all containers, or raise `AllocationError`."""
     for container in asked.all_containers:
         count = container.count(family.resource)
         if count:
@@ -108,10 +107,7 @@ async def fail(cluster: Cluster, name: str, seeing: PluginCache, asked: Pod) -> 
 async def _allocate_next(
     cluster: Cluster, name: str, seeing: PluginCache, asked: Pod, *, family: Family, count: int
 ) -> Pod:
-    """Answer one call of the kubelet, a container's devices, and return the pod as it is then.
-
-    What was just written is not looked up again: the news of it may not be there yet.
-    """
+    """Handle one Allocate call and return the updated pod, since the cache may lag."""
     owner = await _owner(cluster, name, seeing, asked)
     if owner is None:
         raise AllocationError(f"no binding pod found on node {name}")
@@ -131,7 +127,7 @@ async def _allocate_next(
 
 
 def pop_container(left: str, count: int) -> str:
-    """Return a list without its first container, or raise NotGiven if that has not so many devices."""
+    """Remove the first container's entry; raise `AllocationError` if its count differs."""
     segments: list[tuple[DeviceGrant, ...]] = list(containers.entries(left)) if left else []
     position = next((at for at, each in enumerate(segments) if each), None)
     if position is None:
@@ -143,7 +139,7 @@ def pop_container(left: str, count: int) -> str:
 
 
 async def _owner(cluster: Cluster, name: str, seeing: PluginCache, asked: Pod) -> Pod | None:
-    """Return the pod that devices are given out to now."""
+    """Return the pod being allocated."""
     holder = lock_owner(seeing.node)
     if holder == asked.key:
         # The lock was seen, so what the scheduler wrote before it was, too.
@@ -180,7 +176,7 @@ def _is_about_to_be_bound(each: Pod, name: str) -> bool:
 async def _close(
     cluster: Cluster, name: str, seeing: PluginCache, owner: Pod, written: dict[str, str]
 ) -> None:
-    """Write the last word on a pod, and free the lock if it is this pod's."""
+    """Write the final bind phase, and release the lock if this pod holds it."""
     await _write(cluster, owner, written)
     for _ in range(RELEASES_MAX):
         if lock_owner(seeing.node) != owner.key:

@@ -1,7 +1,6 @@
-"""Keeps a fleet of nodes alive in a cluster: their kubelets and device plugins, until it is cancelled.
+"""Runs the fake kubelets and device plugins of many nodes with shared informers.
 
-It follows nodes and pods once for all of them, and hands each what concerns it. Time is given, so the
-same fleet runs against a real server and in virtual time.
+The clock is injected, so it works on a real server and in virtual time.
 """
 
 import asyncio
@@ -20,8 +19,6 @@ BOUND: Final = WatchScope(fields="spec.nodeName!=")
 
 
 class NodeFleet:
-    """Nodes by name."""
-
     def __init__(
         self, cluster: Cluster, hands: KubeletClient, nodes: Iterable[FakeNode], *, pace: NodeTiming
     ) -> None:
@@ -39,11 +36,11 @@ class NodeFleet:
         raise AssertionError("a fleet runs until it is cancelled")
 
     async def order(self, name: str, conduct: NodeBehavior) -> None:
-        """Let a node behave like this from now on."""
+        """Change a node's behavior."""
         await self._workers[name].order(conduct)
 
     async def join(self, name: str) -> None:
-        """Let a node that was deleted come back, as when its kubelet is started again."""
+        """Register a deleted node again, as a kubelet restart would."""
         await self._workers[name].join()
 
     async def _hear_node(self, change: InformerEvent[Node]) -> None:

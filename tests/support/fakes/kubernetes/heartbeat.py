@@ -1,4 +1,4 @@
-"""The lease of a node, by which the cluster knows that its kubelet lives."""
+"""Node heartbeats through a Lease."""
 
 from datetime import datetime
 from typing import Final
@@ -14,7 +14,7 @@ LEASE_S: Final = 40
 
 
 class Heartbeat:
-    """A lease that is made when it is first renewed; after a fault it is looked up again."""
+    """Creates the Lease on first use, and reads it again after an error."""
 
     def __init__(self, cluster: Cluster, name: str) -> None:
         self._cluster = cluster
@@ -22,7 +22,6 @@ class Heartbeat:
         self._lease: Lease | None = None
 
     async def renew(self, when: datetime) -> None:
-        """Say that the node lives."""
         try:
             lease = self._lease or await self._first(when)
             renewed = msgspec.structs.replace(lease, renewed=micro_stamp(when))

@@ -1,7 +1,6 @@
-"""An autoscaler of Kubernetes (autoscaling/v2) over external metrics, pure: one round at a time.
+"""A pure model of the autoscaling/v2 HPA controller for external metrics.
 
-It stands for the real controller where time is virtual. It knows what a workload has and what its metrics
-came to, and says what the workload is to have; tests/e2e holds it against the real one.
+Used in virtual time. End-to-end tests compare it with the real controller.
 """
 
 from collections.abc import Sequence
@@ -37,7 +36,7 @@ DISABLED: Final = "ScalingDisabled"
 
 
 class Autoscaler(msgspec.Struct, frozen=True, kw_only=True):
-    """Its specification, and the two flags of the controller that it goes by where it says nothing."""
+    """An HPA spec, plus the controller's default tolerance and stabilization window."""
 
     metrics: tuple[Metric, ...]
     bounds: Bounds
@@ -47,9 +46,9 @@ class Autoscaler(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReconcileResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What a round came to: replicas to be written if they differ, and the condition ScalingActive.
+    """The desired replicas, the ScalingActive condition and the limit that applied.
 
-    `reason` is that of the condition, empty where a round says nothing about it; `limit` is what held it.
+    `reason` is empty if the condition was not updated.
     """
 
     replicas: int
@@ -67,7 +66,7 @@ def reconcile(
     answers: Sequence[Items | None],
     now_s: float,
 ) -> tuple[HpaHistory, ReconcileResult]:
-    """Return what one round decides, and what is remembered of it; `answers` are by metric."""
+    """Run one sync and return its result and the new history. `answers` are per metric."""
     wanted, bounds = scale.wanted, autoscaler.bounds
     if not memory.proposed:
         memory = record_recommendation(memory, wanted, now_s=now_s)
@@ -78,7 +77,7 @@ def reconcile(
     if wanted == 0 and bounds.least != 0:
         return memory, ReconcileResult(replicas=0, is_active=False, reason=DISABLED)
     if not bounds.least <= wanted <= bounds.most:
-        # No metric is asked for and nothing is waited for: a maximum that is lowered counts at once.
+        # Bounds apply immediately, without reading metrics.
         bound = bounds.most if wanted > bounds.most else bounds.least
         return _changed(
             autoscaler, memory, ReconcileResult(replicas=bound), wanted=wanted, now_s=now_s
@@ -104,7 +103,7 @@ def reconcile(
 def _normalize(
     autoscaler: Autoscaler, memory: HpaHistory, replicas: int, *, wanted: int, now_s: float
 ) -> tuple[HpaHistory, LimitedReplicas]:
-    """Return what windows, policies and bounds leave of a proposal, which is remembered as it was."""
+    """Record a recommendation, then apply stabilization, policies and bounds."""
     after, behavior = record_recommendation(memory, replicas, now_s=now_s), autoscaler.behavior
     if behavior is None:
         window_s = autoscaler.down_window_s
@@ -130,7 +129,7 @@ def _changed(
     wanted: int,
     now_s: float,
 ) -> tuple[HpaHistory, ReconcileResult]:
-    """Remember a change, if one is to be written and policies look at it."""
+    """Record a scale event if the count changed and a behavior is set."""
     change = outcome.replicas - wanted
     if change and autoscaler.behavior is not None:
         memory = record_scale_event(memory, change, now_s=now_s)
@@ -144,7 +143,7 @@ def reconcile_repeatedly(
     *,
     seconds: int = 120,
 ) -> list[int]:
-    """Return each number that is written in a while of a round a second, where nothing else changes."""
+    """Sync once per second with constant input, and return the counts written."""
     memory, written = HpaHistory(), [scale.wanted]
     for now_s in range(seconds):
         now = msgspec.structs.replace(scale, wanted=written[-1])

@@ -1,7 +1,6 @@
-"""How an autoscaler of Kubernetes restrains itself: windows, policies, and what it remembers for them.
+"""HPA stabilization windows and scaling policies.
 
-What it remembers is gone when its program is started again. An entry counts if it is younger than its
-window, not if it is just as old.
+History is lost on a controller restart. An entry exactly as old as the window is excluded.
 """
 
 import math
@@ -16,11 +15,11 @@ DOWN_WINDOW_S: Final = 300.0
 ENTRIES_MAX: Final = 10_000
 
 Entry = tuple[float, int]
-"""When, and how many replicas."""
+"""A time and a replica count."""
 
 
 class Policy(msgspec.Struct, frozen=True, kw_only=True):
-    """So many replicas, or so much of them, in a period."""
+    """The allowed change per period, in pods or percent."""
 
     kind: Literal["Pods", "Percent"]
     value: int
@@ -28,7 +27,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Rules(msgspec.Struct, frozen=True, kw_only=True):
-    """What restrains one direction."""
+    """The scaling rules of one direction."""
 
     window_s: float
     select: Literal["Max", "Min", "Disabled"] = "Max"
@@ -42,14 +41,14 @@ DOWN: Final = Rules(window_s=DOWN_WINDOW_S, policies=(Policy(kind="Percent", val
 
 
 class Behavior(msgspec.Struct, frozen=True, kw_only=True):
-    """What restrains both directions; what is left out is as the API server fills it in."""
+    """The rules of both directions, with the API server's defaults."""
 
     up: Rules = UP
     down: Rules = DOWN
 
 
 class HpaHistory(msgspec.Struct, frozen=True, kw_only=True):
-    """What is remembered of one autoscaler: what was proposed, and what was added and removed."""
+    """Past recommendations and scale events."""
 
     proposed: tuple[Entry, ...] = ()
     added: tuple[Entry, ...] = ()
@@ -57,24 +56,22 @@ class HpaHistory(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Bounds(msgspec.Struct, frozen=True, kw_only=True):
-    """The least and the most replicas."""
+    """minReplicas and maxReplicas."""
 
     least: int
     most: int
 
 
 LimitedReplicas = tuple[int, str]
-"""A number of replicas, and by what it was held, empty if by nothing."""
+"""A replica count and the limiting reason, if any."""
 
 
 def record_recommendation(memory: HpaHistory, replicas: int, *, now_s: float) -> HpaHistory:
-    """Return the memory with one more proposal."""
     kept = (*memory.proposed, (now_s, replicas))[-ENTRIES_MAX:]
     return msgspec.structs.replace(memory, proposed=kept)
 
 
 def record_scale_event(memory: HpaHistory, change: int, *, now_s: float) -> HpaHistory:
-    """Return the memory after replicas were added or removed."""
     if change > 0:
         kept = (*memory.added, (now_s, change))[-ENTRIES_MAX:]
         return msgspec.structs.replace(memory, added=kept)
@@ -85,14 +82,14 @@ def record_scale_event(memory: HpaHistory, change: int, *, now_s: float) -> HpaH
 def stabilize(
     memory: HpaHistory, replicas: int, *, wanted: int, behavior: Behavior, now_s: float
 ) -> int:
-    """Return what the windows leave of a proposal: the least going up, the most going down."""
+    """Use the window's minimum for scale-up and its maximum for scale-down."""
     up = min([replicas, *_since(memory.proposed, now_s - behavior.up.window_s)])
     down = highest(memory, replicas, window_s=behavior.down.window_s, now_s=now_s)
     return min(max(wanted, up), down)
 
 
 def highest(memory: HpaHistory, replicas: int, *, window_s: float, now_s: float) -> int:
-    """Return the most that was proposed within a window, this proposal included."""
+    """Return the highest recommendation in the window, including this one."""
     return max([replicas, *_since(memory.proposed, now_s - window_s)])
 
 
@@ -105,7 +102,6 @@ def apply_policies(
     bounds: Bounds,
     now_s: float,
 ) -> LimitedReplicas:
-    """Return what policies and bounds leave of a proposal."""
     if replicas > wanted:
         limit = max(wanted, _up_limit(behavior.up, memory, wanted=wanted, now_s=now_s))
         reason = "ScaleUpLimit" if limit < bounds.most else "TooManyReplicas"
@@ -120,7 +116,7 @@ def apply_policies(
 
 
 def apply_default_limits(replicas: int, *, wanted: int, bounds: Bounds) -> LimitedReplicas:
-    """Return what is left of a proposal where no behavior is written: it may double, or grow to four."""
+    """Without a behavior, scale up to at most twice the count or four replicas."""
     growth = max(2 * wanted, 4)
     if replicas > min(growth, bounds.most):
         is_growth = growth < bounds.most

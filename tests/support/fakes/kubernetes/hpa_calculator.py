@@ -1,6 +1,6 @@
-"""How an autoscaler of Kubernetes makes a number of replicas of external metrics: sums, ratios, tolerance.
+"""The HPA's replica calculation for external metrics.
 
-Numbers are in thousandths and ratios are floats, as there, so that edges fall the same way.
+Values are milli-units and ratios are floats, as upstream, so that boundaries match.
 """
 
 import math
@@ -12,14 +12,14 @@ import msgspec
 MILLI: Final = 1000
 INT32_MAX: Final = (1 << 31) - 1
 TOLERANCE: Final = 0.1
-"""Unless the cluster or the autoscaler says otherwise."""
+"""The default tolerance."""
 
 Items = Sequence[int]
-"""What a metric came to, in thousandths; several items are summed."""
+"""A metric's items in milli-units; they are summed."""
 
 
 class Scale(msgspec.Struct, frozen=True, kw_only=True):
-    """What a workload should have, has, and has ready; `autoscalers` is how many select its pods."""
+    """Desired, current and ready replicas, and the number of HPAs that select the pods."""
 
     wanted: int
     there: int
@@ -28,7 +28,7 @@ class Scale(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Metric(msgspec.Struct, frozen=True, kw_only=True):
-    """One external metric of an autoscaler, and what it aims at."""
+    """An external metric and its target."""
 
     name: str
     kind: Literal["AverageValue", "Value"] = "AverageValue"
@@ -36,13 +36,12 @@ class Metric(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Tolerance(msgspec.Struct, frozen=True, kw_only=True):
-    """How far a ratio may be from 1 without anything following."""
+    """The distance of a usage ratio from 1 that causes no scaling."""
 
     up: float = TOLERANCE
     down: float = TOLERANCE
 
     def covers(self, ratio: float) -> bool:
-        """Return whether nothing follows from a ratio."""
         return 1.0 - self.down <= ratio <= 1.0 + self.up
 
 
@@ -50,7 +49,7 @@ EXACT: Final = Tolerance(up=0.0, down=0.0)
 
 
 class Proposal(msgspec.Struct, frozen=True, kw_only=True):
-    """What the metrics come to together: none where the whole round fails; `reason` is of the first fault."""
+    """The combined recommendation, None on failure, and the first error's reason."""
 
     replicas: int | None
     reason: str = ""
@@ -62,7 +61,7 @@ FAILED: Final = "FailedGetExternalMetric"
 def proposal(
     metric: Metric, items: Items | None, *, scale: Scale, tolerance: Tolerance
 ) -> int | None:
-    """Return what one metric proposes, None if it has no answer; an empty one is none."""
+    """Return one metric's recommendation, or None if it is missing or empty."""
     if not items:
         return None
     total = sum(items)
@@ -74,7 +73,7 @@ def proposal(
 
 
 def combined(proposals: Sequence[int | None], *, wanted: int) -> Proposal:
-    """Return the largest proposal; with a fault among them, only if it does not shrink the workload."""
+    """Return the largest recommendation; a failed metric blocks scale-down."""
     known = [each for each in proposals if each is not None]
     reason = FAILED if len(known) < len(proposals) else ""
     best = max(known, default=None)
@@ -90,7 +89,7 @@ def _by_value(ratio: float, scale: Scale, tolerance: Tolerance) -> int:
 
 
 def _share(total: int, divisor: int) -> float:
-    """Return a quotient as floats have it: something of nothing is without bounds."""
+    """Divide with IEEE semantics for a zero divisor."""
     if divisor:
         return total / divisor
     return math.inf if total else math.nan

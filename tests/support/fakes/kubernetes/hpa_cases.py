@@ -1,7 +1,7 @@
-"""What an autoscaler does about which numbers, by the ids of the rows: for the stand-in and for the real one.
+"""HPA cases shared by the fake and the real controller.
 
-E is how many replicas are wanted and S the highest one that holds state, both in thousandths as items;
-None is no answer. Every row is one round from a new memory.
+E is the expected replica count and S the highest stateful index, in milli-units; None is a missing
+metric. Each case is one sync without history.
 """
 
 from typing import Final, Literal
@@ -23,9 +23,9 @@ LOOSE: Final = Tolerance()
 
 
 class HpaCase(msgspec.Struct, frozen=True, kw_only=True):
-    """One round: what there is, what the metrics say, and what the workload is to have after it.
+    """The input and expected result of one sync.
 
-    `reason` is that of the condition ScalingActive, empty if the round says nothing about it.
+    `reason` is that of ScalingActive, or empty if the condition is not updated.
     """
 
     scale: Scale
@@ -39,7 +39,7 @@ class HpaCase(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def has(wanted: int, there: int | None = None, *, ready: int = 0) -> Scale:
-    """Return what a workload should have and has, the same unless told."""
+    """Return a scale; current replicas default to desired."""
     return Scale(wanted=wanted, there=wanted if there is None else there, ready=ready)
 
 
@@ -130,7 +130,6 @@ ROWS: Final = {
 
 
 def autoscaler_of(row: HpaCase) -> Autoscaler:
-    """Return the autoscaler of a row."""
     names = ("E", "S")
     return Autoscaler(
         metrics=tuple(

@@ -1,4 +1,4 @@
-"""A stand-in autoscaler of a manifest, as the API server reads it: what is left out has its default."""
+"""Builds the fake HPA from a manifest, with the API server's defaults."""
 
 from decimal import Decimal
 from typing import Any
@@ -11,7 +11,6 @@ Json = dict[str, Any]
 
 
 def autoscaler_of(spec: Json) -> Autoscaler:
-    """Return the autoscaler of the `spec` of a manifest."""
     behavior = spec.get("behavior", {})
     up, down = behavior.get("scaleUp", {}), behavior.get("scaleDown", {})
     return Autoscaler(

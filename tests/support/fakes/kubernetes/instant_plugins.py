@@ -1,7 +1,7 @@
-"""Device plugins that answer at once, for all nodes of a cluster, where a kubelet each would be too much.
+"""Lightweight device plugins for all nodes of a load test.
 
-They do what the scheduler waits for and nothing else: a pod that is bound and marked as being allocated
-is marked as served, and the lock of its node released. There are no kubelets: pods stay pending.
+They mark bound pods as allocated and release the node lock. There are no kubelets, so pods stay
+Pending.
 """
 
 import asyncio
@@ -29,11 +29,11 @@ WORKERS: Final = 64
 SERVED: Final = "success"
 
 OnAllocated = Callable[[Pod], Awaitable[None]]
-"""Done with each pod that has been served."""
+"""Called after each allocation."""
 
 
 class InstantPlugins:
-    """All plugins; `bound_s` says when each pod was first seen bound, by name, and `waiting` how many wait."""
+    """`bound_s` has the time each pod was seen bound; `waiting` counts pending allocations."""
 
     def __init__(self, cluster: Cluster, *, then: OnAllocated | None = None) -> None:
         self._cluster = cluster
@@ -43,7 +43,6 @@ class InstantPlugins:
         self.waiting = 0
 
     async def run(self) -> Never:
-        """Answer until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cluster.follow(POD, self._hear, scope=BOUND))
             for _ in range(WORKERS):
@@ -65,7 +64,7 @@ class InstantPlugins:
             asked = await self._asked.get()
             metadata = asked.metadata
             target = pod_ref(metadata.namespace, metadata.name, uid=metadata.uid)
-            # Whoever is gone by now has held the lock all the same.
+            # Release the lock even if the pod is gone.
             with suppress(NotFoundError):
                 await self._cluster.patch(target, MetadataPatch(annotations={BIND_PHASE: SERVED}))
             release = MetadataPatch(annotations={NODE_LOCK: None})

@@ -1,9 +1,8 @@
-"""A kubelet, pure: what it knows of its node's pods, and what it does about each next.
+"""A fake kubelet as a pure state machine.
 
-Pods are admitted one at a time, as in a kubelet: as long as a device plugin does not answer for one,
-those behind it wait. A pod whose devices it does not get ends as Failed. Whatever is seen is folded in
-first, then each pod is moved on as far as it goes, so nothing is lost by what is seen late or twice.
-While the node is silent it sees everything and does nothing; afterwards it catches up.
+Pods are admitted one at a time, so a hung device plugin blocks later pods. A failed allocation
+fails the pod. The machine is level-triggered: late or duplicate events are harmless, and a silent
+node catches up when it resumes.
 """
 
 from collections.abc import Mapping
@@ -24,8 +23,6 @@ NOT_ADMITTED: Final = "UnexpectedAdmissionError"
 
 
 class PodStage(Enum):
-    """How far a pod has come on its node."""
-
     WAITING = auto()
     ALLOCATING = auto()
     REFUSED = auto()
@@ -37,7 +34,7 @@ class PodStage(Enum):
 
 
 class PodState(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod, its stage, when that is over, and why it was refused, if it was."""
+    """A pod's stage, its end time and any admission error."""
 
     pod: Pod
     stage: PodStage
@@ -46,7 +43,7 @@ class PodState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Kubelet(msgspec.Struct, frozen=True, kw_only=True):
-    """What one kubelet knows; `work` is by uid, in the order in which pods came."""
+    """The kubelet's state; `work` is by UID, in arrival order."""
 
     node: str
     conduct: NodeBehavior = HEALTHY
@@ -54,45 +51,39 @@ class Kubelet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodUpdated(msgspec.Struct, frozen=True):
-    """A pod of this node is there or has changed."""
-
     pod: Pod
 
 
 class PodDeleted(msgspec.Struct, frozen=True):
-    """A pod is no longer there."""
-
     uid: str
 
 
 class AllocationFinished(msgspec.Struct, frozen=True):
-    """The device plugin is done with a pod; `why` it gave none, empty if it did."""
+    """`why` is the error message, or empty on success."""
 
     uid: str
     why: str = ""
 
 
 class BehaviorChanged(msgspec.Struct, frozen=True):
-    """The node is to behave like this from now on."""
-
     conduct: NodeBehavior
 
 
 class TimerFired(msgspec.Struct, frozen=True):
-    """It is the time that was asked for."""
+    pass
 
 
 Event: TypeAlias = PodUpdated | PodDeleted | AllocationFinished | BehaviorChanged | TimerFired
 
 
 class Allocate(msgspec.Struct, frozen=True):
-    """Ask the device plugin for what the containers of a pod ask for."""
+    """Call the device plugin for a pod."""
 
     pod: Pod
 
 
 class ReportPhase(msgspec.Struct, frozen=True, kw_only=True):
-    """Write the phase of a pod; `why` and `reason` say what went wrong."""
+    """Write a pod's phase; `reason` and `why` describe a failure."""
 
     pod: Pod
     phase: str
@@ -102,13 +93,13 @@ class ReportPhase(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Remove(msgspec.Struct, frozen=True):
-    """Let a pod go whose containers are stopped."""
+    """Delete a pod whose containers have stopped."""
 
     pod: Pod
 
 
 class WakeAt(msgspec.Struct, frozen=True):
-    """Come back at this time."""
+    """Set a timer."""
 
     when_s: float
 
@@ -117,7 +108,7 @@ Command: TypeAlias = Allocate | ReportPhase | Remove | WakeAt
 
 
 def step(kubelet: Kubelet, event: Event, *, now_s: float) -> tuple[Kubelet, tuple[Command, ...]]:
-    """Fold one event in, and say what is to be done now."""
+    """Apply an event and return the new state and commands."""
     after = _apply_event(kubelet, event, now_s)
     if after.conduct.is_silent:
         return after, ()
@@ -152,7 +143,7 @@ def _apply_event(kubelet: Kubelet, event: Event, now_s: float) -> Kubelet:
 
 
 def _arrived(kubelet: Kubelet, pod: Pod, now_s: float) -> PodState:
-    """Take in a pod that is new to this kubelet, which may have been started again."""
+    """Adopt a pod, which may already be running after a kubelet restart."""
     if pod.has_ended:
         return PodState(pod=pod, stage=PodStage.ENDED)
     if pod.status.phase == "Running":
@@ -173,7 +164,6 @@ def _running(kubelet: Kubelet, pod: Pod, now_s: float) -> PodState:
 
 
 def _advance_all(kubelet: Kubelet, now_s: float) -> tuple[Kubelet, tuple[Command, ...]]:
-    """Move every pod on as far as it goes now."""
     work: dict[str, PodState] = {}
     commands: list[Command] = []
     is_busy = any(each.stage is PodStage.ALLOCATING for each in kubelet.work.values())
@@ -190,7 +180,6 @@ def _advance_all(kubelet: Kubelet, now_s: float) -> tuple[Kubelet, tuple[Command
 def _advance(
     kubelet: Kubelet, work: PodState, now_s: float
 ) -> tuple[PodState, tuple[Command, ...]]:
-    """Move one pod on."""
     if work.pod.is_going:
         return _stopped(kubelet, work, now_s)
     match work.stage:
@@ -215,7 +204,7 @@ def _advance(
 def _stopped(
     kubelet: Kubelet, work: PodState, now_s: float
 ) -> tuple[PodState, tuple[Command, ...]]:
-    """Stop the containers of a pod that somebody deleted, then let it go."""
+    """Stop a terminating pod's containers, then remove it."""
     if work.stage is PodStage.REMOVED:
         return work, ()
     if work.stage is not PodStage.STOPPING:

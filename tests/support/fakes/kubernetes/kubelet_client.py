@@ -1,4 +1,4 @@
-"""What a kubelet does in a cluster that no other process of the product does: make nodes, write statuses."""
+"""Kubelet-only API operations: node registration and status updates."""
 
 from collections.abc import Mapping
 from typing import Any, Final, Protocol
@@ -13,11 +13,9 @@ _GOOD: Final = range(200, 300)
 
 
 class KubeletClient(Protocol):
-    """A kubelet's rights. Every method raises a ClusterFault, as those of the `Cluster` port do."""
+    """Methods raise the same errors as the `Cluster` port."""
 
-    async def create_node(self, node: Body) -> None:
-        """Create a node; AlreadyThere if there is one of this name."""
-        ...
+    async def create_node(self, node: Body) -> None: ...
 
     async def write_status(self, target: ObjectRef, status: Body) -> None:
         """Merge fields into the status of an object; lists are replaced."""
@@ -25,19 +23,15 @@ class KubeletClient(Protocol):
 
 
 class HttpKubeletClient:
-    """They, on an API server."""
-
     def __init__(self, transport: ApiTransport) -> None:
         self._transport = transport
 
     async def create_node(self, node: Body) -> None:
-        """Create a node."""
         path = NODES.path(NODES.versions[0])
         request = ApiRequest(method="POST", path=path, body=node)
         await self._send(request, f"Node {node['metadata']['name']}")
 
     async def write_status(self, target: ObjectRef, status: Body) -> None:
-        """Merge fields into the status of an object."""
         resource = target.resource
         path = resource.path(resource.versions[0], target.namespace)
         metadata = {"metadata": {"uid": target.uid}} if target.uid else {}

@@ -1,4 +1,4 @@
-"""A fleet of nodes with cards on a real API server, by the clock of this machine."""
+"""Fake GPU nodes for a real API server and the system clock."""
 
 import asyncio
 from collections.abc import Iterable
@@ -21,7 +21,7 @@ SHARES: Final = 10
 def live_fleet(
     connection: KubeConnection, nodes: Iterable[FakeNode], *, beat_s: float
 ) -> NodeFleet:
-    """Return a fleet that renews leases and reports devices this often."""
+    """Return a fleet that renews leases and reports devices every `beat_s` seconds."""
     clock = MachineClock()
     waiting = InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
     pace = NodeTiming(clock=clock, now=now, beat_s=beat_s, report_s=beat_s)
@@ -30,7 +30,7 @@ def live_fleet(
 
 
 def gpu_node(name: str, *, cards: int = CARDS) -> FakeNode:
-    """Return a node with cards that several pods may share each, half of them on each side."""
+    """Return a node with shareable cards on two NUMA nodes."""
     devices = tuple(
         Device(
             id=f"GPU-{name}-{index}",
@@ -49,5 +49,4 @@ def gpu_node(name: str, *, cards: int = CARDS) -> FakeNode:
 
 
 def now() -> datetime:
-    """Return the time of this machine, which other programs go by, too."""
     return datetime.now(UTC)  # noqa: TID251

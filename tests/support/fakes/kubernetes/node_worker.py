@@ -1,7 +1,7 @@
-"""One node of a fleet at work: it performs what its kubelet decides, and keeps its lease.
+"""Executes one fake kubelet's commands and renews its Lease.
 
-What the kubelet does it does one after the other, and again for as long as the API server fails. A
-device plugin that is asked works beside it, since it may never answer.
+Commands run in order and are retried on transient errors. The device plugin runs concurrently,
+because it may hang.
 """
 
 import asyncio
@@ -52,12 +52,11 @@ from tests.support.fakes.kubernetes.schema import NODE, Node, Pod
 
 INBOX_EVENTS: Final = 10_000
 RETRY_S: Final = 0.5
-# Nothing was wrong with what was asked: it is asked again.
 TRANSIENT_ERRORS: Final = (ClusterUnreachableError, ApiServerError, ThrottledError)
 
 
 class NodeTiming(msgspec.Struct, frozen=True, kw_only=True):
-    """The time that nodes go by: how often kubelets renew leases and plugins report."""
+    """Clocks, and the heartbeat and registration intervals."""
 
     clock: Clock
     now: Callable[[], datetime]
@@ -66,7 +65,7 @@ class NodeTiming(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeWorker:
-    """A node; `seeing` is told from outside what there is, and `inbox` what happens."""
+    """One node. The fleet updates its cache (`seeing`) and feeds its `inbox`."""
 
     def __init__(
         self, cluster: Cluster, hands: KubeletClient, pace: NodeTiming, fake: FakeNode
@@ -82,13 +81,13 @@ class NodeWorker:
         self._heartbeat = Heartbeat(cluster, fake.name)
 
     async def order(self, conduct: NodeBehavior) -> None:
-        """Behave like this from now on."""
+        """Change the node's behavior."""
         self._conduct = conduct
         self._stir()
         await self.inbox.put(BehaviorChanged(conduct))
 
     def see(self, seen: Node | None) -> None:
-        """Take in what has become of the node; None is that it is no longer there."""
+        """Update the cached node; None means deleted."""
         self.seeing.node = seen
         if seen is not None and not seen.is_ready:
             self._stir()
@@ -98,7 +97,6 @@ class NodeWorker:
         await self._tried(self._register)
 
     async def run(self) -> Never:
-        """Work until cancelled."""
         await self.join()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._repeat(self._beat, self._pace.beat_s))
@@ -162,7 +160,7 @@ class NodeWorker:
         )
 
     async def _speaking(self, asked: Pod) -> NodeBehavior:
-        """Return how the plugin behaves, once it does anything at all."""
+        """Wait until the plugin is responsive, and return its behavior."""
         while True:
             conduct, stirred = self._conduct, self._stirred
             meant = behavior_for_pod(conduct, asked.metadata.annotations)
@@ -171,7 +169,7 @@ class NodeWorker:
             await stirred.wait()
 
     async def _given(self, asked: Pod, conduct: NodeBehavior) -> str:
-        """Give a pod its devices, and return why not."""
+        """Allocate devices and return the error message, if any."""
         name = self._fake.name
         try:
             if conduct.allocates is PluginBehavior.FAILS:
@@ -187,12 +185,12 @@ class NodeWorker:
             ConflictError,
             *TRANSIENT_ERRORS,
         ) as fault:
-            # Like a plugin of today: what fails is not tried again, and the kubelet lets the pod fail.
+            # As in the real plugin, there is no retry; the kubelet fails the pod.
             return str(fault)
         return ""
 
     async def _repeat(self, act: Callable[[], Awaitable[None]], every_s: float) -> Never:
-        """Act again and again, and at once if something is up, unless the node is silent."""
+        """Run `act` periodically and on wake-ups, unless the node is silent."""
         while True:
             stirred = self._stirred
             if not self._conduct.is_silent:
@@ -204,7 +202,7 @@ class NodeWorker:
                 pass
 
     def _stir(self) -> None:
-        """Let whoever waits for the next round look at once."""
+        """Wake the periodic tasks."""
         self._stirred.set()
         self._stirred = asyncio.Event()
 
@@ -216,13 +214,13 @@ class NodeWorker:
             await self._write_status()
 
     async def _beat(self) -> None:
-        """Renew the lease, and say that all is well if the cluster thinks otherwise."""
+        """Renew the Lease, and restore the Ready condition if needed."""
         await self._heartbeat.renew(self._pace.now())
         if self.seeing.node is not None and not self.seeing.node.is_ready:
             await self._write_status()
 
     async def _report(self) -> None:
-        """Let the device plugin register what there is, and answer the scheduler."""
+        """Register devices and respond to the handshake."""
         if not (self._conduct.is_reporting and self._fake.devices):
             return
         seen = self.seeing.node
@@ -244,7 +242,7 @@ class NodeWorker:
         return node_ref(self._fake.name)
 
     async def _tried(self, act: Callable[[], Awaitable[None]]) -> None:
-        """Act until the server answers; what is no longer there needs nothing."""
+        """Retry transient errors; ignore missing objects and conflicts."""
         while True:
             try:
                 return await act()

@@ -1,4 +1,4 @@
-"""What a kubelet and a device plugin read of pods and nodes, and nothing more."""
+"""The pod and node fields that the fake kubelet and device plugin read."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -25,14 +25,11 @@ class _Resources(msgspec.Struct, frozen=True):
 
 
 class Container(msgspec.Struct, frozen=True, kw_only=True):
-    """A container: what it may use at most, by resource."""
-
     name: str
     image: str = ""
     resources: _Resources = _Resources()
 
     def count(self, resource: str) -> int:
-        """How many devices of this name it asks for."""
         return int(self.resources.limits.get(resource, "0"))
 
 
@@ -47,25 +44,21 @@ class _PodStatus(msgspec.Struct, frozen=True):
 
 
 class Pod(msgspec.Struct, frozen=True):
-    """A pod."""
-
     metadata: _Metadata
     spec: _PodSpec = _PodSpec()
     status: _PodStatus = _PodStatus()
 
     @property
     def key(self) -> str:
-        """Its namespace and name."""
         return f"{self.metadata.namespace}/{self.metadata.name}"
 
     @property
     def is_going(self) -> bool:
-        """Whether somebody has deleted it."""
+        """Whether the pod is terminating."""
         return self.metadata.deletion_timestamp is not None
 
     @property
     def has_ended(self) -> bool:
-        """Whether its containers run no more."""
         return self.status.phase in ENDED
 
     @property
@@ -84,14 +77,11 @@ class _NodeStatus(msgspec.Struct, frozen=True):
 
 
 class Node(msgspec.Struct, frozen=True):
-    """A node."""
-
     metadata: _Metadata
     status: _NodeStatus = _NodeStatus()
 
     @property
     def is_ready(self) -> bool:
-        """Whether the cluster takes it for ready."""
         return any(
             each.type == "Ready" and each.status == "True" for each in self.status.conditions
         )

@@ -1,7 +1,6 @@
-"""A StatefulSet and its pods, pure: which pods its controller makes and deletes next, and what its status says.
+"""A pure model of the StatefulSet controller.
 
-Pods become ready and go away when the test says so, as a kubelet would. A pod that is on its way out
-still counts in the status, so an autoscaler sees as many replicas as before until it is gone.
+Tests report readiness and termination. Terminating pods count in the status until they are gone.
 """
 
 from typing import Literal, TypeAlias, assert_never
@@ -12,20 +11,17 @@ Order = Literal["OrderedReady", "Parallel"]
 
 
 class Pod(msgspec.Struct, frozen=True, kw_only=True):
-    """One pod by its ordinal."""
-
     ordinal: int
     is_ready: bool = False
     is_going: bool = False
 
     @property
     def is_healthy(self) -> bool:
-        """Return whether the controller goes on past it."""
         return self.is_ready and not self.is_going
 
 
 class StatefulSet(msgspec.Struct, frozen=True, kw_only=True):
-    """What is wanted, and the pods there are, from the lowest ordinal on."""
+    """The spec and the pods, sorted by ordinal."""
 
     replicas: int
     start: int = 0
@@ -34,17 +30,16 @@ class StatefulSet(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def status_replicas(self) -> int:
-        """Return what its status says: all pods that exist."""
+        """Return the number of pods, including terminating ones."""
         return len(self.pods)
 
     @property
     def ready_replicas(self) -> int:
-        """Return how many of them are ready."""
         return sum(each.is_ready for each in self.pods)
 
     @property
     def ordinals(self) -> tuple[int, ...]:
-        """Return the ordinals that there should be."""
+        """Return the desired ordinals."""
         return tuple(range(self.start, self.start + self.replicas))
 
     def floor(self, indices: dict[int, int]) -> int:
@@ -55,20 +50,20 @@ class StatefulSet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Scaled(msgspec.Struct, frozen=True):
-    """So many replicas are wanted from now on."""
+    """The desired replica count changed."""
 
     replicas: int
 
 
 class Readied(msgspec.Struct, frozen=True):
-    """A pod has become ready, or is not any more."""
+    """A pod's readiness changed."""
 
     ordinal: int
     is_ready: bool = True
 
 
 class Gone(msgspec.Struct, frozen=True):
-    """The containers of a pod that was deleted have ended."""
+    """A deleted pod has terminated."""
 
     ordinal: int
 
@@ -77,14 +72,10 @@ Event: TypeAlias = Scaled | Readied | Gone
 
 
 class Create(msgspec.Struct, frozen=True):
-    """Make a pod."""
-
     ordinal: int
 
 
 class Delete(msgspec.Struct, frozen=True):
-    """Delete a pod."""
-
     ordinal: int
 
 
@@ -98,7 +89,7 @@ def running(replicas: int, *, start: int = 0, order: Order = "OrderedReady") -> 
 
 
 def step(found: StatefulSet, event: Event) -> tuple[StatefulSet, tuple[Command, ...]]:
-    """Fold one event in; the pods are as they are once the commands are done."""
+    """Apply an event; the returned state already reflects the commands."""
     after = _folded(found, event)
     commands = _creations(after)
     if after.order == "Parallel" or (not commands and _is_settled(after)):
@@ -127,7 +118,7 @@ def _folded(found: StatefulSet, event: Event) -> StatefulSet:
 
 
 def _creations(found: StatefulSet) -> tuple[Command, ...]:
-    """Return what is missing, in order only the first where all below it are healthy."""
+    """Create missing pods; OrderedReady waits for all lower ordinals to be healthy."""
     there = {each.ordinal: each for each in found.pods}
     missing: list[Command] = []
     for ordinal in found.ordinals:
@@ -139,20 +130,20 @@ def _creations(found: StatefulSet) -> tuple[Command, ...]:
 
 
 def _is_settled(found: StatefulSet) -> bool:
-    """Return whether all pods that there should be are there and healthy."""
+    """Return whether all desired pods exist and are healthy."""
     healthy = {each.ordinal for each in found.pods if each.is_healthy}
     return healthy.issuperset(found.ordinals)
 
 
 def _deletions(found: StatefulSet) -> tuple[Command, ...]:
-    """Return which pods are deleted that there should not be, in order one after the other is gone."""
+    """Delete surplus pods; OrderedReady deletes one at a time."""
     condemned = [each for each in found.pods if each.ordinal not in found.ordinals]
     if found.order == "Parallel":
         return tuple(Delete(each.ordinal) for each in condemned[::-1] if not each.is_going)
     if not condemned or any(each.is_going for each in condemned):
         return ()
     unhealthy = [each for each in condemned if not each.is_healthy]
-    # One that is not healthy holds the others up, unless it is the first of these.
+    # An unhealthy pod blocks scale-down unless it is the first unhealthy one.
     if not condemned[-1].is_healthy and condemned[-1] != unhealthy[0]:
         return ()
     return (Delete(condemned[-1].ordinal),)
@@ -169,6 +160,5 @@ def _done(found: StatefulSet, commands: tuple[Command, ...]) -> StatefulSet:
 
 
 def _with(found: StatefulSet, *pods: Pod) -> StatefulSet:
-    """Return it with other pods, whatever their order."""
     listed = tuple(sorted(pods, key=lambda each: each.ordinal))
     return msgspec.structs.replace(found, pods=listed)

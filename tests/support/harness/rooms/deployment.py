@@ -1,4 +1,4 @@
-"""A town of virtual members with everything around them: a store, a network, disks, Prometheus and users."""
+"""The rooms example in virtual time, with a store, network, disks, Prometheus and users."""
 
 import asyncio
 import contextvars
@@ -41,7 +41,7 @@ GRACE_S: Final = 600.0
 
 
 class Disk:
-    """The lines of one member; outlives its runs. A run that has ended writes nothing more."""
+    """A member's journal entries, kept across restarts."""
 
     def __init__(self, name: str, witness: OwnershipMonitor) -> None:
         self._name = name
@@ -49,51 +49,48 @@ class Disk:
         self.kept: list[Written] = []
 
     def write(self, line: Written) -> None:
-        """Keep a line."""
         self._witness.see(self._name, line)
         self.kept.append(line)
 
 
 class DiskOfRun:
-    """What one run has of a disk."""
+    """One process's journal handle; writes fail after it is killed."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self.is_dead = False
 
     def lines(self) -> list[Written]:
-        """Return all lines."""
         return list(self._disk.kept)
 
     def append(self, line: Written) -> None:
-        """Write one, if the run still lives."""
         if self.is_dead:
             raise OSError("this process has ended")
         self._disk.write(line)
 
 
 class Prometheus:
-    """Scrapes who can be scraped, and answers one leader or all of them, or nobody."""
+    """A fake Prometheus that can be down."""
 
     def __init__(self, town: "VirtualDeployment") -> None:
         self._town = town
         self.is_down = False
 
     def row(self, name: str, value: int) -> TimeSeries:
-        """Return one row at the time of Prometheus."""
+        """Return a series with the current timestamp."""
         at_ms = int(LoopWallClock().unix_s() * 1000)
         return TimeSeries({"hpa_q": name}, (TimedSample(at_ms, Decimal(value)),))
 
 
 class MetricsClient:
-    """How one member asks Prometheus."""
+    """One member's Prometheus client."""
 
     def __init__(self, town: "VirtualDeployment", name: str) -> None:
         self._town = town
         self._name = name
 
     async def answer(self, text: str) -> QueryResult:
-        """Return the people in all rooms that are seen."""
+        """Return the total occupancy of the scraped members."""
         del text
         await asyncio.sleep(0.01)
         town = self._town
@@ -108,7 +105,7 @@ class MetricsClient:
 
 
 class MemberRun:
-    """One run of one member."""
+    """One process lifetime of a member."""
 
     def __init__(self, town: "VirtualDeployment", index: int, *, offset_s: float) -> None:
         self.index = index
@@ -140,11 +137,10 @@ class MemberRun:
 
     @property
     def is_scraped(self) -> bool:
-        """Return whether Prometheus can see it."""
         return not self.is_frozen
 
     def _log(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        """Keep what no weather may bring about."""
+        """Record unexpected exceptions as violations."""
         del is_fault
         if event in {"bug", "listener_failed"}:
             self._wrongs.tell(f"{self.name}: {event} {facts}")
@@ -154,12 +150,11 @@ class MemberRun:
             self._wrongs.tell(f"{self.name} left Ready with {self.member.draining.left()}.")
 
     def has_lived(self, seconds: float) -> bool:
-        """Return whether it was started so long ago."""
         return LoopClock().monotonic_s() - self._begun_s >= seconds
 
 
 class VirtualDeployment:
-    """All of it."""
+    """Implements `Hosts` and `FaultTarget` in virtual time."""
 
     def __init__(self, seed: int, *, members: int) -> None:
         self.rng = Random(seed)
@@ -185,11 +180,10 @@ class VirtualDeployment:
         )
 
     def disk(self, name: str) -> Disk:
-        """Return the disk of a member."""
         return self._disks.setdefault(name, Disk(name, self.witness))
 
     def doors(self) -> Sequence[str]:
-        """Return who may serve, as the store's labels say it; the last that were known if it is away."""
+        """Return the Ready members that are not paused."""
         return [
             each.name
             for each in self.runs.values()
@@ -197,27 +191,25 @@ class VirtualDeployment:
         ]
 
     def note_input(self, name: str, *, is_known: bool) -> None:
-        """Take note of what a leader was answered."""
+        """Record whether a leader received valid metrics."""
         known = self.site.inputs.known_since_s
         if not is_known:
             known.pop(name, None)
         else:
             known.setdefault(name, LoopClock().monotonic_s())
 
-    # -- the weather
+    # -- FaultTarget
 
     @property
     def living(self) -> list[int]:
-        """Return the numbers of those that run and do not stand still."""
         return sorted(index for index, run in self.runs.items() if not run.is_frozen)
 
     async def start_again(self, index: int) -> None:
-        """Start a member that was killed, if it has still a place."""
         if index <= self.scaler.replicas and index not in self.runs:
             await self.start(index)
 
     async def cut(self, index: int, what: Cut, *, is_cut: bool) -> None:
-        """Cut a member off, or let it in again; a run that has ended stays cut off from the store."""
+        """Partition or reconnect a member. A killed process stays disconnected."""
         name, run = name_of(index), self.runs.get(index)
         if what == "store":
             if run is not None:
@@ -227,23 +219,20 @@ class VirtualDeployment:
         (cut.add if is_cut else cut.discard)(name)
 
     async def set_clock(self, index: int, offset_s: float) -> None:
-        """Set a member's clock wrong, for its next runs, too."""
+        """Skew a member's clock, also after restarts."""
         self.offsets_s[index] = offset_s
         self.runs[index].calendar.offset_s = offset_s
 
     async def wipe(self) -> None:
-        """Empty the store."""
         self.site.wipe()
 
     def down(self, what: Literal["store", "prometheus"], *, is_down: bool) -> None:
-        """Let nobody reach the store or Prometheus."""
         if what == "store":
             self.site.is_down = is_down
         else:
             self.prometheus.is_down = is_down
 
     async def mend(self) -> None:
-        """Mend everything, and start who should run."""
         self.site.is_down = self.prometheus.is_down = False
         self.network.cut.clear()
         self.without_prometheus.clear()
@@ -256,13 +245,11 @@ class VirtualDeployment:
             await self.start_again(index)
 
     def crowd(self, people: int) -> None:
-        """Let so many people be there."""
         self.users.crowd(people)
 
-    # -- the hosts of the scaler
+    # -- Hosts
 
     def exported(self) -> list[ScalingMetrics]:
-        """Return what Prometheus has of each member."""
         if self.prometheus.is_down:
             return []
         found = []
@@ -273,7 +260,6 @@ class VirtualDeployment:
         return found
 
     async def start(self, index: int) -> None:
-        """Start a member."""
         run = MemberRun(self, index, offset_s=self.offsets_s.get(index, 0.0))
         self.runs[index] = run
         self.network.serve(run.name, Receiver(run.member.answer, run.context))
@@ -281,7 +267,6 @@ class VirtualDeployment:
         await loop.create_task(run.member.start(), context=run.context)
 
     async def stop(self, index: int) -> None:
-        """Ask a member to leave, and wait until it is gone."""
         run = self.runs.get(index)
         name = name_of(index)
         if run is None:
@@ -298,7 +283,6 @@ class VirtualDeployment:
             del self.runs[index]
 
     async def kill(self, index: int) -> None:
-        """End a member as SIGKILL does."""
         run = self.runs.pop(index)
         run.disk.is_dead = run.line.is_dead = True
         run.store.is_cut = True
@@ -306,13 +290,11 @@ class VirtualDeployment:
         await pausable_loop().kill(run.owner)
 
     def freeze(self, index: int) -> None:
-        """Let a member stand still, as SIGSTOP does."""
         run = self.runs[index]
         run.is_frozen = True
         pausable_loop().freeze(run.owner)
 
     def thaw(self, index: int) -> None:
-        """Let it go on."""
         run = self.runs.get(index)
         if run is not None and run.is_frozen:
             run.is_frozen = False
@@ -320,7 +302,7 @@ class VirtualDeployment:
 
 
 class DeploymentSize(msgspec.Struct, frozen=True, kw_only=True):
-    """How large a town is, and for how long it is watched."""
+    """The size and duration of a scenario."""
 
     members: int = 4
     rooms: int = 24

@@ -1,7 +1,7 @@
-"""What must never be, whatever breaks, checked at every line that a member writes and every second.
+"""Safety invariants of the rooms example, checked on every journal write and every second.
 
-No room is lost or has two owners; no member that holds state leaves Ready; what is expected never falls on
-unknown input; generations only grow, after a wipe too; the Target is never empty.
+No room is lost or has two owners. A member with state stays Ready. The expected count never falls
+on unknown input. Generations increase, even after a wipe. The Target is never empty.
 """
 
 from typing import Final
@@ -14,36 +14,34 @@ from springtide.replicas.store import MemoryBackend
 from springtide.replicas.store.fencing import StatusWrite
 
 TARGET_S_MAX: Final = 5.0
-"""So long after its first member began may a Target be empty; nobody is Target before its first second."""
+"""The Target may be empty this long after the first member starts."""
 
 
 class InvariantError(AssertionError):
-    """An invariant does not hold."""
+    pass
 
 
 class Violations:
-    """What was seen that must not be; told here, and not to the member that did it."""
+    """Collects violations instead of raising inside the member that caused them."""
 
     def __init__(self) -> None:
         self.told: list[str] = []
 
     def tell(self, words: str) -> None:
-        """Keep one."""
         self.told.append(words)
 
 
 class OwnershipMonitor:
-    """Sees all lines of all members; knows who may write to which room."""
+    """Tracks room ownership from all journals."""
 
     def __init__(self, wrongs: Violations) -> None:
         self._wrongs = wrongs
         self.owners: dict[str, set[str]] = {}
         self.held: dict[str, set[str]] = {}
-        """What is on each disk: rooms that are there or on their way from there."""
+        """Rooms on each disk, including outgoing transfers."""
         self.moves = 0
 
     def see(self, member: str, line: JournalEntry) -> None:
-        """Take note of a line."""
         match line:
             case Created(room=room):
                 if room.id in self.owners:
@@ -79,13 +77,13 @@ class OwnershipMonitor:
 
 
 class InputHistory(msgspec.Struct):
-    """Since when the leader's load was known without a gap, by the name of the leader."""
+    """The time since which each leader has had valid metrics."""
 
     known_since_s: dict[str, float] = {}
 
 
 class CheckedBackend(MemoryBackend):
-    """A site that checks every status that is written."""
+    """A backend that checks every status write."""
 
     inputs: InputHistory
     wrongs: Violations
@@ -109,7 +107,7 @@ class CheckedBackend(MemoryBackend):
         return revision
 
     def _fell(self, status: ScalingStatus, before: ScalingStatus) -> None:
-        """Fewer are expected: the input was known for a window, or a store that was wiped is begun anew."""
+        """Allow a decrease only after a full window of valid input, or after a wipe."""
         if before.expect > status.expect and status.current == status.expect:
             if status.expect < self.highest_living:
                 self.wrongs.tell(f"{status.expect} are expected, and {self.highest_living} live.")

@@ -1,4 +1,4 @@
-"""The network between virtual members: it takes time, is cut, and delivers late what nobody waits for."""
+"""A simulated network with latency, partitions and late delivery."""
 
 import asyncio
 import contextvars
@@ -14,36 +14,31 @@ from examples.rooms.world import PeerUnreachableError
 HOP_S: Final = 0.002
 LATE_S_MAX: Final = 30.0
 LATE_IN_TEN: Final = 3
-"""So many of ten requests that are cut off come all the same, much later."""
+"""Of ten requests lost to a partition, this many arrive much later."""
 
 
 class Receiver(msgspec.Struct, frozen=True):
-    """Who answers at an address, and in whose context."""
+    """A handler and the context in which it runs."""
 
     answer: Callable[[Message], Awaitable[Answer]]
     context: contextvars.Context
 
 
 class Network:
-    """All addresses."""
-
     def __init__(self, rng: Random) -> None:
         self._rng = rng
         self._served: dict[str, Receiver] = {}
         self._late: set[asyncio.Task[Answer]] = set()
         self.cut: set[str] = set()
-        """Addresses that reach no other and that no other reaches; their users are others, too."""
+        """Partitioned addresses, unreachable for peers and users."""
 
     def serve(self, address: str, served: Receiver) -> None:
-        """Answer at this address from now on."""
         self._served[address] = served
 
     def unserve(self, address: str) -> None:
-        """Answer there no more."""
         self._served.pop(address, None)
 
     async def ask(self, origin: str, address: str, message: Message, *, timeout_s: float) -> Answer:
-        """Return an answer, or raise Unreached."""
         try:
             async with asyncio.timeout(timeout_s):
                 return await self._ask(origin, address, message)
@@ -95,14 +90,13 @@ async def _answered(served: Receiver, message: Message) -> Answer:
 
 
 class NetworkClient(msgspec.Struct):
-    """What one member, or the users, have of the network; a line that is dead reaches nobody."""
+    """One sender's access to the network."""
 
     network: Network
     origin: str
     is_dead: bool = False
 
     async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
-        """Return an answer, or raise Unreached."""
         if self.is_dead:
             raise PeerUnreachableError("this process has ended")
         return await self.network.ask(self.origin, address, message, timeout_s=timeout_s)

@@ -1,7 +1,6 @@
-"""A virtual loop in which whoever is told to may stand still, as a process does after SIGSTOP.
+"""A virtual-time loop that can pause one owner's tasks, like SIGSTOP.
 
-What runs in a context that belongs to somebody is kept back while its owner is frozen: answers pile up, and
-clocks run on. Thawed, it all happens at once.
+The clock keeps running, and deferred callbacks all fire on resume.
 """
 
 import asyncio
@@ -15,13 +14,13 @@ import msgspec
 from tests.support.fakes.virtual_time import VirtualLoop
 
 OWNER: Final = contextvars.ContextVar("owner", default="")
-"""Whose work a context is; everybody's if empty."""
+"""The simulated process of the current context; empty for shared work."""
 
 T = TypeVar("T")
 
 
 class DeferredCall(msgspec.Struct):
-    """Something to call, unless it is cancelled before; `handle` is what its owner may cancel."""
+    """A deferred callback; its owner can cancel it through `handle`."""
 
     callback: Callable[..., Any]
     arguments: tuple[Any, ...]
@@ -30,8 +29,6 @@ class DeferredCall(msgspec.Struct):
 
 
 class PausableLoop(VirtualLoop):
-    """The loop."""
-
     def __init__(self) -> None:
         super().__init__()
         self._frozen: dict[str, list[DeferredCall]] = {}
@@ -40,16 +37,14 @@ class PausableLoop(VirtualLoop):
         self.set_task_factory(self._make_task)  # type: ignore[arg-type]
 
     def freeze(self, owner: str) -> None:
-        """Let an owner stand still."""
         self._frozen.setdefault(owner, [])
 
     def thaw(self, owner: str) -> None:
-        """Let it go on."""
         for held in self._frozen.pop(owner, []):
             super().call_soon(self._gate, owner, held, context=held.context)
 
     async def kill(self, owner: str) -> None:
-        """End all tasks of an owner; cut off all its devices before, so that none of it has an effect."""
+        """Cancel an owner's tasks. Disconnect its I/O first, so that cleanup has no effect."""
         self.thaw(owner)
         made = self._tasks.pop(owner, weakref.WeakValueDictionary())
         tasks = [task for _, task in sorted(made.items()) if not task.done()]
@@ -64,7 +59,6 @@ class PausableLoop(VirtualLoop):
         *args: Any,
         context: contextvars.Context | None = None,
     ) -> asyncio.Handle:
-        """Call it soon, unless its owner is frozen then."""
         found = contextvars.copy_context() if context is None else context
         owner = found.get(OWNER, "")
         if not owner:
@@ -80,7 +74,6 @@ class PausableLoop(VirtualLoop):
         *args: Any,
         context: contextvars.Context | None = None,
     ) -> asyncio.TimerHandle:
-        """Call it at a time, unless its owner is frozen then."""
         found = contextvars.copy_context() if context is None else context
         owner = found.get(OWNER, "")
         if not owner:
@@ -113,13 +106,11 @@ class PausableLoop(VirtualLoop):
 
 
 def pausable_loop() -> PausableLoop:
-    """Return the loop that runs."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, PausableLoop)
     return loop
 
 
 def run_pausable(work: Coroutine[Any, Any, T]) -> T:
-    """Run work."""
     with asyncio.Runner(loop_factory=PausableLoop) as runner:
         return runner.run(work)

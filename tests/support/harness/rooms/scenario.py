@@ -1,4 +1,4 @@
-"""One seeded life of a town: users talk while things break, then it is calm, and everything must be well."""
+"""One seeded rooms scenario: load under faults, then recovery and a final check."""
 
 import asyncio
 from random import Random
@@ -16,15 +16,15 @@ from tests.support.harness.rooms.pausable_loop import pausable_loop, run_pausabl
 
 OPENING_S: Final = 30.0
 CALM_S_MAX: Final = 900.0
-"""So long after the weather may it take until all is where it belongs."""
+"""Time allowed to converge after the last fault."""
 CALM_LOOK_S: Final = 15.0
 LOOK_S: Final = 1.0
 TARGET_S_MAX: Final = 30.0
-"""After so long a first member must have made the Target its own, whatever its clock says."""
+"""Time allowed for the first member to become Target, despite clock skew."""
 
 
 class ScenarioOutcome(msgspec.Struct, frozen=True, kw_only=True):
-    """How a life went; nothing is wrong if `wrongs` is empty."""
+    """The result of a scenario: `wrongs` are violations and `story` is the fault log."""
 
     seed: int
     wrongs: tuple[str, ...]
@@ -38,7 +38,7 @@ class ScenarioOutcome(msgspec.Struct, frozen=True, kw_only=True):
 def run_scenario(
     seed: int, shape: DeploymentSize | None = None, *, faults: tuple[str, ...] = FAULTS
 ) -> ScenarioOutcome:
-    """Live the life of a seed, in virtual time."""
+    """Run one seed in virtual time."""
     return run_pausable(_run(seed, shape or DeploymentSize(), faults))
 
 
@@ -89,7 +89,7 @@ async def _run_phases(
 
 
 async def _watch(town: VirtualDeployment) -> None:
-    """Look every second at what must hold all the time."""
+    """Check the invariants every second."""
     while True:
         await asyncio.sleep(LOOK_S)
         _check_invariants(town)
@@ -117,7 +117,7 @@ def _check_invariants(town: VirtualDeployment) -> None:
 
 
 async def _settled(town: VirtualDeployment) -> str:
-    """Wait until all is well; return what is not if that takes too long."""
+    """Wait for convergence; on timeout, return the problem."""
     wrong = ""
     for _ in range(int(CALM_S_MAX / CALM_LOOK_S)):
         await asyncio.sleep(CALM_LOOK_S)
@@ -128,7 +128,7 @@ async def _settled(town: VirtualDeployment) -> str:
 
 
 def _unsettled(town: VirtualDeployment) -> str:
-    """Return what is not where it belongs: every room at its owner, and as many members as are wanted."""
+    """Describe a misplaced room or wrong member count, if there is one."""
     status = town.site.expects
     if status is None or status.current != status.expect:
         return "A round still runs, or there is no status."

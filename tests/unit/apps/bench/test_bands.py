@@ -1,4 +1,4 @@
-"""Curves over several orders."""
+"""Curve bands across arrival orders."""
 
 import numpy as np
 import pytest

@@ -1,4 +1,4 @@
-"""Checks against what is published: what holds, what does not, and what does not apply."""
+"""Checks against published results."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What has to hold of a run: every way to break it is noticed, and named."""
+"""Every violation of a run invariant is detected and named."""
 
 from typing import Any
 

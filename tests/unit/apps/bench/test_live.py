@@ -1,4 +1,4 @@
-"""Traces through the path of the live scheduler."""
+"""Trace replay through the production placement path."""
 
 from springtide.apps.bench.live import LiveReplay, start_production_replay
 from springtide.engine.trace import (

@@ -1,4 +1,4 @@
-"""A replay against what was recorded of the published simulator."""
+"""Comparison of a replay with the published simulator's recording."""
 
 import msgspec
 import pytest

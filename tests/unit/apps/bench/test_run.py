@@ -1,4 +1,4 @@
-"""The whole benchmark: which runs are made, in which order they are told, and what is checked."""
+"""Benchmark job selection, report order and checks."""
 
 from collections.abc import Callable, Iterator, Sequence
 

@@ -1,4 +1,4 @@
-"""One run, from the bytes of its files to its report."""
+"""One benchmark run, from input files to report."""
 
 import pickle
 

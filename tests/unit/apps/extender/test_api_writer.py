@@ -1,4 +1,4 @@
-"""Commands are performed in order and within bounds, and what came of them is told."""
+"""API writes are ordered and bounded, and their results are reported."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Headroom of whole inputs: which asks are answered for, pools, occupancy and limits."""
+"""Headroom reports: requests, pools, occupancy and limits."""
 
 from collections.abc import Sequence
 

@@ -1,7 +1,4 @@
-"""A dump made by kubectl, kube-scheduler and HAMi, read as a user would give it.
-
-What HAMi's metrics and the recorded events say about the same moment is the judge.
-"""
+"""A real cluster dump, checked against HAMi's metrics and events from the same moment."""
 
 import gzip
 import io

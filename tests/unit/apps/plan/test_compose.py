@@ -1,4 +1,4 @@
-"""What the answer says about groups: why they grow, by more than pods need, or not at all."""
+"""Node group explanations in the plan report."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Claims of devices in a plan: judged where the input has what they refer to."""
+"""DRA claims in plans."""
 
 import json
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""What is said of gangs: short by how many, and what is in the way."""
+"""Gang shortfalls and their causes in the plan report."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""A second family in a plan: its nodes, its pods, its configuration and its admission."""
+"""Plans with Ascend NPUs: nodes, pods, configuration and admission."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Claims in a plan: judged where the input has them, named as not looked at where it has none."""
+"""Volume claims in plans are evaluated, or reported as not evaluated."""
 
 import json
 from typing import Any

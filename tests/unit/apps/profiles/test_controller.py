@@ -1,4 +1,4 @@
-"""The controller of profiles over a cluster in memory: what it writes, and what goes wrong on the way."""
+"""The profile controller's writes and error handling on an in-memory cluster."""
 
 import asyncio
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Replays of whole inputs: who comes, who stays, what is recorded and what is said of it."""
+"""Replay of cluster inputs: pod selection, recorded placements and reports."""
 
 import pytest
 from msgspec.structs import replace

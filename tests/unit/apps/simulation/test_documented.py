@@ -1,4 +1,4 @@
-"""What the pages say of the server is what it does: problems, metrics, limits."""
+"""The documented errors, metrics and limits match the server."""
 
 from pathlib import Path
 

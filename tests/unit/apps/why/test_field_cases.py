@@ -1,4 +1,4 @@
-"""What users saw go wrong in the field, by number of the case, and how it is explained."""
+"""Explanations of reported production problems, by case number."""
 
 import json
 

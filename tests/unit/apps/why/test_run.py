@@ -1,4 +1,4 @@
-"""The answer about pods: whom it is about, what each is doing, and the chain of sentences."""
+"""The why report: pod selection, states and explanations."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""`springtide headroom` as people and programs use it: formats, charts, endings."""
+"""`springtide headroom`: formats, charts and exit codes."""
 
 import csv
 import io

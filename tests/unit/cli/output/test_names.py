@@ -1,4 +1,4 @@
-"""Many pod names as few words."""
+"""Abbreviation of pod name lists."""
 
 import pytest
 

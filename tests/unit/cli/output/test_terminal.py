@@ -1,4 +1,4 @@
-"""What standard output can show."""
+"""Terminal capability detection."""
 
 import pytest
 

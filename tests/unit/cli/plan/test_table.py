@@ -1,4 +1,4 @@
-"""The report for people, section by section."""
+"""The sections of the plan table."""
 
 import click
 import pytest

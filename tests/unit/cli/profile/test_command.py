@@ -1,4 +1,4 @@
-"""`springtide profile`: what it reads, what it says of wrong input, and which exit codes that means."""
+"""`springtide profile`: input, errors and exit codes."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`springtide replay` as people and programs use it: options, endings, formats."""
+"""`springtide replay`: options, exit codes and formats."""
 
 import csv
 import io

@@ -1,4 +1,4 @@
-"""`springtide replicas manifest`: what it prints and writes, and how it ends."""
+"""`springtide replicas manifest`: output, files and exit codes."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A member's status as people read it."""
+"""The member status table."""
 
 import click
 from msgspec.structs import replace

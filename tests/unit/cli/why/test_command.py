@@ -1,4 +1,4 @@
-"""Command lines of `springtide why` and their endings: exit codes, and which stream says what."""
+"""`springtide why`: exit codes and output streams."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""The answer about pods for people, section by section."""
+"""The sections of the why table."""
 
 from collections.abc import Sequence
 

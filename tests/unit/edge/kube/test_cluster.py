@@ -1,4 +1,4 @@
-"""What is sent for each thing that can be done in a cluster, and what becomes of each refusal."""
+"""The request and error mapping of each cluster operation."""
 
 import asyncio
 from collections.abc import Awaitable, Callable

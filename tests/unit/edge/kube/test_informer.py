@@ -1,4 +1,4 @@
-"""An informer and a server that fails in one way at a time, in virtual time."""
+"""Informer recovery from individual server failures, in virtual time."""
 
 import asyncio
 from collections.abc import Callable, Coroutine

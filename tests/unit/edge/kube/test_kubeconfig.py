@@ -1,4 +1,4 @@
-"""Kubeconfig files: which one counts, what is merged, and what is said about nonsense."""
+"""Kubeconfig precedence, merging and errors."""
 
 import json
 import os

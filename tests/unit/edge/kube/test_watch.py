@@ -1,4 +1,4 @@
-"""Lines out of bytes that come in any pieces."""
+"""Splitting a chunked watch stream into lines."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""A table of routes finds what is behind a path, and an application answers by it."""
+"""Route matching and dispatch."""
 
 import asyncio
 from typing import Any, Literal

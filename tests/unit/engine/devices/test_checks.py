@@ -1,4 +1,4 @@
-"""The refusal that codes of single devices amount to."""
+"""Aggregation of per-device failure codes into a rejection."""
 
 import numpy as np
 

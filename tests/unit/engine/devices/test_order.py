@@ -1,4 +1,4 @@
-"""In which order the devices of a node are tried."""
+"""Device ordering within a node."""
 
 from typing import NamedTuple
 

@@ -1,4 +1,4 @@
-"""What a pod as a whole costs on each device."""
+"""A pod's peak usage per device."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The words in which devices refuse."""
+"""Device rejection messages."""
 
 from springtide.engine.devices.reasons import DeviceReason, format_reasons, parse_reasons, phrases
 

@@ -1,4 +1,4 @@
-"""The pod with one of its wishes lowered."""
+"""Reducing one device request of a pod."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Whole numbers that containers ask of resources."""
+"""Integer resource requests of containers."""
 
 import pytest
 

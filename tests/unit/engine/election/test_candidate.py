@@ -1,4 +1,4 @@
-"""Standing for election, event by event."""
+"""The leader election state machine."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Leading beside a kube-scheduler, event by event."""
+"""Leadership that follows the colocated kube-scheduler."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""The largest amount that fits, and how few questions that takes."""
+"""Binary search for the largest request that fits."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Which change is the smaller one."""
+"""Ordering of suggested changes."""
 
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange, smallest_first
 

@@ -1,4 +1,4 @@
-"""What nodes and devices say, and in which words and numbers."""
+"""Per-node and per-device rejection details."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Which pods of lower priority would have to go, devices in sight."""
+"""Device-aware preemption suggestions."""
 
 from springtide.engine.explain import ChangeKind, SuggestedChange
 from springtide.model.node import Node

@@ -1,4 +1,4 @@
-"""How much less a pod would have to ask."""
+"""Suggestions to reduce requests."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""What the pod says about where it may run, and what it would be without one term of it."""
+"""Suggestions to relax a scheduling constraint."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Which group's next node would take the pod."""
+"""Scale-up suggestions."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Tolerations that would help, and nodes that have to come back."""
+"""Suggestions to add tolerations or restore nodes."""
 
 from springtide.base.taints import Taint, Toleration
 from springtide.engine.explain import ChangeKind, SuggestedChange

@@ -1,4 +1,4 @@
-"""Admission live: whom the scheduler takes over, what it fills in, and whom it denies."""
+"""Admission: scheduler selection, defaults and denials."""
 
 from collections.abc import Mapping
 

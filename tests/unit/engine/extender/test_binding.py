@@ -1,4 +1,4 @@
-"""Binding: the lock of the node, the steps in their order, and every way in which one of them fails."""
+"""Binding: the node lock, step order and failures at each step."""
 
 from collections.abc import Sequence
 from functools import partial

@@ -1,4 +1,4 @@
-"""Where the scheduler chooses: all nodes that take a pod, their scores, and a reservation at the bind."""
+"""Node choice by kube-scheduler: candidates, scores and reservation at bind."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""What the live scheduler goes by, as nodes and pods that say it themselves."""
+"""Export of the scheduler's effective state as nodes and pods."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Situations from the field that are about quotas, in a scheduler that runs."""
+"""Reported production problems with quotas in the extender."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Filtering live: a node is chosen, its devices are held, and every way back frees just these."""
+"""Filter: node selection, device reservation and release."""
 
 import numpy as np
 import pytest

@@ -1,4 +1,4 @@
-"""What pods hold while they live: init containers, several containers, and being told twice."""
+"""Pod usage with init containers, multiple containers and duplicate events."""
 
 from collections.abc import Sequence
 

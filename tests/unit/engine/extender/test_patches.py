@@ -1,4 +1,4 @@
-"""Reservations that are written when the pod is bound: in one patch, and what becomes of them if it is not."""
+"""Reservations written in one patch at bind time, and patch failures."""
 
 from msgspec.structs import replace
 

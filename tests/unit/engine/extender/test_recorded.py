@@ -1,7 +1,6 @@
-"""Recorded decisions of HAMi, replayed through the live scheduler: admission, filter, binds, informers.
+"""A subset of the HAMi recordings, replayed through the extender's scheduler.
 
-The themes that are the live scheduler's own are replayed here, and some of those about devices alone; all of
-them are by `tools/recorded.py hami-live`.
+`tools/recorded.py hami-live` replays all of them.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Which devices nodes have: registrations that come, break and vanish, and plugins that fall silent."""
+"""New, malformed and removed registrations, and unresponsive plugins."""
 
 import pytest
 from msgspec.structs import replace

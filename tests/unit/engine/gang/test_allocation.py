@@ -1,4 +1,4 @@
-"""Which gangs get their places, and in which order."""
+"""Gang allocation and its order."""
 
 from collections.abc import Sequence
 

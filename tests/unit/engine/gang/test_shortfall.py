@@ -1,4 +1,4 @@
-"""What a gang lacks on the nodes that are there."""
+"""Gang shortfalls on existing nodes."""
 
 from springtide.engine.gang.shortfall import shortfall
 from springtide.engine.gang.target import ExistingNodes, equivalence_key

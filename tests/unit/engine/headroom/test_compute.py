@@ -1,4 +1,4 @@
-"""The room for a class: counts by node, and what refuses the next pod there."""
+"""Headroom per node and its limiting reason."""
 
 from springtide.base.taints import Taint
 from springtide.engine.devices.family import PodDeviceRequest

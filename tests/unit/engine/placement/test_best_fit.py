@@ -1,4 +1,4 @@
-"""Which of the nodes that take a pod gets it."""
+"""Selection of the best feasible node."""
 
 import numpy as np
 

@@ -1,4 +1,4 @@
-"""Extenders in turn: order, chaining, failures, and that nobody is asked twice."""
+"""Extender order, chaining, failures and caching."""
 
 from collections.abc import Callable, Sequence
 

@@ -1,4 +1,4 @@
-"""Which classes a quota concerns, and how little is judged anew when somebody of it comes or goes."""
+"""Quota changes invalidate only the affected pod classes."""
 
 from collections.abc import Hashable
 

@@ -1,4 +1,4 @@
-"""Which pending pods fit the nodes that exist."""
+"""Placement of pending pods on existing nodes."""
 
 from collections.abc import Sequence
 

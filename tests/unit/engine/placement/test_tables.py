@@ -1,4 +1,4 @@
-"""Class tables: verdicts kept per class, refreshed where nodes changed."""
+"""Class tables cache results and refresh only changed nodes."""
 
 import pytest
 from msgspec import Struct

@@ -1,4 +1,4 @@
-"""What a node registers against what its profile promises."""
+"""Comparison of a node's registration with its profile."""
 
 from typing import Any
 

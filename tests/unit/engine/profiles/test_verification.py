@@ -1,4 +1,4 @@
-"""What becomes of nodes that register what their profile promises, or do not."""
+"""Handling of nodes that match or violate their profile."""
 
 from typing import Any
 

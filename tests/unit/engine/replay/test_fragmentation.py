@@ -1,4 +1,4 @@
-"""How much free device memory is of no use to pods like those that came, counted by hand."""
+"""Unusable free device memory, on worked examples."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""How what became of a pod differs between two policies."""
+"""Differences in pod outcomes between two policies."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Pods that come one after the other, and some that go."""
+"""Sequential placement with pod departures."""
 
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.replay import (

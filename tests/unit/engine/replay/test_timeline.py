@@ -1,4 +1,4 @@
-"""In which order pods come and go."""
+"""The order of pod arrivals and departures."""
 
 from springtide.engine.replay import TimelineEvent, arrivals_only, build_timeline
 

@@ -1,4 +1,4 @@
-"""Deciding on one step of growing in tests: groups, nodes that are there, pods that wait."""
+"""Helpers for testing one scale-up decision."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -41,7 +41,6 @@ class NamedGroupExpander:
         self._wanted = wanted
 
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        """Return a judgement for every option."""
         return [OptionVerdict(each, each.group.name == self._wanted, "named") for each in options]
 
 
@@ -75,7 +74,7 @@ def run_decision(
     bounds: ScaleUpLimits | None = None,
     **manner: Any,
 ) -> ScaleUpDecision:
-    """Return the decision; `choose` names the group whose option is kept, and else the first is."""
+    """Return the decision. `choose` names the winning group; the default is the first."""
     how, limits = ScaleUpOptions(**manner), bounds or ScaleUpLimits()
     ledger = Ledger()
     for index, each in enumerate(existing):
@@ -120,12 +119,11 @@ def run_decision(
 
 
 def sizes(decision: ScaleUpDecision) -> dict[str, int]:
-    """Return the groups that grow with their new sizes."""
+    """Return the new size of each scaled-up group."""
     return {growth.name: growth.size_after for growth in decision.growths}
 
 
 def names(pods: Sequence[Pod]) -> list[str]:
-    """Return the names of pods."""
     return [each.name for each in pods]
 
 

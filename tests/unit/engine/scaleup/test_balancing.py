@@ -1,4 +1,4 @@
-"""New nodes spread over similar groups, beside the published cases (`test_balancing_rows`)."""
+"""Balancing across similar node groups, beyond the upstream cases."""
 
 from springtide.engine.scaleup.decision import GroupSize, balance
 

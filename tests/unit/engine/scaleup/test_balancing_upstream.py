@@ -1,7 +1,4 @@
-"""The published cases of balancing and similarity (rows G1 to G7 and S1 to S8 of the peer's tests).
-
-All of them are here.
-"""
+"""Cluster Autoscaler's balancing and similarity cases G1 to G7 and S1 to S8."""
 
 from collections.abc import Mapping
 

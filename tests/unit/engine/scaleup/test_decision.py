@@ -1,4 +1,4 @@
-"""One step of growing, beside the published cases (`test_orchestrator_rows`)."""
+"""Scale-up decisions, beyond the upstream cases."""
 
 from springtide.engine.scaleup.similarity import GroupSimilarity
 from springtide.model.rejection import Rejection

@@ -1,4 +1,4 @@
-"""What an estimate starts from."""
+"""The initial state of an estimate."""
 
 import pytest
 

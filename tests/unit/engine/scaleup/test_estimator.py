@@ -1,4 +1,4 @@
-"""The estimator beside its published cases (`test_estimator_rows`), and what devices add to them."""
+"""The estimator beyond the upstream cases, including devices."""
 
 from collections.abc import Sequence
 

@@ -1,7 +1,7 @@
-"""The published cases of the estimator (rows E1 to E15, L1 to L6 and B1 of the peer's own tests).
+"""Cluster Autoscaler's estimator cases E1 to E15, L1 to L6 and B1.
 
-All of them are here. Nodes have so many MiB, and pods ask for bytes where no unit is given, as in the
-original. A node that was there before and takes a pod counts in E6 to E8, as there.
+As upstream, node memory is in MiB, unitless pod requests are bytes, and E6 to E8 count existing
+nodes that receive a pod.
 """
 
 from collections.abc import Sequence

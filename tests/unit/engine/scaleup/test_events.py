@@ -1,4 +1,4 @@
-"""Texts of events about pods."""
+"""Pod event messages."""
 
 from springtide.engine.scaleup.decision import GroupScaleUp
 from springtide.engine.scaleup.events import not_triggered_message, triggered_message

@@ -1,4 +1,4 @@
-"""Cases seen in the field that a plan must get right, by their numbers."""
+"""Reported production problems with scale-up, by case number."""
 
 from collections.abc import Sequence
 from functools import partial

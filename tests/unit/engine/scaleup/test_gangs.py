@@ -1,4 +1,4 @@
-"""Plans with gangs: on nodes that are there, on new ones, and on both."""
+"""Gang plans on existing nodes, new nodes and both."""
 
 from collections.abc import Sequence
 

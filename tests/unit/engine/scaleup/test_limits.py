@@ -1,4 +1,4 @@
-"""How many nodes an estimate may add, and for how long it may search."""
+"""Node and time limits of an estimate."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Groups below their smallest size, and what limits let them have."""
+"""Scaling groups up to their minimum size, within limits."""
 
 from collections.abc import Sequence
 

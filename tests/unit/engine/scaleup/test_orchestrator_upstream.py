@@ -1,9 +1,8 @@
-"""The published cases of scaling up (rows O-1 to O-27 of the peer's own tests), as data.
+"""Cluster Autoscaler's scale-up cases O-1 to O-27.
 
-Not here: O-11 to O-13 are about a provider that fails to resize groups, one after the other and at
-once; a decision is made before anybody resizes. O-26 gets from its caller what the record keeper of a
-live cluster knows, that the group is not healthy. O-18 ends as in the recordings (su-0064): where
-not all pods fit, no option is left, and nobody is told so; where limits cut an option, everybody is.
+O-11 to O-13 are omitted: provider failures happen after the decision. O-26 takes group health as
+input. O-18 follows recording su-0064: no reason is reported when not all pods fit, but one is when
+limits cap an option.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Plans: fill, grow, explain, and leave no trace."""
+"""Plans place pods, scale up, explain the rest and leave the ledger unchanged."""
 
 from collections import Counter
 from collections.abc import Sequence

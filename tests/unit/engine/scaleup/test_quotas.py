@@ -1,4 +1,4 @@
-"""Limits of the whole cluster."""
+"""Cluster-wide resource limits."""
 
 import pytest
 

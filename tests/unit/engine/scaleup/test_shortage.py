@@ -1,4 +1,4 @@
-"""What people read behind `Insufficient cpu`."""
+"""Details of insufficient-resource rejections."""
 
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scaleup.shortage import describe_shortage

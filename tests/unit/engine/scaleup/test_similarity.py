@@ -1,4 +1,4 @@
-"""Which groups are similar, beside the published cases (`test_balancing_rows`): devices above all."""
+"""Node group similarity beyond the upstream cases, especially devices."""
 
 from springtide.engine.scaleup.similarity import GroupSimilarity
 from springtide.engine.templates.builder import NodeTemplate

@@ -1,4 +1,4 @@
-"""A scheduler set up from a configuration: what its profiles ask, and what keeps it from starting."""
+"""Scheduler profile construction and start-up errors."""
 
 import gzip
 import json

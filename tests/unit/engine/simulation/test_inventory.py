@@ -1,4 +1,4 @@
-"""Where the devices of a node come from, and which nodes have the identical devices."""
+"""Inventory sources and deduplication of identical nodes."""
 
 import pytest
 from msgspec.structs import replace

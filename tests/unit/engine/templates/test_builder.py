@@ -1,4 +1,4 @@
-"""What one more node of a group would be."""
+"""Node template construction."""
 
 from collections.abc import Mapping, Sequence
 

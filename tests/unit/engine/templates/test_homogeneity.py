@@ -1,4 +1,4 @@
-"""The devices of a new node, agreed upon by those that exist."""
+"""Inferring a template's devices from existing nodes."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""What a template does not inherit from its node."""
+"""Removal of node-specific state from templates."""
 
 import pytest
 

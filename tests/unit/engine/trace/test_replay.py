@@ -1,4 +1,4 @@
-"""Replays: what fits where, what a run says of it, and what is a bug."""
+"""Trace replay: placement, results and invariant violations."""
 
 from typing import Any
 

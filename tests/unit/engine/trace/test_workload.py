@@ -1,4 +1,4 @@
-"""Order, clones and ranks: what a seed draws, what a recording says, and what cannot be replayed."""
+"""Seeded and recorded arrival order, clones and node ranks."""
 
 import math
 from collections import Counter

@@ -1,4 +1,4 @@
-"""What each published policy thinks of a node, by the table of its rules."""
+"""Node scores of the published policies."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""From answers to a written status: 60 s windows, evaluated every 20 s, one replica carries 100."""
+"""From metrics to a stored status: 60 s windows, 20 s interval, 100 per replica."""
 
 from decimal import Decimal
 

@@ -1,4 +1,4 @@
-"""What is wanted, from the samples of members: what is old, odd or incomplete is unknown and never a zero."""
+"""Desired state from samples: stale, invalid or partial data is unknown, never zero."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""From metrics to a number, row by row. Five are expected, 2 to 20 allowed."""
+"""Replica recommendations with five expected and bounds of 2 to 20."""
 
 from decimal import Decimal
 

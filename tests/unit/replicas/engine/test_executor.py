@@ -1,4 +1,4 @@
-"""Executors outside Kubernetes, event by event."""
+"""The state machine of executors outside Kubernetes."""
 
 from collections.abc import Iterable
 from itertools import pairwise

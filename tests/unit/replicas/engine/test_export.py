@@ -1,4 +1,4 @@
-"""What a member shows: twelve run, ten are expected from 180 s on, this one is the third."""
+"""Exported values of member 3 while scaling from 12 to 10 at 180 s."""
 
 from typing import Any
 

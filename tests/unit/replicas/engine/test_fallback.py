@@ -1,4 +1,4 @@
-"""What stands for a metric that failed, and what it never does."""
+"""Fallback values for failed metrics."""
 
 from decimal import Decimal
 

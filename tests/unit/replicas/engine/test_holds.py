@@ -1,4 +1,4 @@
-"""What keeps a workload from shrinking: five are expected, and two would do."""
+"""Holds that block a scale-down from five to two."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Numbers that members keep."""
+"""Member index allocation."""
 
 import pytest
 from hypothesis import given

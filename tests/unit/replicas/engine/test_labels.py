@@ -1,4 +1,4 @@
-"""Labels by their times, told as Target/Ready. A round from 12 to 10 starts at 1060 s."""
+"""Target and Ready labels during a round from 12 to 10 that starts at 1060 s."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Who decides, event by event: a lock of 15 s, 5 s of them for safety, and a pull each 20 s."""
+"""Leadership with a 15 s lock, a 5 s safety margin and a 20 s poll interval."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""How older fleets calm: evaluated every 20 s, windows of 60 s."""
+"""Legacy stabilization, with a 20 s interval and 60 s windows."""
 
 from springtide.replicas.engine.evaluation import ReplicaCounts
 from springtide.replicas.engine.legacy_evaluation import (

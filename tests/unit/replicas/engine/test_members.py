@@ -1,4 +1,4 @@
-"""Numbers of members, and who leads where no lease says it."""
+"""Member indexes, and leader selection without a lease."""
 
 import pytest
 

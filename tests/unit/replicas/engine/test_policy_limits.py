@@ -1,4 +1,4 @@
-"""One policy's own step and windows: ten are expected and run, evaluations are 20 s apart."""
+"""Per-policy step limits and windows, with ten replicas and a 20 s interval."""
 
 from decimal import Decimal
 

@@ -1,4 +1,4 @@
-"""When a metric is asked for again: each 20 s, and 5 s after a fault that may pass."""
+"""Metric polling: every 20 s, or 5 s after a transient error."""
 
 import pytest
 

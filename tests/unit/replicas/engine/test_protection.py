@@ -1,4 +1,4 @@
-"""Records of who may hold state, event by event."""
+"""The state machine of scale-down protection records."""
 
 from springtide.replicas.engine.protection import (
     Audit,

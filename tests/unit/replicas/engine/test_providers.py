@@ -1,4 +1,4 @@
-"""Providers, one answer after the other."""
+"""Provider results over successive polls."""
 
 from springtide.replicas.engine.providers import (
     CallProvider,

@@ -1,4 +1,4 @@
-"""What is asked of Prometheus, to the letter."""
+"""Generated PromQL."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Rounds by their times: committed at 1000 s, 60 s for each part, 12 replicas run."""
+"""Round phases: committed at 1000 s, 60 s per phase, 12 replicas."""
 
 import msgspec
 import pytest

@@ -1,4 +1,4 @@
-"""Windows by their times: evaluated every 20 s, 60 s each way, what was expected recorded at 0."""
+"""Stabilization windows of 60 s, evaluated every 20 s."""
 
 import pytest
 

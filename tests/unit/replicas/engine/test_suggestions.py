@@ -1,4 +1,4 @@
-"""The arithmetic of one metric, row by row."""
+"""The replica calculation for one metric."""
 
 from decimal import Decimal
 

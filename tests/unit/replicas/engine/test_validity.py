@@ -1,4 +1,4 @@
-"""Which answers may count, row by row."""
+"""Validity checks of query results."""
 
 from decimal import Decimal
 

@@ -1,4 +1,4 @@
-"""Which pods of a Deployment go first: four live, and two are expected."""
+"""Deployment deletion order when scaling from four to two."""
 
 import pytest
 from msgspec.structs import replace

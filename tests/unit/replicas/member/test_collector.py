@@ -1,4 +1,4 @@
-"""A registry from what a process has at hand."""
+"""Building a member's metrics registry."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""One controller a member, on a site in memory and in virtual time: who leads, what is told, how it ends."""
+"""Controller leadership, notifications and shutdown, in virtual time."""
 
 import asyncio
 from typing import Final

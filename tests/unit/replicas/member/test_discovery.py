@@ -1,4 +1,4 @@
-"""Discoveries of an application's own: how they are found, what they suggest, and how they are set up again."""
+"""Application-defined discoveries: lookup, suggestions and reconfiguration."""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Values of a discovery: set, written one after the other, and told to whoever listens."""
+"""Discovery values: ordered writes and listeners."""
 
 import asyncio
 from typing import Final

@@ -1,4 +1,4 @@
-"""What a member exports of one moment, as Prometheus reads it."""
+"""A member's Prometheus metrics."""
 
 import re
 from pathlib import Path

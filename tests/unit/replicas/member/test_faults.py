@@ -1,7 +1,7 @@
-"""Faults of §5's table on whole controllers, in virtual time: what may fail fails, and nobody is sent away.
+"""Controllers never scale down during faults, in virtual time.
 
-No scale-in means that the expected number, the floor and the labels of no member fall while the fault lasts.
-The same rows on real processes are in tests/e2e.
+The expected count, the floor and all labels must hold while a fault lasts. tests/e2e repeats these
+cases with real processes.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Where a request belongs, among four members."""
+"""Request routing among four members."""
 
 import pytest
 from msgspec.structs import replace

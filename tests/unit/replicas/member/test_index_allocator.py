@@ -1,4 +1,4 @@
-"""Numbers that members without ordinals claim and keep, in virtual time."""
+"""Index claims by members without ordinals, in virtual time."""
 
 import asyncio
 from typing import Final

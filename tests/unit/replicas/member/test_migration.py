@@ -1,4 +1,4 @@
-"""What an application moves its state with."""
+"""State migration helpers."""
 
 import pytest
 

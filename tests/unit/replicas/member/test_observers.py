@@ -1,4 +1,4 @@
-"""Observers: what they say, what is skipped, and what is refused."""
+"""Metric observers: reported, skipped and rejected values."""
 
 from collections.abc import Callable
 

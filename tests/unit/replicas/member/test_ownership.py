@@ -1,4 +1,4 @@
-"""Which member owns a key."""
+"""Key ownership."""
 
 import pytest
 

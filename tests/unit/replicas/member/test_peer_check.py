@@ -1,4 +1,4 @@
-"""Whether owners of state reach each other."""
+"""Peer reachability checks."""
 
 import asyncio
 

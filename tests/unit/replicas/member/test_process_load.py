@@ -1,4 +1,4 @@
-"""A processor that is said to be busier than it is, for drills."""
+"""Simulated CPU load for drills."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The steps in which a fleet begins to scale, on whole members in virtual time: observe, follow, drain all."""
+"""The rollout stages in virtual time: observe, follow, drain all."""
 
 import asyncio
 from typing import Final

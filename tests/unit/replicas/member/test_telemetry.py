@@ -1,4 +1,4 @@
-"""The same metrics through OpenTelemetry."""
+"""Member metrics through OpenTelemetry."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""A controller for programs without an event loop, in real time and with members that meet in memory."""
+"""The threaded controller, in real time with an in-memory store."""
 
 import threading
 import time

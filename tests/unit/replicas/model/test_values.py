@@ -1,4 +1,4 @@
-"""What names and sizes values may have."""
+"""Name and size limits of application values."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What the ConfigMaps of a workload hold, whoever has written it."""
+"""Decoding of a workload's ConfigMaps."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Where the status, the lock, records and members lie in etcd."""
+"""The etcd key layout."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Members and records as documents, as members old and new write them."""
+"""Member and record documents, in old and new formats."""
 
 import msgspec
 import pytest

@@ -1,4 +1,4 @@
-"""What programs answer that are asked which members there are."""
+"""Parsing of member lists from external commands."""
 
 import pytest
 

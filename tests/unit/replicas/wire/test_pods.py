@@ -1,4 +1,4 @@
-"""Pods as members: what a pod says by itself, what its process has written, and what has to be written."""
+"""Conversion between pods and members."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Bodies of Prometheus, row by row."""
+"""Decoding of Prometheus responses."""
 
 from decimal import Decimal
 

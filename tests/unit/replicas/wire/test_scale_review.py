@@ -1,4 +1,4 @@
-"""Reviews of replicas: what is asked about which workload."""
+"""Decoding of AdmissionReviews for scale changes."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The status document of replicas, in all the ways that it is written."""
+"""All formats of the replica status document."""
 
 import msgspec
 import pytest

@@ -1,4 +1,4 @@
-"""Bodies of calls as they are told: whole, but for what may be secret."""
+"""Logged extender bodies are complete except for secrets."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Bounds of what a plan asks: time and calls in all, and patience with each extender."""
+"""Time and call budgets for extenders."""
 
 from springtide.state.extenders.call_budget import (
     COOLDOWN_S,

@@ -1,4 +1,4 @@
-"""What the webhook makes of containers that ask for chips, as HAMi's own tests and recordings have it."""
+"""Ascend admission, following HAMi's tests and recordings."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The numbers behind refusals."""
+"""Rejection details."""
 
 import pytest
 

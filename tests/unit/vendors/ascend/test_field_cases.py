@@ -1,4 +1,4 @@
-"""What users saw go wrong in the field, by number of the case, and the right outcome."""
+"""Reported production problems with Ascend, by case number."""
 
 from itertools import permutations
 

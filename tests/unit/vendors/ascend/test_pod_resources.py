@@ -1,4 +1,4 @@
-"""How a portion of devices is written down for Ascend chips."""
+"""Conversion of a device share to Ascend pod resources."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What a pod takes of each chip, as one amount."""
+"""A pod's share of each chip."""
 
 from springtide.engine.devices.family import DevicePortion
 from springtide.vendors.ascend import Ascend

@@ -1,4 +1,4 @@
-"""Quotas of namespaces for NPUs: every kind of chip by itself, at admission only."""
+"""Ascend quotas: per chip type, enforced only at admission."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""What a pod wishes of NPUs."""
+"""Reducible Ascend requests."""
 
 from springtide.vendors.ascend import FAMILY
 from tests.support.builders.records import pod

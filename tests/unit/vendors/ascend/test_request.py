@@ -1,4 +1,4 @@
-"""What pods ask of the family."""
+"""Parsing of Ascend requests."""
 
 import pytest
 

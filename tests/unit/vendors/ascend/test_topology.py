@@ -1,4 +1,4 @@
-"""Which chips belong together."""
+"""Topology-aware chip selection."""
 
 from springtide.model.device import Inventory
 from springtide.vendors.ascend.topology import closeness, nearest, partners, whole_modules

@@ -1,4 +1,4 @@
-"""What the webhook adds to containers that ask for cards."""
+"""NVIDIA admission defaults."""
 
 import pytest
 

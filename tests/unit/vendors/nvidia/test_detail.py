@@ -1,4 +1,4 @@
-"""The numbers behind a refusal, as a part of a sentence."""
+"""Rejection details."""
 
 import pytest
 from msgspec import structs

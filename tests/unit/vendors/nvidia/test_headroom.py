@@ -1,4 +1,4 @@
-"""Which pods are filled by columns, and which are left to placing one by one."""
+"""Vectorized headroom and its pod-by-pod fallback."""
 
 import numpy as np
 import pytest

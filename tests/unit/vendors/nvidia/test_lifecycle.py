@@ -1,4 +1,4 @@
-"""What a pod holds from its placement to its end, and what a template is told, as HAMi's tests have it."""
+"""Pod usage from placement to termination, and template fit, following HAMi's tests."""
 
 import pytest
 from msgspec import structs

@@ -1,4 +1,4 @@
-"""MIG: which profile, where it sits, and what an unknown geometry means."""
+"""MIG profile selection, placement and unknown geometries."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""The life of a MIG instance: free, reserved, realised, released; and what closes a card meanwhile."""
+"""The MIG instance lifecycle, and states that block a card."""
 
 import json
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Cards of several modes on one node: shared in time, by MPS, or cut into MIG instances."""
+"""Time-sliced, MPS and MIG cards on one node."""
 
 import pytest
 

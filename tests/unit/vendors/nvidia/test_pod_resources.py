@@ -1,4 +1,4 @@
-"""How a portion of devices is written down for NVIDIA cards."""
+"""Conversion of a device share to NVIDIA pod resources."""
 
 import pytest
 

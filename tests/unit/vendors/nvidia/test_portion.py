@@ -1,4 +1,4 @@
-"""What a pod takes of each card, as one amount."""
+"""A pod's share of each card."""
 
 from springtide.engine.devices.family import DevicePortion
 from springtide.vendors.nvidia import Nvidia, NvidiaPodRequest

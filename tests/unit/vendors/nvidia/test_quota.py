@@ -1,4 +1,4 @@
-"""Quotas of namespaces for NVIDIA cards: HAMi's own table, and what it leaves open."""
+"""NVIDIA namespace quotas: HAMi's cases and further ones."""
 
 import pytest
 from msgspec import structs

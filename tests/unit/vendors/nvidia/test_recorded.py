@@ -1,6 +1,6 @@
-"""Every recorded decision of HAMi about NVIDIA cards, replayed; and those about several families.
+"""Recorded HAMi decisions for NVIDIA and mixed families.
 
-On the way the answers of class tables are held against those of the exact placement.
+Class tables are also checked against exact placement.
 """
 
 import json

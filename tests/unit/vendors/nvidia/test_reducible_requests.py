@@ -1,4 +1,4 @@
-"""What a pod wishes of cards."""
+"""Reducible NVIDIA requests."""
 
 from springtide.engine.devices.reducible_requests import ReducibleKind
 from springtide.model.pod import Pod

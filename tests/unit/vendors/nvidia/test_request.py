@@ -1,4 +1,4 @@
-"""What a pod asks: quantities, defaults and annotations."""
+"""Parsing of NVIDIA requests: quantities, defaults and annotations."""
 
 import pytest
 

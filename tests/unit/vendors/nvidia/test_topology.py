@@ -1,4 +1,4 @@
-"""Which cards belong together."""
+"""Topology-aware card selection."""
 
 from itertools import combinations
 

@@ -1,4 +1,4 @@
-"""Verdicts and scores over many nodes at once."""
+"""Vectorized fit and scores."""
 
 import numpy as np
 import pytest

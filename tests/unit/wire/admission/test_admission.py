@@ -1,4 +1,4 @@
-"""Reviews of pods, and the answers to them, in both versions of the API."""
+"""Pod AdmissionReview requests and responses in both API versions."""
 
 import base64
 from typing import Any

@@ -1,4 +1,4 @@
-"""Selectors: what stands for a device, and what is remembered of it."""
+"""Device representation and caching in CEL selectors."""
 
 import subprocess
 import sys

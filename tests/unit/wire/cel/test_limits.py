@@ -1,4 +1,4 @@
-"""Selectors: bounds on the work of one expression."""
+"""Cost limits of CEL selectors."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Patterns: which are surely wrong, and how groups lose their captures."""
+"""Regular expression validation and removal of capture groups."""
 
 import re
 

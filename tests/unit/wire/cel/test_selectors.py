@@ -1,8 +1,7 @@
-"""Selectors: what Kubernetes 1.37.2 answers, and how faults read.
+"""CEL selector results match those recorded from Kubernetes 1.37.2.
 
-The tables hold what the evaluator of Kubernetes 1.37.2 said of each expression on the device below: that
-it matches, does not match, fails on the device or does not compile. The words are ours where it has none
-of its own.
+An expression matches, does not match, fails at run time or does not compile. Error messages are
+ours where Kubernetes has none.
 """
 
 import pytest

@@ -1,4 +1,4 @@
-"""Semantic versions: how they are read and ordered."""
+"""Semantic version parsing and ordering."""
 
 import re
 

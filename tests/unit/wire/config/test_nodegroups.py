@@ -1,4 +1,4 @@
-"""NodeGroups documents: what they say, and what is refused."""
+"""NodeGroups decoding and validation."""
 
 import pytest
 

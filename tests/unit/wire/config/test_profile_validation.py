@@ -1,4 +1,4 @@
-"""The table of good and bad profiles, before the reader; an API server is held to the same one in e2e."""
+"""The decoder on the valid and invalid profiles that also test the CRD."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""DeviceProfile documents: what they say, and what is refused."""
+"""DeviceProfile decoding and validation."""
 
 import json
 from typing import Any

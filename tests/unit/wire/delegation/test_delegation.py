@@ -1,4 +1,4 @@
-"""What an aggregated API server takes over from the API server, and what it asks."""
+"""Delegated authentication and authorization messages."""
 
 import json
 from typing import Any, Final

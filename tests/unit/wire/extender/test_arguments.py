@@ -1,4 +1,4 @@
-"""What kube-scheduler asks an extender, as it is written by every release of it."""
+"""Decoding of extender requests from all kube-scheduler releases."""
 
 import msgspec
 import pytest

@@ -1,4 +1,4 @@
-"""What extenders see: objects as they were given, without what no extender needs."""
+"""Objects sent to extenders omit only unneeded fields."""
 
 import json
 from typing import Any

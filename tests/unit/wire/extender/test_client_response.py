@@ -1,4 +1,4 @@
-"""Answers are read as kube-scheduler reads them: any case, first value, null is absent."""
+"""Responses are decoded as in kube-scheduler: case-insensitive, first value, null as absent."""
 
 import json
 from typing import Any

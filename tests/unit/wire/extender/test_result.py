@@ -1,4 +1,4 @@
-"""What an extender answers, byte for byte as Go's types are written."""
+"""Extender responses match Go's encoding byte for byte."""
 
 import msgspec
 

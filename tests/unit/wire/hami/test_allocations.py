@@ -1,4 +1,4 @@
-"""Which allocation texts count, and for which container."""
+"""Selection of allocation annotations and their mapping to containers."""
 
 import pytest
 from msgspec import structs

@@ -1,4 +1,4 @@
-"""What each container was given, as an annotation's text."""
+"""The per-container allocation annotation."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The JSON registration of a node's devices, and the pair scores beside it."""
+"""The JSON device registration and pair scores."""
 
 import json
 

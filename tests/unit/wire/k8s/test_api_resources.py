@@ -1,4 +1,4 @@
-"""The table of what is read from a live cluster: whole, and without what must not be read."""
+"""The table of API resources is complete and excludes sensitive kinds."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Manifests get what the classes that they name add; stored pods have it already."""
+"""Class admission defaults apply to manifests, but not to stored pods."""
 
 import json
 from typing import Any

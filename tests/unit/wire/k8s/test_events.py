@@ -1,4 +1,4 @@
-"""Events as the API takes them."""
+"""Event encoding."""
 
 import msgspec
 

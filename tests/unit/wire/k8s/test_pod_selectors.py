@@ -1,4 +1,4 @@
-"""What services and controllers select pods by, as the objects say it."""
+"""Pod selectors of Services and controllers."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""What pods would like, and which images nodes have: read only if somebody wants to know."""
+"""Pod preferences and node images are decoded only on request."""
 
 import json
 from typing import Any

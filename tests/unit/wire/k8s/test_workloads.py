@@ -1,4 +1,4 @@
-"""Workloads stand for the pods that the input does not have."""
+"""Workloads expand to the pods missing from the input."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Strict decoding, where the recordings leave a case open."""
+"""Strict decoding cases that the recordings do not cover."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What kube-scheduler 1.37 said of every recorded configuration, replayed."""
+"""Recorded configuration results of kube-scheduler 1.37."""
 
 import gzip
 import json

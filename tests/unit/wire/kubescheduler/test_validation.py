@@ -1,4 +1,4 @@
-"""What cannot be in a configuration, where the recordings leave a case open."""
+"""Validation cases that the recordings do not cover."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Annotations of device plugins: ids change, everything that counts stays."""
+"""Anonymization of device IDs in annotations."""
 
 import json
 import re

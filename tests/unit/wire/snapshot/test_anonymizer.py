@@ -1,4 +1,4 @@
-"""Objects under other names: what changes, what stays, and what must still match."""
+"""Anonymization replaces names and preserves references."""
 
 import copy
 import io

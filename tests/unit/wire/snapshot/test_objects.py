@@ -1,4 +1,4 @@
-"""Which objects a snapshot takes, from whatever they stand in."""
+"""Selection of objects for a snapshot."""
 
 import json
 from typing import Any

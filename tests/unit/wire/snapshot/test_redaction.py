@@ -1,4 +1,4 @@
-"""What is taken out of objects before anybody sees them."""
+"""Field redaction in snapshots."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""The files of a trace: what is read, and how a fault says where and what to do."""
+"""Trace file parsing and errors."""
 
 import pytest
 

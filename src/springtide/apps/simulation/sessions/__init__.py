@@ -1,7 +1,6 @@
-"""The simulation service without its transport: bytes of calls to replies.
+"""The simulation service without its transport: request bodies to responses.
 
-`filter_simulation` answers a call without state, `Service` every call there is; `rules` sets up what they go
-by. Whoever serves them adds sockets, identities, limits of rates and bodies, deadlines, and the time.
+The server adds sockets, authentication, rate and size limits, timeouts and clocks.
 """
 
 from springtide.apps.simulation.sessions.context import SimulationContext, build_context

@@ -1,7 +1,6 @@
-"""What simulations decide by: device families, profiles, policies, and how much may be asked at once.
+"""The device families, profiles, policies and limits that simulations use.
 
-It is set up from the same device configuration as the live scheduler, and holds nothing that could change
-a cluster.
+They come from the same device configuration as the extender's, and have no access to a cluster.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,13 +21,14 @@ from springtide.wire.simulation import read_simulated_pods
 
 DEFAULT_BOUNDS: Final = SimulationBounds()
 HAMI: Final = PlacementPolicies()
-"""The policies of HAMi's scheduler, where nothing else is set."""
+"""HAMi's default policies."""
 
 
 class SimulationContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What every simulation of one process goes by. `resets` takes copied registrations as new ones.
+    """Configuration and caches shared by simulations.
 
-    `left_out` are the profiles that name a vendor whom nobody here knows: none of them is used in part.
+    `resets` reads copied registrations as those of new nodes; `keeps` reads them unchanged.
+    `left_out` are profiles with an unknown vendor, which are ignored entirely.
     """
 
     families: Mapping[str, DeviceFamily]
@@ -40,7 +40,7 @@ class SimulationContext(msgspec.Struct, frozen=True, kw_only=True):
     bounds: SimulationBounds
 
     def sight(self, *, keeps_dynamic: bool) -> NodeInspector:
-        """Return who looks at nodes; with `keeps_dynamic` registrations are trusted as they stand."""
+        """Return the node reader. With `keeps_dynamic`, registrations are used unchanged."""
         return self.keeps if keeps_dynamic else self.resets
 
 
@@ -52,9 +52,9 @@ def build_context(
     node_selector: Mapping[str, str] | None = None,
     bounds: SimulationBounds = DEFAULT_BOUNDS,
 ) -> SimulationContext:
-    """Return the rules of a process; a vendor's configuration that cannot be raises InvalidConfig."""
+    """Build the context. Raises an error for an invalid device configuration."""
     kinds = build_families(config, policies)
-    # Policies that learn from pods would make answers depend on what was asked before: these see none.
+    # Workload-aware policies are fed no pods, so results never depend on earlier requests.
     judge = DeviceEvaluator(
         kinds, DeviceOnlyPolicies({name: make(kinds) for name, make in POLICIES.items()})
     )

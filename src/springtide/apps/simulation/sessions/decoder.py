@@ -1,4 +1,4 @@
-"""The objects within calls as records of the model: nodes, copies of templates, pods."""
+"""Decodes the pods, nodes and template copies in requests."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -15,11 +15,11 @@ from springtide.wire.simulation import read_node, read_pod
 from springtide.wire.simulation.requests import Copies
 
 PODS_READ_MAX: Final = 100_000
-"""Parts of pods are remembered for so many pods, so that those of long ago do not stay for ever."""
+"""The intern cache is reset after this many pods, to bound its memory."""
 
 
 class RequestDecoder:
-    """Reads objects; equal parts of pods are converted once."""
+    """Decodes objects, interning the parts that pods share."""
 
     def __init__(self, bounds: SimulationBounds) -> None:
         self._bounds = bounds
@@ -27,20 +27,19 @@ class RequestDecoder:
         self._count = 0
 
     def parts(self, pods: int = 1) -> DecodeCache:
-        """Return the parts with which to read so many pods."""
+        """Return the intern cache for decoding this many pods."""
         self._count += pods
         if self._count > PODS_READ_MAX:
             self._parts, self._count = DecodeCache(), pods
         return self._parts
 
     def pods(self, raws: Sequence[msgspec.Raw], path: str = "pods[{}]") -> list[Pod]:
-        """Return the pods of a call."""
         self.must_be_one_batch(len(raws), "pods")
         parts = self.parts(len(raws))
         return [read_pod(raw, path.format(place), parts) for place, raw in enumerate(raws)]
 
     def nodes(self, raws: Sequence[msgspec.Raw], copies: Sequence[Copies]) -> list[Node]:
-        """Return the nodes of a call, those that are copies last."""
+        """Return the explicit nodes, followed by the template copies."""
         count = len(raws) + sum(each.count for each in copies)
         if count > self._bounds.session_nodes_max:
             raise SimulationTooLargeError(
@@ -52,7 +51,7 @@ class RequestDecoder:
         return nodes
 
     def must_be_one_batch(self, count: int, what: str) -> None:
-        """Refuse a call with more items than one may have."""
+        """Reject a request that exceeds the batch limit."""
         if count > self._bounds.batch_max:
             raise SimulationTooLargeError(
                 f"the call has {count} {what}, and {self._bounds.batch_max} are the most; send "

@@ -1,7 +1,8 @@
-"""`/v1/estimate`: how many nodes of each template pods need, by the estimator of the autoscaler.
+"""`/v1/estimate`: how many nodes of each template a set of pods needs.
 
-Templates are asked each by itself, as an autoscaler compares its groups. An estimate begins with new nodes:
-a template may carry pods that every node of its group will run, but none that hold devices.
+Templates are estimated independently, as an autoscaler compares node groups. Equivalent ones, such
+as one machine type in several zones, are packed once. A template may carry pods that run on every
+node, but none with devices.
 """
 
 from collections import Counter
@@ -50,21 +51,21 @@ TIMED_OUT: Final = "the time for the estimate is over; ask about fewer templates
 
 
 class EstimateBatches(msgspec.Struct, frozen=True, kw_only=True):
-    """The pods of a call in batches of equal ones, and which group each of them is of."""
+    """The pods of a request by class; `groups` maps `id(pod)` to its pod group's index."""
 
     batches: tuple[PodBatch, ...]
     groups: Mapping[int, int]
 
 
 class PackedTemplate(msgspec.Struct, frozen=True):
-    """An estimate, and what its nodes carry."""
+    """An estimate and the pods on its nodes."""
 
     answer: NodeEstimate
     loads: tuple[NodeLoad, ...]
 
 
 def packing_key(start: EstimationContext, question: EstimateBatches) -> object:
-    """Return what templates have in common whose nodes are filled alike, whatever they are called."""
+    """Return a key that is equal for templates that pack identically."""
     template = start.template
     if any(distinguishes_nodes(each.pod_class) for each in question.batches):
         return template.group.name
@@ -80,54 +81,57 @@ def packing_key(start: EstimationContext, question: EstimateBatches) -> object:
 def pack(
     start: EstimationContext, question: EstimateBatches, limiter: EstimationLimiter
 ) -> PackedTemplate:
-    """Put the pods onto new nodes of a template, as many as it takes and is permitted."""
+    """Pack the pods onto new nodes of a template, within the limiter's bounds."""
     taken = [each for each in question.batches if start.verdicts[each.pod_class] is None]
     with start.overlay.trial():
-        answer = estimate(taken, start, limiter)
-    return PackedTemplate(answer, _loads(answer.nodes, question))
+        result = estimate(taken, start, limiter)
+    return PackedTemplate(result, _loads(result.nodes, question))
 
 
 def template_estimate(
     start: EstimationContext, question: EstimateBatches, packed: PackedTemplate, *, why: str
 ) -> TemplateEstimate:
-    """Return what is answered of a template; `why` keeps it from having further nodes, if anything."""
-    answer = packed.answer
+    """Build a template's response entry. `why` is the reason for pods left by a limit."""
+    result = packed.answer
     left = [
         left_over
         for batch in question.batches
-        if (refusal := start.verdicts[batch.pod_class]) is not None
+        if (rejection := start.verdicts[batch.pod_class]) is not None
         for left_over in _leftovers(
-            batch.pods, question, _format_rejection(refusal), unresolvable=refusal.is_unresolvable
+            batch.pods,
+            question,
+            _format_rejection(rejection),
+            unresolvable=rejection.is_unresolvable,
         )
     ]
-    left += _leftovers(answer.left, question, why, unresolvable=False)
+    left += _leftovers(result.left, question, why, unresolvable=False)
     return TemplateEstimate(
         template=start.template.group.name,
-        nodes=answer.node_count,
-        pods=len(answer.placed),
+        nodes=result.node_count,
+        pods=len(result.placed),
         loads=packed.loads,
         left=tuple(sorted(left, key=lambda each: each.group)),
-        limited=answer.is_limited,
+        limited=result.is_limited,
     )
 
 
-def _format_rejection(refusal: Rejection) -> str:
-    return f"{refusal.text}: {refusal.detail}" if refusal.detail else refusal.text
+def _format_rejection(rejection: Rejection) -> str:
+    return f"{rejection.text}: {rejection.detail}" if rejection.detail else rejection.text
 
 
 def _leftovers(
-    pods: Sequence[Pod], question: EstimateBatches, reason: str, *, unresolvable: bool
+    pods: Sequence[Pod], batched: EstimateBatches, reason: str, *, unresolvable: bool
 ) -> list[LeftOver]:
-    counts = Counter([question.groups[id(pod)] for pod in pods])
+    counts = Counter([batched.groups[id(pod)] for pod in pods])
     return [
         LeftOver(group=group, pods=count, reason=reason, unresolvable=unresolvable)
         for group, count in counts.items()
     ]
 
 
-def _loads(nodes: Sequence[NewNode], question: EstimateBatches) -> tuple[NodeLoad, ...]:
-    """Return the nodes with equal pods together, as long as they follow each other."""
-    groups = question.groups
+def _loads(nodes: Sequence[NewNode], batched: EstimateBatches) -> tuple[NodeLoad, ...]:
+    """Run-length encode consecutive nodes with the same pods."""
+    groups = batched.groups
     loads: list[tuple[tuple[tuple[int, int], ...], int]] = []
     for node in nodes:
         shares = tuple(sorted(Counter([groups[id(pod)] for pod in node.pods]).items()))
@@ -144,7 +148,6 @@ def _loads(nodes: Sequence[NewNode], question: EstimateBatches) -> tuple[NodeLoa
 def estimate_nodes(
     call: requests.Estimate, rules: SimulationContext, reading: RequestDecoder, clock: Clock
 ) -> EstimateAnswer:
-    """Return what the pods of a call need of each of its templates."""
     ends_s = clock.monotonic_s() + rules.bounds.estimate_s_max
     _check_limits(call, rules)
     templates = _templates(call, rules, reading)
@@ -152,26 +155,26 @@ def estimate_nodes(
     tables = ClassTables(
         Ledger(), _framework(call.rules, rules), rules.families, policies=rules.judge.policies
     )
-    question = _batch_pods(call, pods, rules)
+    batched = _batch_pods(call, pods, rules)
     overlay = Overlay(tables.ledger)
     starts = prepare_estimates(
-        templates, tables, overlay, [each.pod_class for each in question.batches]
+        templates, tables, overlay, [each.pod_class for each in batched.batches]
     )
     packings: dict[object, PackedTemplate] = {}
     estimates = []
     for entry, start in zip(call.templates, starts, strict=True):
-        key = packing_key(start, question), entry.nodes_max
+        key = packing_key(start, batched), entry.nodes_max
         packed = packings.get(key)
         if packed is None:
             thresholds = _thresholds(call, entry, rules, left_s=ends_s - clock.monotonic_s())
-            packed = packings[key] = pack(start, question, EstimationLimiter(thresholds, clock))
+            packed = packings[key] = pack(start, batched, EstimationLimiter(thresholds, clock))
         why = LIMITED if clock.monotonic_s() < ends_s else TIMED_OUT
-        estimates.append(template_estimate(start, question, packed, why=why))
+        estimates.append(template_estimate(start, batched, packed, why=why))
     nowhere = [
         group
-        for batch in question.batches
+        for batch in batched.batches
         if all(start.verdicts[batch.pod_class] is not None for start in starts)
-        for group in dict.fromkeys(question.groups[id(pod)] for pod in batch.pods)
+        for group in dict.fromkeys(batched.groups[id(pod)] for pod in batch.pods)
     ]
     return EstimateAnswer(estimates=tuple(estimates), nowhere=tuple(sorted(nowhere)))
 
@@ -196,14 +199,11 @@ def _check_limits(call: requests.Estimate, rules: SimulationContext) -> None:
             )
 
 
-# Templates
-
-
 def _templates(
     call: requests.Estimate, rules: SimulationContext, reading: RequestDecoder
 ) -> list[NodeTemplate]:
     sight = rules.sight(keeps_dynamic=call.dynamic_fields is DynamicFields.KEEP)
-    made: list[NodeTemplate] = []
+    templates: list[NodeTemplate] = []
     for place, entry in enumerate(call.templates):
         where = f"templates[{place}].node"
         node = _node(entry, where, reading)
@@ -215,7 +215,7 @@ def _templates(
             )
         found = seen.supply.found
         name = entry.name or node.name
-        made.append(
+        templates.append(
             NodeTemplate(
                 group=NodeGroup(name=name, max_size=entry.nodes_max),
                 node=sanitize_node(node, f"template-node-for-{name}"),
@@ -227,15 +227,15 @@ def _templates(
                 pods=tuple(each.pod for each in seen.standing.held),
             )
         )
-    _check_unique([each.group.name for each in made])
-    return made
+    _check_unique([each.group.name for each in templates])
+    return templates
 
 
 def _node(entry: requests.EstimateTemplate, where: str, reading: RequestDecoder) -> Node:
     try:
         node = decode_node(entry.node, reading.parts())
-    except (MalformedObjectError, *DECODE_ERRORS) as fault:
-        raise MalformedRequestError(f"{where} cannot be read: {fault}") from fault
+    except (MalformedObjectError, *DECODE_ERRORS) as error:
+        raise MalformedRequestError(f"{where} cannot be read: {error}") from error
     return msgspec.structs.replace(node, labels=mirror_labels(node.labels))
 
 
@@ -247,13 +247,10 @@ def _check_unique(names: Sequence[str]) -> None:
         )
 
 
-# Pods
-
-
 def _batch_pods(
     call: requests.Estimate, pods: Sequence[Pod], rules: SimulationContext
 ) -> EstimateBatches:
-    """Return the pods of all groups, in batches of those that are equal."""
+    """Expand the pod groups and batch the pods by class."""
     if call.rules is EstimateRules.DEVICES:
         class_of = rules.judge.class_of
     else:
@@ -270,7 +267,7 @@ def _batch_pods(
 
 
 def _copies(pod: Pod, count: int, group: int) -> list[Pod]:
-    """Return so many pods that are told apart by their uids alone."""
+    """Return `count` copies that differ only in UID."""
     key, name, spec = pod.namespace, pod.name, pod.spec
     return [
         Pod(
@@ -285,9 +282,6 @@ def _copies(pod: Pod, count: int, group: int) -> list[Pod]:
     ]
 
 
-# Answers
-
-
 def _thresholds(
     call: requests.Estimate,
     entry: requests.EstimateTemplate,
@@ -296,7 +290,7 @@ def _thresholds(
     left_s: float,
 ) -> tuple[EstimationThreshold, ...]:
     return (
-        # No time at all would be no bound.
+        # A duration of 0 would mean unlimited.
         EstimationThreshold(rules.bounds.estimate_nodes_max, left_s or -1.0),
         EstimationThreshold(call.nodes_max),
         EstimationThreshold(entry.nodes_max),

@@ -1,4 +1,4 @@
-"""The calls that change a session, and those that look at it: records of the wire to steps of the engine."""
+"""Session operations: translates wire requests into calls on the engine's session."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -33,13 +33,13 @@ VERBS: Final[Mapping[str, type[requests.Change]]] = {
     "revert": requests.Change,
     "commit": requests.Change,
 }
-"""Every call that changes a session."""
+"""The request type of each mutating verb."""
 
 NOT_ALL_FIT: Final = "not placed, because another pod of the call does not fit"
 
 
 class OperationResult(msgspec.Struct, frozen=True):
-    """What a change is answered beside the state of the session."""
+    """The response type of an operation, and its fields beyond the session state."""
 
     kind: type[SessionAnswer] = SessionAnswer
     fields: Mapping[str, Any] = {}
@@ -52,7 +52,7 @@ def apply_operation(
     reading: RequestDecoder,
     make_room: Callable[[int], None],
 ) -> OperationResult:
-    """Make a change, and return what to answer. If it raises, nothing has happened."""
+    """Apply an operation atomically: if it raises, the session is unchanged."""
     match call:
         case requests.Place():
             return _place(session, call, reading)
@@ -73,7 +73,7 @@ def apply_operation(
 def evaluate_pod(
     session: SessionState, pod: Pod, names: Sequence[str] | None, *, allocations: bool
 ) -> PodEvaluation:
-    """Return which nodes take a pod."""
+    """Return the nodes that fit a pod, and the reasons for the others."""
     found = session.evaluate(pod, names)
     return PodEvaluation(
         pod=pod.key,
@@ -90,7 +90,6 @@ def evaluate_pod(
 
 
 def operation_stats(change: OperationResult) -> RequestStats:
-    """Return what is worth counting about a change."""
     results: Sequence[PlaceResult] = change.fields.get("results", ())
     if not results:
         return NO_STATS
@@ -99,7 +98,7 @@ def operation_stats(change: OperationResult) -> RequestStats:
 
 
 def evaluation_stats(evaluations: Sequence[PodEvaluation]) -> RequestStats:
-    """Return what is worth counting about evaluations, all of which are of the same nodes."""
+    """Return the statistics of evaluations that cover the same nodes."""
     reasons: Counter[str] = Counter()
     for each in evaluations:
         for refused in each.refused:
@@ -114,7 +113,7 @@ def evaluation_stats(evaluations: Sequence[PodEvaluation]) -> RequestStats:
 
 
 def contents(session: SessionState) -> tuple[NodeContent, ...]:
-    """Return what is placed where."""
+    """Return the pods on each node."""
     return tuple(
         NodeContent(name=name, pods=tuple(map(_placed, pods)))
         for name, pods in session.content().items()
@@ -134,15 +133,15 @@ def _place(session: SessionState, call: requests.Place, reading: RequestDecoder)
     return OperationResult(PlaceAnswer, {"results": tuple(results)})
 
 
-def _result(pod: Pod, node: str, answer: SessionPod | Rejection) -> PlaceResult:
-    if isinstance(answer, SessionPod):
-        return PlaceResult(uid=pod.uid, node=node, placed=True, allocations=answer.annotations)
+def _result(pod: Pod, node: str, result: SessionPod | Rejection) -> PlaceResult:
+    if isinstance(result, SessionPod):
+        return PlaceResult(uid=pod.uid, node=node, placed=True, allocations=result.annotations)
     return PlaceResult(
         uid=pod.uid,
         node=node,
         placed=False,
-        reason=answer.text,
-        unresolvable=answer.is_unresolvable,
+        reason=result.text,
+        unresolvable=result.is_unresolvable,
     )
 
 

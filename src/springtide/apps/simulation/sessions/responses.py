@@ -1,4 +1,4 @@
-"""What goes back to a caller: a status and a body; and how faults become problem bodies (RFC 9457)."""
+"""Service responses, and the mapping from errors to problem details (RFC 9457)."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -13,18 +13,18 @@ from springtide.wire.simulation.responses import Problem
 JSON: Final = "application/json"
 PROBLEM_JSON: Final = "application/problem+json"
 PROBLEMS: Final = "https://springtide.io/problems/"
-"""What a problem's type begins with; it names the problem and need not lead anywhere."""
+"""Prefix of problem type URIs, which are identifiers and need not resolve."""
 
 
 ANSWERED: Final = "answered"
 
 
 class RequestStats(msgspec.Struct, frozen=True, kw_only=True):
-    """What is worth counting about an answer.
+    """Statistics of one request, for metrics and logs.
 
-    `pod` is the one that was asked about, if it was one; `pods` is how many were, of so many `nodes` each.
-    Of the nodes that were looked at, `anew` were not remembered, and `replays` carried pods that were placed
-    again. `reasons` are the texts of refusals with the nodes that they stand for.
+    `pods` were evaluated on `nodes` nodes each; `pod` is set if there was only one. `anew` counts
+    node cache misses, and `replays` the nodes whose pods were placed again. `reasons` counts nodes
+    by rejection reason.
     """
 
     pod: str = ""
@@ -39,7 +39,7 @@ NO_STATS: Final = RequestStats()
 
 
 class ServiceResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """One answer; `outcome` is what is counted: `answered`, or the name of the problem."""
+    """A response. `outcome` is its metric label: `answered` or the problem's name."""
 
     body: bytes
     status: int = 200
@@ -49,8 +49,6 @@ class ServiceResponse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProblemType(msgspec.Struct, frozen=True):
-    """A kind of problem: its name, its status, and what it is in a few words."""
-
     name: str
     status: int
     title: str
@@ -90,19 +88,17 @@ KINDS: Final[Mapping[type[Exception], ProblemType]] = {
         "too-many", 429, "There are as many sessions as there may be."
     ),
 }
-"""How faults of the engine are told."""
+"""The problem type of each engine error."""
 
 
 def json_response(answer: msgspec.Struct, *, tally: RequestStats = NO_STATS) -> ServiceResponse:
-    """Return the reply with this answer."""
     return ServiceResponse(body=msgspec.json.encode(answer), tally=tally)
 
 
 def problem_response(
     kind: ProblemType, detail: str, *, field: str = "", revision: int | None = None
 ) -> ServiceResponse:
-    """Return the reply that says why there is no answer."""
-    said = Problem(
+    details = Problem(
         type=PROBLEMS + kind.name,
         title=kind.title,
         status=kind.status,
@@ -111,7 +107,7 @@ def problem_response(
         revision=revision,
     )
     return ServiceResponse(
-        body=msgspec.json.encode(said),
+        body=msgspec.json.encode(details),
         status=kind.status,
         content_type=PROBLEM_JSON,
         outcome=kind.name,
@@ -119,7 +115,7 @@ def problem_response(
 
 
 def error_response(fault: errors.SimulationStateError | DocumentError) -> ServiceResponse:
-    """Return the reply to a call that raised this fault."""
+    """Convert an exception to a problem response."""
     kind = KINDS.get(type(fault), INVALID)
     field = fault.field if isinstance(fault, InvalidBodyError) else ""
     revision = fault.revision if isinstance(fault, errors.RevisionMismatchError) else None

@@ -1,7 +1,7 @@
-"""The calls of the simulation service, from the bytes of a body to a reply.
+"""The operations of the simulation service, from request body to response.
 
-It holds the sessions and nothing else, reads no clock and starts nothing: who serves it tells it who calls
-and when, makes up the names of sessions, and bounds bodies, rates and deadlines.
+It owns only the sessions. The server supplies client identities, timestamps and session IDs, and
+enforces body, rate and time limits.
 """
 
 import hashlib
@@ -39,17 +39,15 @@ EVALUATE: Final = "evaluate"
 
 
 class RequestTime(msgspec.Struct, frozen=True, kw_only=True):
-    """When a call comes: by a clock that never jumps, and by the calendar."""
+    """The arrival time of a request, on the monotonic and wall clocks."""
 
     elapsed_s: float
     unix_s: float
 
 
 class SimulationService:
-    """Answers every call of every client."""
-
     def __init__(self, rules: SimulationContext, clock: Clock) -> None:
-        """Go by these rules; the clock bounds how long an estimate may search."""
+        """`clock` is used only for the time limit of estimates."""
         self.rules = rules
         self.sessions = SessionStore(rules.bounds)
         self._clock = clock
@@ -58,28 +56,28 @@ class SimulationService:
     def filter(
         self, body: Buffer, *, keeps_dynamic: bool = False, live: LiveUsage | None = None
     ) -> SimulatedFilter:
-        """Answer `/filter-simulation`."""
+        """Handle `/filter-simulation`."""
         return filter_simulation(body, self.rules, keeps_dynamic=keeps_dynamic, live=live)
 
     def open(self, client: str, name: str, body: Buffer, at: RequestTime) -> ServiceResponse:
-        """Answer `POST /v1/sessions`; `name` is the session's, should it be opened."""
+        """Handle `POST /v1/sessions`; `name` is the ID for the new session."""
         return _handle_errors(lambda: self._open(client, name, body, at))
 
     def call(
         self, client: str, name: str, verb: str, body: Buffer, at: RequestTime
     ) -> ServiceResponse:
-        """Answer `POST /v1/sessions/{name}:{verb}`."""
+        """Handle `POST /v1/sessions/{name}:{verb}`."""
         if verb != EVALUATE and verb not in operations.VERBS:
             known = ", ".join((EVALUATE, *operations.VERBS))
             return problem_response(INVALID, f"sessions have no call {verb}; there are {known}")
         return _handle_errors(lambda: self._call(client, name, verb, body, at))
 
     def content(self, client: str, name: str, at: RequestTime) -> ServiceResponse:
-        """Answer `GET /v1/sessions/{name}`, which does not renew the lease."""
+        """Handle `GET /v1/sessions/{name}`, which does not renew the lease."""
         return _handle_errors(lambda: self._content(client, name, at))
 
     def close(self, client: str, name: str, at: RequestTime) -> ServiceResponse:
-        """Answer `DELETE /v1/sessions/{name}`."""
+        """Handle `DELETE /v1/sessions/{name}`."""
 
         def closed() -> ServiceResponse:
             self.sessions.close(client, name, now_s=at.elapsed_s)
@@ -88,13 +86,13 @@ class SimulationService:
         return _handle_errors(closed)
 
     def estimate(self, body: Buffer) -> ServiceResponse:
-        """Answer `POST /v1/estimate`."""
+        """Handle `POST /v1/estimate`."""
 
         def made() -> ServiceResponse:
             call = read_body(body, requests.Estimate)
-            answer = estimate_nodes(call, self.rules, self._reading, self._clock)
+            result = estimate_nodes(call, self.rules, self._reading, self._clock)
             pods = sum(each.count for each in call.pods)
-            return json_response(answer, tally=RequestStats(pods=pods, nodes=len(call.templates)))
+            return json_response(result, tally=RequestStats(pods=pods, nodes=len(call.templates)))
 
         return _handle_errors(made)
 
@@ -136,12 +134,12 @@ class SimulationService:
 
         def made(revision: int) -> bytes:
             nonlocal tally
-            answer = operations.apply_operation(
+            result = operations.apply_operation(
                 lease.session, verb, call, self._reading, self.sessions.must_have_room
             )
-            tally = operations.operation_stats(answer)
+            tally = operations.operation_stats(result)
             fields = session_fields(lease, revision, at)
-            return msgspec.json.encode(answer.kind(**fields, **answer.fields))
+            return msgspec.json.encode(result.kind(**fields, **result.fields))
 
         body = lease.change(change, made)
         return ServiceResponse(body=body, tally=tally)
@@ -173,12 +171,12 @@ class SimulationService:
 
 
 def digest(verb: str, call: RequestT) -> bytes:
-    """Return what tells a call from another one."""
+    """Hash a request, to detect an operation ID that is reused for another one."""
     return hashlib.sha256(verb.encode() + b" " + msgspec.json.encode(call)).digest()
 
 
 def session_fields(lease: SessionLease, revision: int, at: RequestTime) -> dict[str, Any]:
-    """Return what every answer about a session says first."""
+    """Return the fields common to all session responses."""
     session = lease.session
     return {
         "id": lease.name,
@@ -191,13 +189,13 @@ def session_fields(lease: SessionLease, revision: int, at: RequestTime) -> dict[
 
 
 def expiry(lease: SessionLease, at: RequestTime) -> str:
-    """Return when the lease runs out, unless it is renewed."""
+    """Return the lease's expiry time in RFC 3339 format."""
     ends = datetime.fromtimestamp(at.unix_s + lease.ends_s - at.elapsed_s, UTC)
     return ends.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _handle_errors(answer: Callable[[], ServiceResponse]) -> ServiceResponse:
+def _handle_errors(result: Callable[[], ServiceResponse]) -> ServiceResponse:
     try:
-        return answer()
-    except (SimulationStateError, DocumentError) as fault:
-        return error_response(fault)
+        return result()
+    except (SimulationStateError, DocumentError) as error:
+        return error_response(error)

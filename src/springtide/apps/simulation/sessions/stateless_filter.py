@@ -1,4 +1,4 @@
-"""`/filter-simulation`: the bytes of a call to the bytes of its answer, and nothing else."""
+"""`/filter-simulation`: a stateless filter from request bytes to response bytes."""
 
 from collections.abc import Sequence
 
@@ -22,10 +22,10 @@ from springtide.wire.simulation import (
 
 
 class SimulatedFilter(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to a call, with what is worth counting about it.
+    """A filter response and its statistics.
 
-    `outcome` is a class of errors, or `answered`. The body goes out with status 200 either way; its `pieces`
-    are most of them within the body of the call, and need not be copied to be sent.
+    `outcome` is `answered` or an error class; the status is 200 either way. Most `pieces` are
+    zero-copy views of the request body.
     """
 
     pieces: Sequence[bytes | memoryview]
@@ -35,7 +35,6 @@ class SimulatedFilter(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def body(self) -> bytes:
-        """Return the answer in one piece."""
         return b"".join(self.pieces)
 
 
@@ -46,13 +45,13 @@ def filter_simulation(
     keeps_dynamic: bool = False,
     live: LiveUsage | None = None,
 ) -> SimulatedFilter:
-    """Return which of the nodes in the body take its pod."""
+    """Filter the nodes of a request for its pod."""
     try:
         call = read_filter_request(body, DecodeCache(), nodes_max=rules.bounds.nodes_max)
-    except MalformedRequestError as fault:
-        return filter_failure(ErrorClass.MALFORMED, str(fault))
-    except InvalidRequestError as fault:
-        return filter_failure(ErrorClass.INVALID, str(fault))
+    except MalformedRequestError as error:
+        return filter_failure(ErrorClass.MALFORMED, str(error))
+    except InvalidRequestError as error:
+        return filter_failure(ErrorClass.INVALID, str(error))
     sight = rules.sight(keeps_dynamic=keeps_dynamic)
     misses, replays = sight.memo.misses, sight.replays
     groups = filter_nodes(call.pod, call.nodes, sight, live=live)
@@ -103,5 +102,5 @@ def _annotated(group: FilterGroup, names: Sequence[str]) -> AnnotationTemplate:
 
 
 def filter_failure(kind: ErrorClass, why: str) -> SimulatedFilter:
-    """Return the answer that a call cannot be answered."""
+    """Return an error response."""
     return SimulatedFilter(pieces=simulation_error(kind, why), outcome=kind)

@@ -1,7 +1,4 @@
-"""A whole scheduling attempt: filters, nominated pods, what evictions would change, the text.
-
-`attempt` makes one, `explained` is the form for programs, `event_text` what fits into an event.
-"""
+"""One scheduling cycle: filters, nominated pods, preemption and the event message."""
 
 from springtide.engine.scheduler.attempt.attempt import (
     AttemptContext,

@@ -1,8 +1,7 @@
-"""One scheduling attempt as kube-scheduler makes it, from the first filter to the event's text.
+"""One scheduling attempt, from PreFilter to the FailedScheduling message.
 
-Everything but the choice among several nodes that would do: which rows take the pod, why the others
-do not, what evicting pods would change, and the sentence about it. Verdicts stay columns; a reason
-is rendered once for all rows that share it, and only where somebody asks.
+Covers everything but the choice among feasible nodes. Results stay in arrays; each distinct reason
+is formatted once, on demand.
 """
 
 from collections.abc import Sequence
@@ -42,15 +41,13 @@ _ELLIPSIS: Final = b" ..."
 
 
 class AttemptOutcome(StrEnum):
-    """How an attempt ends."""
-
     SCHEDULABLE = "schedulable"
     UNSCHEDULABLE = "unschedulable"
     ERROR = "error"
 
 
 class AttemptContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What an attempt is made on. The overlay is used for trials, and is as it was afterwards."""
+    """Cluster state for an attempt. Dry runs use the overlay and restore it."""
 
     overlay: Overlay
     framework: Framework
@@ -59,11 +56,10 @@ class AttemptContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of one pod.
+    """The result of scheduling one pod.
 
-    `verdicts` are those of all rows in the order of `names`. `taken` is the row that the pod was
-    nominated to, if it still does: then no other row is looked at in earnest. `error` is set if a
-    rule cannot judge the pod, on any row; `post_filter` is what was tried if no row takes it.
+    `verdicts` has the filter results in the order of `names`. `taken` is the pod's nominated row if
+    that is still feasible; it overrides all other rows. `post_filter` is set if no row is feasible.
     """
 
     pod: Pod
@@ -77,40 +73,39 @@ class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def error(self) -> str:
-        """Return why a rule cannot judge the pod, empty if all of them can."""
-        fault = _first_error(self.framework, self.prepared, self.verdicts)
-        return self.prepared.error or fault
+        """Return the first plugin error, or an empty string."""
+        error = _first_error(self.framework, self.prepared, self.verdicts)
+        return self.prepared.error or error
 
     @property
     def feasible(self) -> Rows:
-        """Return the rows that take the pod, ascending."""
         return np.flatnonzero(self.verdicts.rule == PASSES)
 
     @property
     def pre_filter_message(self) -> str:
-        """Return why no row was looked at, empty if rows were."""
+        """Return the PreFilter rejection message, or an empty string."""
         return "" if self.prepared.rejection is None else self.prepared.rejection.text
 
     def refusals(self) -> list[tuple[Rejection, Rows]]:
-        """Return the distinct refusals, each with its rows, ascending."""
+        """Return each distinct rejection with its rows in ascending order."""
         return [(self._told(int(rows[0])), rows) for rows in _group_by_rejection(self.verdicts)]
 
     @property
     def unschedulable_plugins(self) -> tuple[str, ...]:
-        """Return the plugins that keep the pod from every node together, sorted."""
+        """Return the sorted names of the plugins that make the pod unschedulable."""
         if self.outcome is not AttemptOutcome.UNSCHEDULABLE:
             return ()
-        names = {refusal.rule for refusal, _ in self.refusals()}
+        names = {rejection.rule for rejection, _ in self.refusals()}
         return tuple(sorted(names.union(self.prepared.restricting) - {""}))
 
     @property
     def text(self) -> str:
-        """Return what is said of the pod, empty if some row takes it."""
+        """Return the FailedScheduling message, or an empty string if the pod fits."""
         if self.outcome is not AttemptOutcome.UNSCHEDULABLE:
             return self.error
         if not len(self.names):
             return NO_NODES
-        counts = [(refusal, len(rows)) for refusal, rows in self.refusals()]
+        counts = [(rejection, len(rows)) for rejection, rows in self.refusals()]
         after = "" if self.post_filter is None else self.post_filter.message
         return fit_error(len(self.names), counts, self.pre_filter_message, postfilter_message=after)
 
@@ -127,45 +122,45 @@ class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
 def try_schedule(
     pod: Pod, ask: PodInfo, setting: AttemptContext, *, deallocation: str = "", offset: int = 0
 ) -> SchedulingAttempt:
-    """Return what becomes of a pod that asks this.
+    """Run the filters for a pod, and PostFilter if no node is feasible.
 
-    `deallocation` is what DynamicResources says of claims that it could give back, unless it finds
-    some itself, and `offset` where the search for nodes to evict pods from begins.
+    `deallocation` is the fallback PostFilter message of DynamicResources. `offset` is where the
+    search for preemption candidates starts.
     """
-    promised = setting.nominations.before(pod)
-    judge = FilterRunner(setting.framework, ask, overlay=setting.overlay, promised=promised)
-    verdicts = judge.verdicts()
+    nominated = setting.nominations.before(pod)
+    runner = FilterRunner(setting.framework, ask, overlay=setting.overlay, promised=nominated)
+    verdicts = runner.verdicts()
     ledger = setting.overlay.ledger
-    made = SchedulingAttempt(
+    attempt = SchedulingAttempt(
         pod=pod,
-        outcome=_outcome(setting.framework, judge.prepared, verdicts),
+        outcome=_outcome(setting.framework, runner.prepared, verdicts),
         framework=setting.framework,
-        prepared=judge.prepared,
+        prepared=runner.prepared,
         verdicts=verdicts,
         names=tuple(ledger.names),
         taken=_feasible_nominated_row(ledger.rows.get(pod.nominated_node), verdicts),
     )
-    if made.outcome is not AttemptOutcome.UNSCHEDULABLE or not ledger.count:
-        return made
+    if attempt.outcome is not AttemptOutcome.UNSCHEDULABLE or not ledger.count:
+        return attempt
     after = run_post_filters(
         pod,
-        judge,
+        runner,
         promising=resolvable_rows(verdicts),
         evictable=setting.evictable,
-        on_claims=deallocation_message(pod, judge, lambda code: _with_code(verdicts, code))
+        on_claims=deallocation_message(pod, runner, lambda code: _with_code(verdicts, code))
         or deallocation,
         offset=offset,
     )
-    return msgspec.structs.replace(made, post_filter=after)
+    return msgspec.structs.replace(attempt, post_filter=after)
 
 
 def resolvable_rows(verdicts: FilterResults) -> Rows:
-    """Return the rows that refuse, but where evicting pods could help."""
+    """Return the rejected rows on which preemption might help."""
     return np.flatnonzero((verdicts.rule != PASSES) & ~verdicts.unresolvable)
 
 
 def truncate_event(text: str) -> str:
-    """Return the text as an event holds it, which takes so many bytes and no more."""
+    """Truncate a message to the size limit of an event."""
     encoded = text.encode()
     if len(encoded) <= EVENT_BYTES:
         return text
@@ -182,15 +177,15 @@ def _outcome(
 
 
 def _first_error(framework: Framework, prepared: PreFilterState, verdicts: FilterResults) -> str:
-    """Return why the claims of devices cannot be judged on the first row where that is so."""
+    """Return the DynamicResources error of the first row that has one."""
     code, check = framework.claims_check(prepared)
     if check is None:
         return ""
     details = dict.fromkeys(verdicts.detail[verdicts.rule == code].tolist())
-    fault = next((detail for detail in details if check.is_fault(detail)), None)
-    if fault is None:
+    error = next((detail for detail in details if check.is_fault(detail)), None)
+    if error is None:
         return ""
-    return f'running "{framework.device_rule.name}" filter plugin: {check.reasons(fault)[0]}'
+    return f'running "{framework.device_rule.name}" filter plugin: {check.reasons(error)[0]}'
 
 
 def _with_code(verdicts: FilterResults, code: int) -> list[int]:
@@ -203,7 +198,7 @@ def _feasible_nominated_row(nominated: int | None, verdicts: FilterResults) -> i
 
 
 def _group_by_rejection(verdicts: FilterResults) -> list[Rows]:
-    """Return the rows that refuse, parted by what they say."""
+    """Group the rejected rows by identical filter result."""
     rows = np.flatnonzero(verdicts.rule != PASSES)
     if not len(rows):
         return []

@@ -1,4 +1,4 @@
-"""An attempt that failed, for programs: every reason with its plugin, its nodes and the whole text."""
+"""A machine-readable diagnosis of a failed scheduling attempt."""
 
 from typing import Final
 
@@ -12,7 +12,7 @@ SAMPLES_MAX: Final = 3
 
 
 class PluginStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """What one plugin said of all nodes at once."""
+    """A plugin status that applies to all nodes."""
 
     plugin: str
     code: str
@@ -20,7 +20,7 @@ class PluginStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReasonCount(msgspec.Struct, frozen=True, kw_only=True):
-    """One reason of one plugin, on how many nodes, and a few of them by name."""
+    """The number of nodes rejected for one reason, with sample node names."""
 
     plugin: str
     code: str
@@ -30,7 +30,7 @@ class ReasonCount(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
-    """Why a pod has no node. `prefilter` is set if no node was looked at."""
+    """Why a pod is unschedulable. `prefilter` is set if no node was evaluated."""
 
     pod: str
     total: int
@@ -41,7 +41,6 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def diagnose(made: SchedulingAttempt) -> Diagnosis:
-    """Return the attempt as a program would read it."""
     rejection = made.prepared.rejection
     return Diagnosis(
         pod=made.pod.key,
@@ -54,20 +53,20 @@ def diagnose(made: SchedulingAttempt) -> Diagnosis:
 
 
 def code_of(refusal: Rejection) -> str:
-    """Return the status code of a refusal as kube-scheduler names it."""
+    """Return kube-scheduler's status code for a rejection."""
     return "UnschedulableAndUnresolvable" if refusal.is_unresolvable else "Unschedulable"
 
 
-def _status(refusal: Rejection) -> PluginStatus:
-    return PluginStatus(plugin=refusal.rule, code=code_of(refusal), reasons=refusal.reasons)
+def _status(rejection: Rejection) -> PluginStatus:
+    return PluginStatus(plugin=rejection.rule, code=code_of(rejection), reasons=rejection.reasons)
 
 
-def _histogram(made: SchedulingAttempt) -> tuple[ReasonCount, ...]:
-    """Return the reasons in the order of the text; rows that give several count for each."""
+def _histogram(attempt: SchedulingAttempt) -> tuple[ReasonCount, ...]:
+    """Count rows by reason, in message order. A row counts once for each of its reasons."""
     rows_of: dict[tuple[str, str, str], list[int]] = {}
-    for refusal, rows in made.refusals():
-        for reason in refusal.reasons:
-            key = (refusal.rule, code_of(refusal), reason)
+    for rejection, rows in attempt.refusals():
+        for reason in rejection.reasons:
+            key = (rejection.rule, code_of(rejection), reason)
             rows_of.setdefault(key, []).extend(rows.tolist())
     found = [
         ReasonCount(
@@ -75,7 +74,7 @@ def _histogram(made: SchedulingAttempt) -> tuple[ReasonCount, ...]:
             code=code,
             reason=reason,
             count=len(rows),
-            sample_nodes=tuple(made.names[row] for row in sorted(rows)[:SAMPLES_MAX]),
+            sample_nodes=tuple(attempt.names[row] for row in sorted(rows)[:SAMPLES_MAX]),
         )
         for (plugin, code, reason), rows in rows_of.items()
     ]

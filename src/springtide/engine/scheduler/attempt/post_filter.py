@@ -1,7 +1,7 @@
-"""What is tried where no node takes a pod (PostFilter): devices given back, pods evicted.
+"""The PostFilter extension point: claim deallocation and preemption.
 
-The plugins of the profile are asked in order. The first that helps, or that fails, has the word;
-otherwise all of them say why not.
+Plugins run in profile order. The first success or error is the result; otherwise their messages are
+joined.
 """
 
 from collections.abc import Callable, Iterable
@@ -20,21 +20,19 @@ from springtide.model.pod import Pod
 
 DYNAMIC_RESOURCES: Final = "DynamicResources"
 NOT_FOUND: Final = "not found"
-"""What DynamicResources says if it was not asked before."""
-# The plugins that reject a pod no sooner than when DynamicResources has been asked.
+"""The error of DynamicResources when its PreFilter did not run."""
+# By the time these plugins reject a pod, the PreFilter of DynamicResources has run.
 _LATE: Final = frozenset({DYNAMIC_RESOURCES, "NodeDeclaredFeatures"})
 
 
 class PostFilterCode(StrEnum):
-    """What became of it."""
-
     SUCCESS = "Success"
     UNSCHEDULABLE = "Unschedulable"
     ERROR = "Error"
 
 
 class PostFilterResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What was said in the end, and who would have to go, and from where, if that helps."""
+    """The final status, with the victims and their node if preemption would help."""
 
     code: PostFilterCode
     message: str
@@ -51,35 +49,35 @@ def run_post_filters(
     offset: int = 0,
     below: int | None = None,
 ) -> PostFilterResult:
-    """Return what the plugins say of a pod that fits nowhere; see `preempt` for most of it.
+    """Run the PostFilter plugins for an unschedulable pod; see `preempt` for the arguments.
 
-    `on_claims` is what DynamicResources says of claims that it could give back.
+    `on_claims` is the deallocation message of DynamicResources.
     """
-    said: list[str] = []
+    messages: list[str] = []
     for plugin in judge.framework.config.post_filters:
         if plugin == DYNAMIC_RESOURCES:
             if _missed_pre_filter(judge.prepared, judge):
                 return PostFilterResult(code=PostFilterCode.ERROR, message=NOT_FOUND)
-            said.append(on_claims)
+            messages.append(on_claims)
         elif plugin == PREEMPTION:
-            answer = preempt(
+            result = preempt(
                 pod, judge, promising=promising, evictable=evictable, offset=offset, below=below
             )
-            if answer.victims is not None or answer.is_error:
-                code = PostFilterCode.ERROR if answer.is_error else PostFilterCode.SUCCESS
-                return PostFilterResult(code=code, message=answer.message, preempted=answer)
-            said.append(answer.message)
+            if result.victims is not None or result.is_error:
+                code = PostFilterCode.ERROR if result.is_error else PostFilterCode.SUCCESS
+                return PostFilterResult(code=code, message=result.message, preempted=result)
+            messages.append(result.message)
     return PostFilterResult(
-        code=PostFilterCode.UNSCHEDULABLE, message=", ".join(filter(None, said))
+        code=PostFilterCode.UNSCHEDULABLE, message=", ".join(filter(None, messages))
     )
 
 
 def deallocation_message(
     pod: Pod, judge: FilterRunner, refusing: Callable[[int], Iterable[int]]
 ) -> str:
-    """Return what DynamicResources says of claims whose devices no node could use, empty if nothing.
+    """Return the message about allocated claims that no node can use, if any.
 
-    `refusing` are the rows that the rule of a code refuses.
+    `refusing` maps a plugin code to the rows that the plugin rejects.
     """
     code, check = judge.framework.claims_check(judge.prepared)
     objects = judge.framework.devices
@@ -90,7 +88,7 @@ def deallocation_message(
 
 
 def _missed_pre_filter(prepared: PreFilterState, judge: FilterRunner) -> bool:
-    """Return whether the pod was rejected before DynamicResources had a look at it."""
+    """Return whether the PreFilter of DynamicResources did not run for the pod."""
     rejection = prepared.rejection
     is_cut = rejection is not None and rejection.is_unresolvable and rejection.rule not in _LATE
     return is_cut or not judge.framework.prepares(DYNAMIC_RESOURCES)

@@ -1,6 +1,6 @@
-"""The devices of a cluster and who judges claims of them, for all nodes and pods.
+"""Cluster-wide DRA state: device pools, existing allocations and cached evaluators.
 
-What the API says is taken stands; what pods that were placed since then take is the caller's.
+Allocations from the API are fixed. The caller tracks those of pods placed since.
 """
 
 from collections.abc import Hashable
@@ -23,7 +23,7 @@ EVALUATORS_MAX: Final = 256
 
 
 class ClaimAllocator:
-    """Judges of claims, kept by what is claimed."""
+    """Creates claim evaluators and caches them by claim content."""
 
     def __init__(self, objects: DraObjects, selectors: DeviceSelectors) -> None:
         self.objects = objects
@@ -31,16 +31,16 @@ class ClaimAllocator:
         self.classes = classes_by_resource(objects.classes.values())
         self._matching = SelectorCache(selectors)
         self._judges: dict[Hashable, ClaimsEvaluator] = {}
-        given = (each.allocation for each in objects.claims.values())
-        self._usage = ClaimUsage(each for each in given if each is not None)
+        allocations = (each.allocation for each in objects.claims.values())
+        self._usage = ClaimUsage(each for each in allocations if each is not None)
 
     def usage(self, placed: ClaimUsage) -> UsageOf:
-        """Return what is taken of each pool, by what the API says and by pods that were placed."""
+        """Return pool usage, combining API allocations with those of placed pods."""
         base = self._usage.of
         return lambda pool: merge_pool_usage(base(pool), placed.of(pool))
 
     def wanted(self, content: ClaimContent, *, text: str) -> PreparedClaim:
-        """Return a claim with its classes, or raise UnknownClass."""
+        """Resolve a claim's device classes, or raise `UnknownDeviceClassError`."""
         return prepare_claim(text, content, self.objects.classes)
 
     def judge(
@@ -51,18 +51,18 @@ class ClaimAllocator:
         extended: frozenset[str],
         spec: PodSpec,
     ) -> ClaimsEvaluator:
-        """Return the judge of claims of these contents, and of a pod's extended resources."""
+        """Return the evaluator for these claims and the pod's extended resources."""
         key = (contents, spec if extended else None, extended)
-        known = self._judges.get(key)
-        if known is None:
+        cached = self._judges.get(key)
+        if cached is None:
             if len(self._judges) >= EVALUATORS_MAX:
                 self._judges.clear()
             claims = (*wanted, self._behind(spec, extended)) if extended else wanted
-            known = self._judges[key] = ClaimsEvaluator(claims, self._matching)
-        return known
+            cached = self._judges[key] = ClaimsEvaluator(claims, self._matching)
+        return cached
 
     def _behind(self, spec: PodSpec, resources: frozenset[str]) -> PreparedClaim:
-        """Return the claim behind a pod's extended resources of these names."""
+        """Build the implicit claim for these extended resources."""
         classes = {name: self.classes[name] for name in resources}
         content = ClaimContent(requests=extended_requests(spec, classes))
         by_name = {each.name: each for each in classes.values()}

@@ -1,8 +1,8 @@
-"""How much of a device's capacities a request consumes, and whether that is there.
+"""Consumable device capacity.
 
-A request policy rounds up what is asked: to the next of some values, or to whole steps of a range.
-What nobody asks for is consumed by default, or as a whole. A device that does not share itself has to
-be as large as what is asked, and no more is counted.
+A request policy rounds a request up to the next valid value or step. An unrequested capacity
+consumes its default, or all of it. An exclusive device only has to be large enough; its consumption
+is not tracked.
 """
 
 from collections.abc import Mapping
@@ -32,32 +32,32 @@ def consumption(device: SliceDevice, asked: Mapping[str, int]) -> CapacityAmount
 
 
 def has_capacity(device: SliceDevice, wanted: CapacityAmounts, used: Mapping[str, int]) -> bool:
-    """Return whether the device can give this much beside what is used."""
+    """Return whether `wanted` fits in addition to `used`."""
     return all(
         wanted[each.name] + used.get(each.name, 0) <= each.value.nano for each in device.capacity
     )
 
 
-def _round_up(capacity: DeviceCapacity, asked: int | None) -> int:
+def _round_up(capacity: DeviceCapacity, requested: int | None) -> int:
     policy = capacity.policy
-    if asked is None:
+    if requested is None:
         default = policy.default if policy is not None else None
         return capacity.value.nano if default is None else default.nano
     if policy is None:
-        return asked
+        return requested
     if policy.range is not None and policy.range.low is not None:
-        return _round_to_step(asked, policy.range)
-    larger = [each.nano for each in policy.values or () if each.nano >= asked]
-    return min(larger, default=asked)
+        return _round_to_step(requested, policy.range)
+    larger = [each.nano for each in policy.values or () if each.nano >= requested]
+    return min(larger, default=requested)
 
 
-def _round_to_step(asked: int, allowed: RequestRange) -> int:
+def _round_to_step(requested: int, allowed: RequestRange) -> int:
     low = allowed.low.nano if allowed.low is not None else 0
-    if asked < low:
+    if requested < low:
         return low
     if allowed.step is None or allowed.step.nano <= 0:
-        return asked
-    steps = -((low - asked) // allowed.step.nano)
+        return requested
+    steps = -((low - requested) // allowed.step.nano)
     return low + steps * allowed.step.nano
 
 

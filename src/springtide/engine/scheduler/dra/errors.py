@@ -1,11 +1,11 @@
-"""What ends a search that cannot be decided: kube-scheduler aborts the attempt with an error."""
+"""Errors that abort a device search."""
 
 from springtide.base.errors import SpringtideError
 
 
 class ClaimAllocationError(SpringtideError):
-    """The claims cannot be judged on this node; the message says which request, and why."""
+    """The claims cannot be evaluated on this node, which aborts the scheduling attempt."""
 
 
 class SearchLimitError(SpringtideError):
-    """The search has taken more steps than it may."""
+    """The search exceeded its step or depth limit."""

@@ -1,7 +1,7 @@
-"""What one node says to the claims of one pod, found once for nodes that offer the same.
+"""Evaluates one pod's claims on nodes, and explains why they cannot be allocated.
 
-Two nodes offer the same if they see equal devices in equal order, of which the same ones are in use.
-The answer of the first stands for all of them; only faults, which name a device, do not.
+Nodes with equal devices, in the same order and with the same usage, share a cached result. Errors
+are not cached, because they name a device.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -43,18 +43,22 @@ def describe_shortfall(
     usage: Callable[[PoolName], DevicePoolUsage],
     matching: SelectorCache,
 ) -> str:
-    """Return the first request that the devices on offer cannot meet, whatever the others get."""
-    offered = _AvailableDevices(views, SearchState(claims, views, usage), matching)
+    """Describe the first request that cannot be satisfied even on its own.
+
+    kube-scheduler reports only that allocation failed. This adds whether the devices are missing,
+    do not match, or are in use.
+    """
+    available = _AvailableDevices(views, SearchState(claims, views, usage), matching)
     for index, claim in enumerate(claims):
-        for forms in claim.requests:
-            lacks = [offered.lack(index, each) for each in forms]
-            if all(lacks):
-                return f"claim {claim.text}, request {forms[0].last_name}: {lacks[0]}"
+        for alternatives in claim.requests:
+            shortages = [available.lack(index, each) for each in alternatives]
+            if all(shortages):
+                return f"claim {claim.text}, request {alternatives[0].last_name}: {shortages[0]}"
     return TOGETHER
 
 
 class _AvailableDevices:
-    """The devices that one node offers, counted for one form of a request after the other."""
+    """The devices that one node can access."""
 
     def __init__(
         self, views: Sequence[PoolView], choices: SearchState, matching: SelectorCache
@@ -65,14 +69,14 @@ class _AvailableDevices:
         self._matching = matching
 
     def lack(self, claim: int, wanted: RequestAlternative) -> str:
-        """Return what there is too little of for this form, empty if there is enough of all."""
-        asked = 1 if wanted.request.mode == ALL else wanted.request.count
+        """Describe the first condition that too few devices meet, or return an empty string."""
+        requested = 1 if wanted.request.mode == ALL else wanted.request.count
         left = self._devices
         for what, passes in self._conditions(claim, wanted):
             before, left = left, list(filter(passes, left))
-            if len(left) < asked:
+            if len(left) < requested:
                 count = f"{len(left)} of {len(before)}" if before else "none"
-                return f"{asked} device{'s' * (asked > 1)} asked, {count} {what}"
+                return f"{requested} device{'s' * (requested > 1)} asked, {count} {what}"
         return ""
 
     def _conditions(
@@ -102,7 +106,7 @@ class _AvailableDevices:
 
 
 class ClaimsResult(msgspec.Struct, frozen=True, kw_only=True):
-    """Whether the claims can be met: `reason` is empty if so. A fault ends the whole attempt."""
+    """`reason` is empty if the claims can be allocated. `is_fault` aborts the attempt."""
 
     reason: str = ""
     is_fault: bool = False
@@ -113,7 +117,7 @@ ALLOCATABLE: Final = ClaimsResult()
 
 
 class _Pick(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """A chosen device by its place among those that a node offers."""
+    """A chosen device, identified by its position in a node's pools."""
 
     wanted: RequestAlternative
     view: int
@@ -122,14 +126,14 @@ class _Pick(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class _CacheEntry(msgspec.Struct, frozen=True, eq=False):
-    """An answer, and the devices of each claim if they are met."""
+    """A result and, on success, the devices of each claim."""
 
     answer: ClaimsResult
     picks: tuple[tuple[_Pick, ...], ...] = ()
 
 
 class ClaimsEvaluator:
-    """The answers of nodes to one set of claims."""
+    """Evaluates one set of claims, with a cache."""
 
     def __init__(self, claims: Sequence[PreparedClaim], matching: SelectorCache) -> None:
         self._claims = claims
@@ -138,40 +142,39 @@ class ClaimsEvaluator:
         self._known: dict[tuple[int, tuple[DevicePoolUsage, ...]], _CacheEntry] = {}
 
     def answer(self, offer: NodePools, usage: UsageOf) -> ClaimsResult:
-        """Return what a node answers that offers this."""
         return self._ask(offer, usage).answer if self._claims else ALLOCATABLE
 
     def found(self, offer: NodePools, usage: UsageOf) -> Solution | None:
-        """Return the devices on a node that offers this, None if it refuses."""
-        known = self._ask(offer, usage)
-        if known.answer.reason:
+        """Return the devices chosen on a node, or None if allocation fails."""
+        entry = self._ask(offer, usage)
+        if entry.answer.reason:
             return None
-        return tuple(tuple(_chosen(pick, offer) for pick in claim) for claim in known.picks)
+        return tuple(tuple(_chosen(pick, offer) for pick in claim) for claim in entry.picks)
 
     def shortfall(self, offer: NodePools, usage: UsageOf) -> str:
-        """Return which request a node cannot meet that offers this and refuses."""
+        """Describe the request that a rejected node cannot satisfy."""
         return describe_shortfall(self._claims, offer.views, usage, self._matching)
 
     def _ask(self, offer: NodePools, usage: UsageOf) -> _CacheEntry:
         key = (offer.content(self._words), tuple(usage(each.pool.name) for each in offer.views))
-        known = self._known.get(key)
-        if known is None:
-            known = self._search(offer.views, usage)
-            if known.answer.is_fault:
-                return known
+        entry = self._known.get(key)
+        if entry is None:
+            entry = self._search(offer.views, usage)
+            if entry.answer.is_fault:
+                return entry
             if len(self._known) >= RESULTS_MAX:
                 self._known.clear()
-            self._known[key] = known
-        return known
+            self._known[key] = entry
+        return entry
 
     def _search(self, views: Sequence[PoolView], usage: UsageOf) -> _CacheEntry:
         search = DeviceSearch(self._claims, views, usage, self._matching)
         try:
             found = search.find()
-        except ClaimAllocationError as fault:
-            return _CacheEntry(ClaimsResult(reason=str(fault), is_fault=True))
-        except SearchLimitError as fault:
-            return _CacheEntry(ClaimsResult(reason=str(fault)))
+        except ClaimAllocationError as error:
+            return _CacheEntry(ClaimsResult(reason=str(error), is_fault=True))
+        except SearchLimitError as error:
+            return _CacheEntry(ClaimsResult(reason=str(error)))
         if found is not None:
             return _CacheEntry(ClaimsResult(score=allocation_score(found)), _picks(found, views))
         reason = INVALID_POOLS if search.has_met_invalid_pool else CANNOT_ALLOCATE

@@ -1,8 +1,8 @@
-"""Extended resources that a class of devices stands for: the requests that pods make of them.
+"""Extended resources backed by a DeviceClass.
 
-A pod asks for `example.com/gpu: 2`, and a class says that its devices are counted under that name.
-On nodes that do not offer the resource themselves, the pod gets a claim with one request for each
-container. What an init container needs beyond what later containers keep is a request of its own.
+On nodes that do not advertise the resource, the pod gets an implicit claim with one request per
+container. An init container gets a request only for devices beyond those of the long-running
+containers.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,10 +19,10 @@ SPEC_CACHE_ENTRIES: Final = 4096
 
 
 def classes_by_resource(classes: Iterable[DeviceClass]) -> Mapping[str, DeviceClass]:
-    """Return the class behind each resource name; of several the youngest, then the first by name."""
+    """Map resource names to classes. The newest class wins, then the first by name."""
     found: dict[str, DeviceClass] = {}
     by_name = sorted(classes, key=lambda each: each.name)
-    # Sorting is stable, so that names still decide among equally old ones.
+    # The sort is stable, so names break ties.
     for each in sorted(by_name, key=lambda each: each.created, reverse=True):
         found[f"{IMPLICIT_PREFIX}{each.name}"] = each
         if each.extended_resource:
@@ -32,7 +32,7 @@ def classes_by_resource(classes: Iterable[DeviceClass]) -> Mapping[str, DeviceCl
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def extended_names(spec: PodSpec) -> frozenset[str]:
-    """Return the extended resources of which a pod asks more than nothing."""
+    """Return the extended resources for which the pod has a positive request."""
     containers = (*spec.containers, *spec.init_containers)
     return frozenset(
         name
@@ -68,17 +68,17 @@ def _counts(spec: PodSpec, name: str) -> list[int]:
     """Return how many devices each container adds; init containers first."""
     init = [_requested(each, name) for each in spec.init_containers]
     main = [_requested(each, name) for each in spec.containers]
-    kept = sum(main) + sum(
+    running = sum(main) + sum(
         count for each, count in zip(spec.init_containers, init, strict=True) if each.is_sidecar
     )
-    beside = 0
+    sidecars = 0
     for index, each in enumerate(spec.init_containers):
         if each.is_sidecar:
-            beside += init[index]
+            sidecars += init[index]
             continue
-        surplus = max(0, init[index] + beside - kept)
+        surplus = max(0, init[index] + sidecars - running)
         init[index] = surplus
-        kept += surplus
+        running += surplus
     return init + main
 
 

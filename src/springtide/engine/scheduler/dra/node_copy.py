@@ -1,8 +1,7 @@
-"""What becomes of a node's devices when the node is copied: pools and allocations of the copy.
+"""Copies a node's ResourceSlices and allocations to a new node.
 
-A new node has the devices that only its origin reaches, in pools that carry its own name. Pods that
-come with it hold the same devices there as on the origin. Devices that other nodes reach too are not
-copied: the new node sees them as they are.
+Node-local devices are copied into pools named after the new node, and copied pods hold the same
+devices there. Devices shared between nodes are not copied.
 """
 
 from collections.abc import Iterable, Sequence
@@ -17,7 +16,7 @@ from springtide.model.resource_slices import NodeScope, PoolName, ResourceSlice
 
 
 def slices_by_node(slices: Iterable[ResourceSlice]) -> dict[str, tuple[ResourceSlice, ...]]:
-    """Return the slices that belong to one node, by its name."""
+    """Return the node-local slices by node name."""
     found: dict[str, list[ResourceSlice]] = {}
     for each in slices:
         if each.scope is not None and each.scope.node_name and not each.is_per_device:
@@ -26,12 +25,11 @@ def slices_by_node(slices: Iterable[ResourceSlice]) -> dict[str, tuple[ResourceS
 
 
 def are_complete(slices: Sequence[ResourceSlice]) -> bool:
-    """Return whether no pool of these slices is incomplete."""
     return not any(pool.is_incomplete for pool in pools_of(slices))
 
 
 def copy_slices(slices: Iterable[ResourceSlice], name: str) -> list[ResourceSlice]:
-    """Return slices for one node as those of another node of this name."""
+    """Return copies of node-local slices for the node `name`."""
     return [
         replace(each, pool=_pool(each.pool, name), scope=NodeScope(node_name=name))
         for each in slices
@@ -41,20 +39,20 @@ def copy_slices(slices: Iterable[ResourceSlice], name: str) -> list[ResourceSlic
 def local_allocations(
     pods: Iterable[Pod], slices: Sequence[ResourceSlice], objects: DraObjects
 ) -> dict[str, tuple[ClaimAllocation, ...]]:
-    """Return what pods of a node hold of its own devices, by the uid of the pod."""
+    """Return the pods' allocations from these slices, by pod UID."""
     own = {each.pool_name for each in slices}
     found: dict[str, tuple[ClaimAllocation, ...]] = {}
     for pod in pods:
         claims = (objects.claims.get(key) for key in claim_keys(pod))
-        given = (each.allocation for each in claims if each is not None)
-        uses = tuple(_among(each, own) for each in given if each is not None)
+        allocations = (each.allocation for each in claims if each is not None)
+        uses = tuple(_among(each, own) for each in allocations if each is not None)
         if any(each.devices for each in uses):
             found[pod.uid] = uses
     return found
 
 
 def copy_allocation(allocation: ClaimAllocation, name: str) -> ClaimAllocation:
-    """Return an allocation of a node's own devices as that of a copy of this name."""
+    """Return a node-local allocation as it applies to the copy called `name`."""
     return ClaimAllocation(
         tuple(replace(use, pool=_pool(use.pool, name)) for use in allocation.devices)
     )

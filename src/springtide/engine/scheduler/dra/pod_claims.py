@@ -1,7 +1,7 @@
-"""The claims of a pod: what they are called, and whether they are there for it.
+"""Resolves a pod's ResourceClaims.
 
-A claim that is made from a template is the pod's only if the pod controls it. Where a claim is still
-to be made, its template says what it will ask for.
+A claim generated from a template must be owned by the pod. If it does not exist yet, the template
+is used instead.
 """
 
 from collections.abc import Iterable
@@ -19,9 +19,9 @@ from springtide.model.resource_claims import (
 
 
 class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
-    """One claim as the rule sees it. `key` is empty where no other pod can use the claim.
+    """A claim of a pod. `key` is empty if no other pod can use it.
 
-    `allocation` is what the API says that it was given, None if it is to be allocated.
+    `allocation` comes from the API, and is None for an unallocated claim.
     """
 
     key: str = ""
@@ -30,7 +30,7 @@ class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ResolvedClaims(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """The claims of a pod in order, or the fault that keeps it from all nodes."""
+    """A pod's claims in order, or the error (`fault`) that makes it unschedulable."""
 
     claims: tuple[ResolvedClaim, ...] = ()
     fault: str = ""
@@ -40,35 +40,34 @@ NO_CLAIMS = ResolvedClaims()
 
 
 def resolve_claims(pod: Pod, objects: DraObjects) -> ResolvedClaims:
-    """Return what the pod claims."""
     if not pod.spec.device_claims:
         return NO_CLAIMS
     found: list[ResolvedClaim] = []
     for each in pod.spec.device_claims:
-        asked = _resolve(pod, each, objects)
-        if isinstance(asked, str):
-            return ResolvedClaims(fault=asked)
-        if asked is not None:
-            found.append(asked)
+        resolved = _resolve(pod, each, objects)
+        if isinstance(resolved, str):
+            return ResolvedClaims(fault=resolved)
+        if resolved is not None:
+            found.append(resolved)
     return ResolvedClaims(claims=tuple(found))
 
 
 def claim_keys(pod: Pod) -> Iterable[str]:
-    """Return the keys of the claims that exist for the pod, as far as it names them."""
-    made = dict(pod.made_claims)
-    names = (each.claim or made.get(each.name) for each in pod.spec.device_claims)
+    """Return the keys of the claims named in the pod's spec and status."""
+    generated = dict(pod.made_claims)
+    names = (each.claim or generated.get(each.name) for each in pod.spec.device_claims)
     return (f"{pod.namespace}/{name}" for name in names if name)
 
 
 def _resolve(pod: Pod, named: PodClaim, objects: DraObjects) -> ResolvedClaim | str | None:
-    """Return one claim, why the pod cannot have it, or None if it turned out not to be needed."""
+    """Return the claim, an error message, or None if the claim is not needed."""
     if named.claim:
         return _existing(pod, named.claim, objects, is_made=False)
-    made = dict(pod.made_claims).get(named.name)
-    if made == "":
+    generated = dict(pod.made_claims).get(named.name)
+    if generated == "":
         return None
-    if made is not None:
-        return _existing(pod, made, objects, is_made=True)
+    if generated is not None:
+        return _existing(pod, generated, objects, is_made=True)
     template = objects.templates.get(f"{pod.namespace}/{named.template}")
     if template is None:
         return f'pod "{pod.key}": ResourceClaim not created yet'
@@ -88,8 +87,8 @@ def _existing(pod: Pod, name: str, objects: DraObjects, *, is_made: bool) -> Res
 
 
 def _to_allocate(claim: ResourceClaim, *, is_made: bool) -> ResolvedClaim:
-    # Equal claims of equal pods are one question, whatever the claims are called.
-    is_alone = is_made and claim.allocation is None
+    # Drop the name, so that replicas with equal claims share a pod class.
+    is_private = is_made and claim.allocation is None
     return ResolvedClaim(
-        key="" if is_alone else claim.key, content=claim.content, allocation=claim.allocation
+        key="" if is_private else claim.key, content=claim.content, allocation=claim.allocation
     )

@@ -1,7 +1,7 @@
-"""The pools that each node sees, and what makes two nodes' views the same question.
+"""An index of resource pools by node, with cache keys for equivalent nodes.
 
-Pools whose devices only one node reaches are found by its name; the others are looked through for
-every node. A node that does not exist yet has the slices of its record, in pools of its own name.
+Node-local pools are looked up by name; shared pools are checked for every node. A template node
+carries its own slices.
 """
 
 from collections.abc import Collection, Hashable
@@ -24,10 +24,7 @@ OFFERS_MAX: Final = 1 << 17
 
 
 class NodePools:
-    """What one node sees.
-
-    Nodes with the same `content` have devices in the same order that are equal in what can be read.
-    """
+    """The pools visible to one node."""
 
     __slots__ = ("_contents", "_known", "_own", "views")
 
@@ -40,13 +37,13 @@ class NodePools:
         self._known: dict[frozenset[str] | None, int] = {}
 
     def content(self, words: frozenset[str] | None) -> int:
-        """Return a number for all that claims with these words can tell from other offers."""
-        known = self._known.get(words)
-        if known is None:
+        """Return a code shared by nodes that are equivalent for these attribute names."""
+        cached = self._known.get(words)
+        if cached is None:
             pairs = zip(self.views, self._own, strict=True)
             seen = (words, tuple(_content(each, words, is_own=own) for each, own in pairs))
-            known = self._known[words] = self._contents.setdefault(seen, len(self._contents))
-        return known
+            cached = self._known[words] = self._contents.setdefault(seen, len(self._contents))
+        return cached
 
 
 class PoolIndex:
@@ -66,10 +63,10 @@ class PoolIndex:
                 self.shared.append(pool)
 
     def offer(self, node: Node, name: str) -> NodePools:
-        """Return what the node sees under this name."""
-        known = self._offers.get((name, id(node)))
-        if known is not None and known[0] is node:
-            return known[1]
+        """Return the pools visible to the node when it is called `name`."""
+        cached = self._offers.get((name, id(node)))
+        if cached is not None and cached[0] is node:
+            return cached[1]
         if len(self._offers) >= OFFERS_MAX:
             self._offers.clear()
         offer = self._offer(node, name)
@@ -88,7 +85,7 @@ class PoolIndex:
 
 
 def _content(seen: PoolView, words: frozenset[str] | None, *, is_own: bool) -> Hashable:
-    """Return all of a view that a search can tell from another one."""
+    """Return a key with everything in a view that can affect a search."""
     if not is_own:
         reachable = tuple(each.position for each, is_reachable in seen.devices if is_reachable)
         seen_at = tuple(each.position for each, _ in seen.devices)
@@ -104,7 +101,7 @@ def _content(seen: PoolView, words: frozenset[str] | None, *, is_own: bool) -> H
 
 
 def _device(device: SliceDevice, words: frozenset[str] | None) -> Hashable:
-    """Return what a search reads of a device."""
+    """Return a key with everything in a device that can affect a search."""
     return (
         device.name,
         referenced_attributes(device, words),

@@ -1,7 +1,7 @@
-"""Pools of devices, put together from slices, and what a node sees of them.
+"""Resource pools assembled from ResourceSlices, and each node's view of them.
 
-Only slices of a pool's newest generation count. A pool is incomplete while slices of it are missing,
-and then nothing can be said about all its devices. It is invalid if its slices contradict each other.
+Only a pool's newest generation counts. A pool is incomplete while slices are missing, and invalid
+if its slices are inconsistent.
 """
 
 from collections.abc import Iterable, Sequence
@@ -28,7 +28,7 @@ NOWHERE: Final = NodeScope()
 
 
 class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """One device of a pool; `position` counts the devices of the pool."""
+    """A device and its `position` in its pool."""
 
     id: DeviceId
     pool: PoolName
@@ -45,10 +45,10 @@ class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class ResourcePool(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """The newest generation of a pool. `fault` says why it is invalid, empty if it is not.
+    """The newest generation of a pool. `fault` is its validation error, if any.
 
-    `parts` are the devices slice by slice, each with the scope that all its devices have, None where
-    each device has its own. `counters` hold what its devices share, in nano units.
+    `parts` has each slice's node scope and devices; the scope is None for per-device node
+    selection. `counters` are the shared counters, in nano units.
     """
 
     name: PoolName
@@ -60,18 +60,17 @@ class ResourcePool(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
     @property
     def candidates(self) -> Iterable[PoolDevice]:
-        """Yield all devices."""
         return (each for _, part in self.parts for each in part)
 
     @property
     def only_node(self) -> str:
-        """Return the only node that can reach the pool, empty if there may be several."""
+        """Return the node name of a node-local pool, otherwise an empty string."""
         names = {scope.node_name if scope is not None else "" for scope, _ in self.parts}
         return names.pop() if len(names) == 1 else ""
 
 
 class PoolView(msgspec.Struct, frozen=True, eq=False):
-    """What one node sees of a pool: devices, each with whether the node itself can reach it."""
+    """The devices of a pool visible to a node, each with whether it is accessible."""
 
     pool: ResourcePool
     devices: tuple[tuple[PoolDevice, bool], ...]
@@ -80,7 +79,7 @@ class PoolView(msgspec.Struct, frozen=True, eq=False):
 def pools_of(
     slices: Iterable[ResourceSlice], rules: Sequence[TaintRule] = ()
 ) -> list[ResourcePool]:
-    """Return the pools that the slices make up, in the order in which they are searched."""
+    """Assemble slices into pools, in search order."""
     newest: dict[PoolName, list[ResourceSlice]] = {}
     for each in slices:
         known = newest.setdefault(each.pool_name, [])
@@ -93,12 +92,12 @@ def pools_of(
 
 
 def search_order(pool: ResourcePool) -> tuple[bool, str]:
-    """Return what pools are searched by: those that are ready at once come first."""
+    """Return a sort key that puts pools without binding conditions first."""
     return pool.needs_binding, pool.name.text
 
 
 def pool_view(pool: ResourcePool, node: Node, *, name: str = "") -> PoolView | None:
-    """Return what a node of this name sees of the pool, None if that is nothing."""
+    """Return a node's view of the pool, or None if it can access no device."""
     name = name or node.name
     devices: list[tuple[PoolDevice, bool]] = []
     for scope, part in pool.parts:
@@ -113,7 +112,6 @@ def pool_view(pool: ResourcePool, node: Node, *, name: str = "") -> PoolView | N
 
 
 def is_in_scope(scope: NodeScope, node: Node, *, name: str) -> bool:
-    """Return whether the node is in the scope."""
     if scope.node_name:
         return scope.node_name == name
     if scope.is_everywhere:
@@ -194,7 +192,7 @@ def _tainted(device: SliceDevice, added: tuple[Taint, ...]) -> SliceDevice:
 
 
 def _validation_error(slices: Sequence[ResourceSlice], counters: Sequence[CounterSet]) -> str:
-    """Return why the slices make no sense together, empty if they do."""
+    """Return why the slices are inconsistent, or an empty string."""
     names = [device.name for each in slices for device in each.devices]
     if len(set(names)) < len(names):
         return "two devices have the same name"

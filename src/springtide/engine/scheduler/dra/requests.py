@@ -1,4 +1,4 @@
-"""The claims of one pod, prepared once for all nodes: classes looked up, names put together."""
+"""Claims with their device classes resolved, prepared once for all nodes."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -17,13 +17,14 @@ from springtide.model.resource_claims import (
 from springtide.model.resource_slices import DeviceClass
 
 ALTERNATIVES_MAX: Final = 8
-"""How many alternatives a request may have."""
+"""Maximum number of subrequests in `firstAvailable`."""
 
 
 class RequestAlternative(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """One form of a request. `name` is `request` or `request/alternative`; amounts are in nano.
+    """An exact request or one subrequest, named `request` or `request/alternative`.
 
-    `worth` is what an alternative adds to a node's score: more the earlier it comes.
+    `capacity` is in nano units. `worth` is added to the node score, and is higher for earlier
+    alternatives.
     """
 
     name: str
@@ -39,15 +40,12 @@ class RequestAlternative(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
     @property
     def last_name(self) -> str:
-        """Return the name of the request, or of the alternative, by itself."""
+        """Return the name without the parent request."""
         return self.name.rpartition("/")[2]
 
 
 class PreparedClaim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """A claim that is to be allocated: the forms of each request, in order, and the constraints.
-
-    `text` names it in faults.
-    """
+    """An unallocated claim with the alternatives of each request. `text` names it in errors."""
 
     text: str
     requests: tuple[tuple[RequestAlternative, ...], ...]
@@ -55,16 +53,16 @@ class PreparedClaim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 def names_referenced_by(claims: Iterable[PreparedClaim]) -> frozenset[str] | None:
-    """Return words among which are the names of all attributes that claims read, None for any."""
+    """Return a superset of the attribute names read, or None if any may be read."""
     found: set[str] = set()
     for claim in claims:
         found.update(each.attribute.rpartition("/")[2] for each in claim.constraints)
-        wanted = (each for forms in claim.requests for each in forms)
+        wanted = (each for alternatives in claim.requests for each in alternatives)
         for expression in (text for each in wanted for text in each.selectors):
-            words = referenced_names(expression)
-            if words is None:
+            names = referenced_names(expression)
+            if names is None:
                 return None
-            found |= words
+            found |= names
     return frozenset(found)
 
 
@@ -78,7 +76,7 @@ class UnknownDeviceClassError(Exception):
 def prepare_claim(
     text: str, content: ClaimContent, classes: Mapping[str, DeviceClass]
 ) -> PreparedClaim:
-    """Return the prepared claim, or raise UnknownClass."""
+    """Resolve a claim's device classes, or raise `UnknownDeviceClassError`."""
     return PreparedClaim(
         text=text,
         requests=tuple(tuple(_alternatives(each, classes)) for each in content.requests),
@@ -87,14 +85,14 @@ def prepare_claim(
 
 
 def _alternatives(
-    asked: ClaimRequest, classes: Mapping[str, DeviceClass]
+    requested: ClaimRequest, classes: Mapping[str, DeviceClass]
 ) -> Iterable[RequestAlternative]:
-    if isinstance(asked, ExactRequest):
-        yield _prepare_request(asked.request.name, asked.request, classes)
+    if isinstance(requested, ExactRequest):
+        yield _prepare_request(requested.request.name, requested.request, classes)
         return
-    for index, each in enumerate(asked.alternatives):
-        form = _prepare_request(f"{asked.name}/{each.name}", each, classes)
-        yield replace(form, worth=ALTERNATIVES_MAX - index)
+    for index, each in enumerate(requested.alternatives):
+        alternative = _prepare_request(f"{requested.name}/{each.name}", each, classes)
+        yield replace(alternative, worth=ALTERNATIVES_MAX - index)
 
 
 def _prepare_request(

@@ -1,4 +1,4 @@
-"""What a search found, as allocations of claims."""
+"""Converts search results to claim allocations."""
 
 from collections.abc import Iterable, Sequence
 
@@ -12,7 +12,7 @@ NAME_FIELD = "metadata.name"
 
 
 def claim_allocations(found: Solution, *, node: str) -> tuple[ClaimAllocation, ...]:
-    """Return what each claim is given, if the pod goes to the node of this name."""
+    """Return each claim's allocation for a pod placed on `node`."""
     return tuple(
         ClaimAllocation(tuple(map(_use, claim)), allocation_terms(claim, node=node))
         for claim in found
@@ -20,7 +20,7 @@ def claim_allocations(found: Solution, *, node: str) -> tuple[ClaimAllocation, .
 
 
 def allocation_score(found: Solution) -> int:
-    """Return the node's score before it is normalised: alternatives that come earlier are better."""
+    """Return the raw node score, which favours earlier alternatives."""
     chosen = {id(each.wanted): each.wanted.worth for claim in found for each in claim}
     return sum(chosen.values())
 
@@ -28,10 +28,10 @@ def allocation_score(found: Solution) -> int:
 def allocation_terms(
     claim: Sequence[ChosenDevice], *, node: str
 ) -> tuple[NodeSelectorTerm, ...] | None:
-    """Return which nodes can use these devices, None if all can.
+    """Return the node selector of an allocation, or None if any node can use it.
 
-    One device that is local to a node, or binds to it, decides; otherwise the conditions of all
-    devices are joined in one term.
+    A device that is local or binds to a node pins the allocation there. Otherwise the requirements
+    of all devices are combined in one term.
     """
     expressions: dict[NodeSelectorRequirement, None] = {}
     fields: dict[NodeSelectorRequirement, None] = {}

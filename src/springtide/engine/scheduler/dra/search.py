@@ -1,12 +1,10 @@
-"""The search for devices on one node: depth first, in kube-scheduler's order.
+"""Depth-first device allocation on one node, in kube-scheduler's order.
 
-Claims are met one after the other, and so are the requests of a claim and the devices of a request.
-What cannot go on takes back its last choice and tries the next device. A request for all devices
-knows them beforehand; it takes each of them or gives up.
+The search goes through claims, requests and devices in order, with backtracking. A request in mode
+`All` has a precomputed device list and needs every entry.
 
-Some things make no difference to what is found, and are left out: trying the devices of one request in
-another order, trying where fewer devices are left than a request still needs, and trying anything else
-once a request is known to have too few devices whatever is chosen for the others.
+Three kinds of branch are pruned without changing the result: permutations within a request,
+branches with too few devices left, and everything after a request is known to be unsatisfiable.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,10 +21,10 @@ from springtide.model.resource_claims import ALL
 from springtide.model.resource_slices import PoolName
 
 DEVICES_MAX: Final = 32
-"""How many devices one claim may be given."""
+"""Maximum number of devices per claim."""
 STEPS_MAX: Final = 50_000
 DEPTH_MAX: Final = 500
-"""How deep a search may nest: a level for each device, and some for each request."""
+"""Recursion limit: one level per device and several per request."""
 LEVELS_PER_REQUEST: Final = 6
 TOO_LONG: Final = "timed out trying to allocate devices"
 
@@ -37,7 +35,7 @@ _Next = Callable[[], bool]
 
 
 class DeviceSearch:
-    """One search for devices for these claims among these pools."""
+    """One search for a set of claims in a node's pools."""
 
     def __init__(
         self,
@@ -49,9 +47,9 @@ class DeviceSearch:
         self._claims = claims
         self._views = views
         self._matching = matching
-        whole = [view for view in views if not view.pool.is_incomplete]
-        self._open = [each for view in whole if not view.pool.fault for each in view.devices]
-        self._has_invalid_pool = any(view.pool.fault for view in whole)
+        complete = [view for view in views if not view.pool.is_incomplete]
+        self._open = [each for view in complete if not view.pool.fault for each in view.devices]
+        self._has_invalid_pool = any(view.pool.fault for view in complete)
         self._choices = SearchState(claims, views, usage)
         self._all: dict[int, list[PoolDevice]] = {}
         self._selected: dict[tuple[int, DeviceId], bool] = {}
@@ -61,7 +59,7 @@ class DeviceSearch:
         self.has_met_invalid_pool = False
 
     def find(self) -> Solution | None:
-        """Return the devices of each claim, None if there is no solution; or raise a fault."""
+        """Return the devices of each claim, or None if there is no solution."""
         depth = sum(self._depth(claim) for claim in self._claims)
         if depth > DEPTH_MAX:
             raise SearchLimitError(TOO_LONG)
@@ -70,8 +68,11 @@ class DeviceSearch:
     # Counting
 
     def _depth(self, claim: PreparedClaim) -> int:
-        """Return how deep a claim's search may nest, and refuse one for too many devices."""
-        counts = [[self._count(claim, wanted) for wanted in forms] for forms in claim.requests]
+        """Return a claim's maximum recursion depth; raise if it requests too many devices."""
+        counts = [
+            [self._count(claim, wanted) for wanted in alternatives]
+            for alternatives in claim.requests
+        ]
         least = sum(min(each, default=0) for each in counts)
         if least > DEVICES_MAX:
             text = f"number of requested devices {least} exceeds the claim limit of {DEVICES_MAX}"
@@ -93,7 +94,7 @@ class DeviceSearch:
         self._all[id(wanted)] = found
         return len(found)
 
-    # Choosing
+    # Search
 
     def _claim(self, index: int) -> bool:
         return index == len(self._claims) or self._request(index, 0)
@@ -108,19 +109,21 @@ class DeviceSearch:
         return False
 
     def _is_impossible(self, claim: int, wanted: RequestAlternative) -> bool:
-        """Return whether there are too few devices, whatever is chosen for others; or do not know."""
-        known = self._impossible.get(id(wanted))
-        if known is None:
-            known = self._impossible[id(wanted)] = self._has_too_few(claim, wanted)
-        return known
+        """Return whether the request is known to fail regardless of other choices."""
+        cached = self._impossible.get(id(wanted))
+        if cached is None:
+            cached = self._impossible[id(wanted)] = self._has_too_few(claim, wanted)
+        return cached
 
     def _has_too_few(self, claim: int, wanted: RequestAlternative) -> bool:
         if wanted.request.mode == ALL:
             return not self._all[id(wanted)]
-        asked = self._claims[claim]
+        prepared = self._claims[claim]
         open_to = (each for each in self._open if self._choices.is_open_to(wanted, each[0]))
         try:
-            count = sum(self._selects(asked, wanted, each, is_reachable=on) for each, on in open_to)
+            count = sum(
+                self._selects(prepared, wanted, each, is_reachable=on) for each, on in open_to
+            )
         except ClaimAllocationError:
             # The search may find a solution before it gets to that device.
             return False
@@ -136,27 +139,27 @@ class DeviceSearch:
         return self._take_some(claim, wanted, 0, wanted.request.count, go_on)
 
     def _take_all(
-        self, claim: int, wanted: RequestAlternative, devices: Sequence[PoolDevice], go_on: _Next
+        self, claim: int, wanted: RequestAlternative, devices: Sequence[PoolDevice], proceed: _Next
     ) -> bool:
         if not devices:
-            return go_on()
+            return proceed()
         first, rest = devices[0], devices[1:]
         choices = self._choices
         if not self._has_place(claim, len(devices)) or not choices.is_free(claim, wanted, first):
             return False
         if not choices.take(claim, wanted, first, must=True):
             return False
-        if self._take_all(claim, wanted, rest, go_on):
+        if self._take_all(claim, wanted, rest, proceed):
             return True
         choices.give_back(claim)
         return False
 
     def _take_some(
-        self, claim: int, wanted: RequestAlternative, start: int, missing: int, go_on: _Next
+        self, claim: int, wanted: RequestAlternative, start: int, missing: int, proceed: _Next
     ) -> bool:
-        """Take so many devices, from this one on."""
+        """Choose `missing` devices, starting at index `start`."""
         if not missing:
-            return go_on()
+            return proceed()
         if not self._has_place(claim, missing):
             return False
         self.has_met_invalid_pool |= self._has_invalid_pool
@@ -165,22 +168,22 @@ class DeviceSearch:
             candidate, is_reachable = self._open[index]
             is_enough = left >= missing
             left -= self._selected.get((id(wanted), candidate.id), True)
-            # Where it is no use to go on, selectors are judged all the same: they may fault.
+            # Evaluate selectors even on pruned branches, because they may raise an error.
             if not self._may_take(claim, wanted, candidate, is_reachable=is_reachable):
                 continue
             if self._is_hopeless or not is_enough:
                 continue
             if not self._choices.take(claim, wanted, candidate, must=False):
                 continue
-            if self._take_some(claim, wanted, index + 1, missing - 1, go_on):
+            if self._take_some(claim, wanted, index + 1, missing - 1, proceed):
                 return True
             self._choices.give_back(claim)
         return False
 
     def _left(self, wanted: RequestAlternative, start: int) -> int:
-        """Return how many devices from this one on are not known to be of no use."""
-        known = self._selected
-        return sum(known.get((id(wanted), each.id), True) for each, _ in self._open[start:])
+        """Count the devices from `start` on that are not known to mismatch."""
+        cached = self._selected
+        return sum(cached.get((id(wanted), each.id), True) for each, _ in self._open[start:])
 
     def _has_place(self, claim: int, count: int) -> bool:
         self._steps += 1
@@ -204,20 +207,20 @@ class DeviceSearch:
         is_reachable: bool,
     ) -> bool:
         key = (id(wanted), candidate.id)
-        known = self._selected.get(key)
-        if known is None:
+        cached = self._selected.get(key)
+        if cached is None:
             name, own = f"class {wanted.device_class.name}", f"claim {claim.text}"
             selects = self._matching.selects
-            known = self._selected[key] = (
+            cached = self._selected[key] = (
                 selects(wanted.device_class.selectors, candidate, whose=name)
                 and selects(wanted.request.selectors, candidate, whose=own)
                 and is_reachable
             )
-        return known
+        return cached
 
 
 def _require_complete(view: PoolView, claim: PreparedClaim, wanted: RequestAlternative) -> None:
-    """Refuse to say what all devices are where a pool does not tell."""
+    """Raise if an `All` request meets an incomplete or invalid pool."""
     pool = view.pool
     if pool.is_incomplete or pool.fault:
         state = "currently being updated" if pool.is_incomplete else "currently invalid"

@@ -1,8 +1,8 @@
-"""The devices that a search has chosen so far, and whether one more may be.
+"""The partial allocation of a device search, with its constraints and shared counters.
 
-A device is free unless it is in use, or chosen for another request. Several may share one that allows
-it, as long as its capacities last; a request for several devices never gets the same one twice. With
-admin access it is no matter whether others use a device.
+A device is free unless it is in use or chosen for another request. A device that allows multiple
+allocations is shared until its capacity runs out, but is never chosen twice for one request. Admin
+access ignores other users.
 """
 
 from collections.abc import Callable, Sequence
@@ -22,7 +22,7 @@ TypedValue = tuple[type, AttributeValue]
 
 
 class PoolCounters:
-    """What is left of one pool's counters while devices are chosen, in nano units."""
+    """The remainder of a pool's shared counters (partitionable devices), in nano units."""
 
     __slots__ = ("_is_overdrawn", "_left")
 
@@ -37,7 +37,7 @@ class PoolCounters:
         )
 
     def allow(self, candidate: PoolDevice) -> bool:
-        """Return whether enough is left for a device; nothing is if more is taken than there was."""
+        """Return whether the counters cover a device. An overdrawn pool covers none."""
         return not self._is_overdrawn and all(
             self._left[use.name].get(counter, 0) >= amount.nano
             for use in candidate.device.consumes
@@ -45,7 +45,7 @@ class PoolCounters:
         )
 
     def take(self, candidate: PoolDevice, *, sign: int = 1) -> None:
-        """Count what a device takes (sign 1), or take it off (sign -1)."""
+        """Consume a device's counters, or release them with `sign=-1`."""
         for use in candidate.device.consumes:
             left = self._left.setdefault(use.name, {})
             for counter, amount in use.counters:
@@ -53,7 +53,10 @@ class PoolCounters:
 
 
 class ConstraintTracker:
-    """One constraint, and the values of the devices that it has let in so far."""
+    """Tracks a matchAttribute or distinctAttribute constraint during a search.
+
+    A device that lacks the attribute never satisfies the constraint.
+    """
 
     __slots__ = ("_constraint", "_values")
 
@@ -62,7 +65,7 @@ class ConstraintTracker:
         self._values: list[TypedValue] = []
 
     def add(self, request: str, candidate: PoolDevice) -> bool:
-        """Let a device in for a request (`name` or `name/alternative`), and return whether it may."""
+        """Try to add a device for a request (`name` or `name/alternative`)."""
         if not self._concerns(request):
             return True
         value = candidate.facts.attributes.get(self._constraint.attribute)
@@ -75,7 +78,7 @@ class ConstraintTracker:
         return True
 
     def remove(self, request: str) -> None:
-        """Take back the device that was let in last."""
+        """Remove the last device added."""
         if self._concerns(request):
             self._values.pop()
 
@@ -87,9 +90,9 @@ class ConstraintTracker:
 def add_to_constraints(
     watches: Sequence[ConstraintTracker], request: str, candidate: PoolDevice
 ) -> bool:
-    """Let a device in everywhere, or nowhere if one constraint is against it."""
-    for index, watch in enumerate(watches):
-        if not watch.add(request, candidate):
+    """Add a device to all constraints, or to none if it violates one."""
+    for index, tracker in enumerate(watches):
+        if not tracker.add(request, candidate):
             for earlier in watches[:index]:
                 earlier.remove(request)
             return False
@@ -97,7 +100,7 @@ def add_to_constraints(
 
 
 class ChosenDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """A device that was chosen for a form of a request; `consumed` is None if it is not shared."""
+    """A device chosen for a request. `consumed` is None unless it is shared."""
 
     wanted: RequestAlternative
     candidate: PoolDevice
@@ -105,7 +108,7 @@ class ChosenDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class SearchState:
-    """What is chosen, claim by claim, beside what is in use anyway."""
+    """The devices chosen for each claim, on top of existing usage."""
 
     def __init__(
         self,
@@ -125,7 +128,7 @@ class SearchState:
         self.by_claim: list[list[ChosenDevice]] = [[] for _ in claims]
 
     def is_free(self, claim: int, wanted: RequestAlternative, candidate: PoolDevice) -> bool:
-        """Return whether the device can be had for this request at all."""
+        """Return whether the device is still available to this request."""
         users = self._users.get(candidate.id, ())
         if wanted.request.admin_access:
             return claim not in users
@@ -137,17 +140,14 @@ class SearchState:
         return not users and self.is_open_to(wanted, candidate)
 
     def is_open_to(self, wanted: RequestAlternative, candidate: PoolDevice) -> bool:
-        """Return whether the request might have the device if nothing else were chosen."""
+        """Return whether the device is available, ignoring this search's choices."""
         may_share = wanted.request.admin_access or candidate.device.allows_multiple
         return may_share or candidate.device.name not in self._in_use[candidate.pool]
 
     def take(
         self, claim: int, wanted: RequestAlternative, candidate: PoolDevice, *, must: bool
     ) -> bool:
-        """Choose a device if nothing is against it.
-
-        Where a request must have it, a constraint that is against it is a fault.
-        """
+        """Try to choose a device. With `must`, a violated constraint raises an error."""
         amounts = self._amounts(wanted, candidate)
         if amounts is None or not self._counters_of(candidate).allow(candidate):
             return False
@@ -167,12 +167,12 @@ class SearchState:
         return True
 
     def give_back(self, claim: int) -> None:
-        """Take back the last choice for a claim."""
+        """Undo the last choice for a claim."""
         chosen = self.by_claim[claim].pop()
         self._users[chosen.candidate.id].pop()
         self._counters_of(chosen.candidate).take(chosen.candidate, sign=-1)
-        for watch in self._watches[claim]:
-            watch.remove(chosen.wanted.name)
+        for tracker in self._watches[claim]:
+            tracker.remove(chosen.wanted.name)
 
     def _amounts(
         self, wanted: RequestAlternative, candidate: PoolDevice

@@ -1,9 +1,8 @@
-"""Which attributes an expression can read, as far as its text tells.
+"""Static analysis of the device attributes that a CEL selector can read.
 
-Devices of a model differ in attributes that nobody asks about, such as serial numbers. Where only these
-differ, nodes are the same question. An attribute that is read by its name has it in the text. What a
-text might read otherwise is not guessed at: an expression with a loop, a computed key, a map as a value
-or anything else that is not known here may read everything.
+Devices often differ only in unused attributes such as serial numbers. Ignoring those lets nodes
+share cached results. The analysis is conservative: loops, computed keys, whole maps and unknown
+syntax count as reading every attribute.
 """
 
 import re
@@ -54,63 +53,63 @@ _END: Final = ""
 
 @lru_cache(maxsize=EXPRESSIONS_MAX)
 def referenced_names(expression: str) -> frozenset[str] | None:
-    """Return words among which are the names of all attributes that are read, None for any."""
-    pieces = _tokenize(expression)
-    if pieces is None:
+    """Return a superset of the attribute names read, or None if any may be read."""
+    tokens = _tokenize(expression)
+    if tokens is None:
         return None
-    padded = [_END, _END, _END, *pieces, _END, _END, _END, _END]
+    padded = [_END, _END, _END, *tokens, _END, _END, _END, _END]
     places = range(3, len(padded) - 4)
-    if not all(_is_plain(padded, place) for place in places):
+    if not all(_is_plain(padded, index) for index in places):
         return None
     return frozenset(
-        piece.strip("\"'") for piece in pieces if piece[0].isalpha() or piece[0] in "_\"'"
+        lexeme.strip("\"'") for lexeme in tokens if lexeme[0].isalpha() or lexeme[0] in "_\"'"
     )
 
 
 def referenced_attributes(device: SliceDevice, words: frozenset[str] | None) -> Attributes:
-    """Return the attributes of a device that something can read that has these words."""
+    """Return the device attributes named in `words`, or all of them for None."""
     if words is None:
         return device.attributes
     return tuple([pair for pair in device.attributes if pair[0].rpartition("/")[2] in words])
 
 
 def _tokenize(expression: str) -> list[str] | None:
-    pieces: list[str] = []
+    tokens: list[str] = []
     text, position = expression.strip(), 0
     while position < len(text):
         matched = _TOKEN.match(text, position)
         if matched is None:
             return None
-        pieces.append(matched[1])
+        tokens.append(matched[1])
         position = matched.end()
-    return pieces
+    return tokens
 
 
-def _is_plain(pieces: Sequence[str], place: int) -> bool:
-    """Return whether a piece, where it stands, reads nothing but what is named."""
-    piece, before, after = pieces[place], pieces[place - 1], pieces[place + 1]
-    if piece in _INDEX:
+def _is_plain(tokens: Sequence[str], index: int) -> bool:
+    """Return whether the token at this position accesses only literal names."""
+    lexeme, before, after = tokens[index], tokens[index - 1], tokens[index + 1]
+    if lexeme in _INDEX:
         is_literal = not _is_value(before)
-        return is_literal or (_is_string(after) and pieces[place + 2] == "]")
-    if not _is_identifier(piece):
+        return is_literal or (_is_string(after) and tokens[index + 2] == "]")
+    if not _is_identifier(lexeme):
         return True
     if after == "(":
-        return piece in _FUNCTIONS
-    if piece == "device":
-        return after == "." and pieces[place + 2] in _FIELDS
-    if piece in _MAPS and pieces[place - 2] == "device":
-        return after in _INDEX and (pieces[place + 4] in _FURTHER or pieces[place - 3] == "in")
+        return lexeme in _FUNCTIONS
+    if lexeme == "device":
+        return after == "." and tokens[index + 2] in _FIELDS
+    if lexeme in _MAPS and tokens[index - 2] == "device":
+        return after in _INDEX and (tokens[index + 4] in _FURTHER or tokens[index - 3] == "in")
     return not _is_string(after)
 
 
-def _is_identifier(piece: str) -> bool:
-    return piece[:1].isalpha() or piece[:1] == "_"
+def _is_identifier(lexeme: str) -> bool:
+    return lexeme[:1].isalpha() or lexeme[:1] == "_"
 
 
-def _is_string(piece: str) -> bool:
-    return piece[:1] in {'"', "'"}
+def _is_string(lexeme: str) -> bool:
+    return lexeme[:1] in {'"', "'"}
 
 
-def _is_value(piece: str) -> bool:
-    """Return whether a bracket behind this piece is an index, and not a list."""
-    return piece in {"]", ")"} or _is_string(piece) or (_is_identifier(piece) and piece != "in")
+def _is_value(lexeme: str) -> bool:
+    """Return whether a bracket after this token is an index rather than a list."""
+    return lexeme in {"]", ")"} or _is_string(lexeme) or (_is_identifier(lexeme) and lexeme != "in")

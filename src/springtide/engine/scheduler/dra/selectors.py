@@ -1,7 +1,7 @@
-"""Whether devices are what requests select, answered once for equal devices.
+"""Cached evaluation of device selectors.
 
-Selectors are judged lazily: a class's before the request's own, and only on devices that the search
-gets to. A selector that faults ends the search.
+Evaluation is lazy: class selectors run before request selectors, and only on devices that the
+search reaches. A selector error aborts the search.
 """
 
 from typing import Final, Protocol
@@ -19,10 +19,10 @@ RESULTS_MAX: Final = 1 << 18
 
 
 class DeviceSelectors(Protocol):
-    """Evaluates selectors of devices."""
+    """Evaluates CEL device selectors."""
 
     def matches(self, expression: str, device: DeviceProperties) -> bool:
-        """Return whether the device is selected, or raise SelectorFault with a message."""
+        """Return whether the device matches; raise if the expression cannot be evaluated."""
         ...
 
 
@@ -30,20 +30,20 @@ DeviceKey = tuple[str, Attributes, tuple[DeviceCapacity, ...], bool]
 
 
 class SelectorCache:
-    """The answers so far, by selector and by what a selector can read of a device."""
+    """Results by expression and by the device properties that it can read."""
 
     def __init__(self, selectors: DeviceSelectors) -> None:
         self._selectors = selectors
         self._answers: dict[tuple[str, DeviceKey], bool | DeviceSelectorError] = {}
 
     def selects(self, expressions: tuple[str, ...], candidate: PoolDevice, *, whose: str) -> bool:
-        """Return whether all expressions select the device, or raise AllocationFault."""
+        """Return whether all expressions match, or raise `ClaimAllocationError`."""
         for index, expression in enumerate(expressions):
-            answer = self._answer(expression, candidate)
-            if isinstance(answer, DeviceSelectorError):
+            result = self._answer(expression, candidate)
+            if isinstance(result, DeviceSelectorError):
                 where = f"{whose}: selector #{index}"
-                raise ClaimAllocationError(f"{where} on device {candidate.text}: {answer}")
-            if not answer:
+                raise ClaimAllocationError(f"{where} on device {candidate.text}: {result}")
+            if not result:
                 return False
         return True
 
@@ -51,16 +51,16 @@ class SelectorCache:
         device = candidate.device
         attributes = referenced_attributes(device, referenced_names(expression))
         seen = (candidate.id[0], attributes, device.capacity, device.allows_multiple)
-        known = self._answers.get((expression, seen))
-        if known is None:
-            known = self._ask(expression, candidate.facts)
+        cached = self._answers.get((expression, seen))
+        if cached is None:
+            cached = self._ask(expression, candidate.facts)
             if len(self._answers) >= RESULTS_MAX:
                 self._answers.clear()
-            self._answers[expression, seen] = known
-        return known
+            self._answers[expression, seen] = cached
+        return cached
 
     def _ask(self, expression: str, facts: DeviceProperties) -> bool | DeviceSelectorError:
         try:
             return self._selectors.matches(expression, facts)
-        except DeviceSelectorError as fault:
-            return fault
+        except DeviceSelectorError as error:
+            return error

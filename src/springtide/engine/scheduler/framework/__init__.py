@@ -1,13 +1,9 @@
-"""The filters of kube-scheduler as columns: which nodes may take a pod, and why the others may not.
+"""The filter plugins of kube-scheduler 1.37, vectorized over ledger rows.
 
-`rule` says what a filter plugin is: `prepare` looks at one ask and the ledger once (PreFilter) and
-returns a check, which then judges any rows (Filter). Each plugin has a module of its own, and
-`framework` holds the table of them in official order. `preparation` combines what they make of an
-ask, `verdicts` keeps one verdict a row: the first rule that refuses, with its reasons as bits. Texts
-are rendered only where somebody reads them, by `Framework.refusal` and `fit_error`. Rules that read
-other nodes (spread, affinity between pods) are prepared again after every change; the counts of pods
-that they gather over `domains` are kept by the ledger.
+`interface` defines a plugin: `prepare` (PreFilter) returns a check that evaluates any rows
+(Filter). `framework` runs the plugins in upstream order and keeps the first rejection of each row
+as a code and reason bits. Messages are formatted on demand. Plugins that depend on other nodes are
+prepared again after every change.
 
-The behaviour is that of kube-scheduler 1.37, down to the spelling of reasons and to whether
-evicting pods could help.
+Reasons and status codes match upstream exactly.
 """

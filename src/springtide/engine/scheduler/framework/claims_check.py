@@ -1,8 +1,7 @@
-"""What nodes say to one pod's claims of devices.
+"""The Filter step of the DynamicResources plugin.
 
-Devices are searched for the claims that have none, and for extended resources that a class stands for
-and the node does not offer itself. Only where that succeeds it counts whether the node can use the
-devices that the other claims have.
+It first searches devices for unallocated claims, and for DRA-backed extended resources that the
+node does not advertise. Only then does it check that the node can access the allocated claims.
 """
 
 from collections.abc import Iterable, Sequence
@@ -34,7 +33,7 @@ NOT_ON_NODE: Final = ClaimsResult(reason="resourceclaim not available on the nod
 
 
 class UnallocatedClaim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """A claim without devices; `key` is empty where no other pod can use it."""
+    """An unallocated claim. `key` is empty if no other pod can use it."""
 
     key: str
     content: ClaimContent
@@ -42,9 +41,10 @@ class UnallocatedClaim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class ClaimsCheck:
-    """The claims of one ask: `reused` has those that placed pods got devices for.
+    """Evaluates one pod's ResourceClaims.
 
-    `placed` names the nodes for which each claim with devices has them.
+    `reused` has the claims allocated by earlier placements. `placed` has the node selectors of
+    allocated claims.
     """
 
     def __init__(
@@ -68,61 +68,59 @@ class ClaimsCheck:
         self._answers: Interner[ClaimsResult] = Interner((ALLOCATABLE,))
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        """Return the verdict over the selected rows, None if all of them pass."""
         usage = self._usage(ledger)
         rows = selected.rows.tolist()
         detail = np.array(
             [self._answers.code(self._answer(ledger, row, usage)) for row in rows], np.uint64
         )
-        refused = detail > 0
-        if not refused.any():
+        rejected = detail > 0
+        if not rejected.any():
             return None
-        return PluginResult(refused=refused, unresolvable=refused, detail=detail)
+        return PluginResult(refused=rejected, unresolvable=rejected, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
-        """Return the text that a row's detail stands for."""
         return (self._answers.values[detail].reason,)
 
     def is_fault(self, detail: int) -> bool:
-        """Return whether a row's detail stands for a fault, which ends the whole attempt."""
+        """Return whether a detail code is an error, which aborts the attempt."""
         return self._answers.values[detail].is_fault
 
     def scores(self, ledger: Ledger, rows: Iterable[int]) -> list[int]:
-        """Return the score of each row, before they are normalised; the rows must pass."""
+        """Return the raw scores of feasible rows."""
         usage = self._usage(ledger)
         return [self._search(ledger, row, usage).score for row in rows]
 
     def unavailable(self, ledger: Ledger, rows: Iterable[int]) -> frozenset[str]:
-        """Return the claims with devices that one of these rows would need and cannot use."""
+        """Return the allocated claims that make any of these rows infeasible."""
         usage = self._usage(ledger)
-        refusing = (row for row in rows if self._answer(ledger, row, usage) is NOT_ON_NODE)
-        return frozenset(key for row in refusing for key in self._unavailable_at(ledger, row))
+        rejecting = (row for row in rows if self._answer(ledger, row, usage) is NOT_ON_NODE)
+        return frozenset(key for row in rejecting for key in self._unavailable_at(ledger, row))
 
     def allocate(self, ledger: Ledger, row: int) -> tuple[HeldClaim, ...] | None:
-        """Return what the pod's claims are given on a row, None if the row refuses."""
+        """Return the claim allocations on a row, or None if allocation fails."""
         offer = self._offer(ledger, row)
         found = self._judge(ledger, row).found(offer, self._usage(ledger))
         if found is None:
             return None
-        given = claim_allocations(found, node=ledger.names[row])
-        keys = [*self._keys, *([""] * (len(given) - len(self._keys)))]
-        fresh = (HeldClaim(key, each) for key, each in zip(keys, given, strict=True))
+        allocated = claim_allocations(found, node=ledger.names[row])
+        keys = [*self._keys, *([""] * (len(allocated) - len(self._keys)))]
+        fresh = (HeldClaim(key, each) for key, each in zip(keys, allocated, strict=True))
         return (*self._reused, *fresh)
 
     def shortfall(self, ledger: Ledger, row: int) -> str:
-        """Return which request a row cannot meet, for people; empty if it lacks no devices."""
+        """Describe the request that a row cannot satisfy, or return an empty string."""
         usage = self._usage(ledger)
         if self._search(ledger, row, usage).reason != CANNOT_ALLOCATE:
             return ""
         return self._judge(ledger, row).shortfall(self._offer(ledger, row), usage)
 
     def _answer(self, ledger: Ledger, row: int, usage: UsageOf) -> ClaimsResult:
-        answer = self._search(ledger, row, usage)
-        if answer.reason:
-            return answer
+        result = self._search(ledger, row, usage)
+        if result.reason:
+            return result
         if self._unavailable_at(ledger, row):
             return NOT_ON_NODE
-        return replace(answer, score=0) if answer.score else answer
+        return replace(result, score=0) if result.score else result
 
     def _search(self, ledger: Ledger, row: int, usage: UsageOf) -> ClaimsResult:
         return self._judge(ledger, row).answer(self._offer(ledger, row), usage)
@@ -146,6 +144,6 @@ class ClaimsCheck:
 
 
 def _offers(ledger: Ledger, row: int, resource: str) -> bool:
-    """Return whether the node itself has any of an extended resource."""
+    """Return whether the node advertises an extended resource."""
     index = ledger.resources.known(resource)
     return index is not None and bool(ledger.resources.allocatable[index][row])

@@ -1,7 +1,7 @@
-"""By what a pod is selected: the pods that a profile's default spread counts beside it.
+"""The selector for a profile's default topology spread constraints.
 
-The labels that the pod's services select by, together with the selector of its controller. A pod
-that nothing selects is not spread by default.
+It combines the selectors of the pod's Services and of its controller. A pod with neither is not
+spread.
 """
 
 from collections.abc import Iterable, Mapping
@@ -23,10 +23,7 @@ Controller = LabelSelector | Mapping[str, str]
 
 
 class DefaultSelectors:
-    """Says by what pods are selected that the default constraints of their scheduler spread.
-
-    `schedulers` names those that have such constraints. Replicas are answered once.
-    """
+    """Caches default selectors. `schedulers` names the profiles with default constraints."""
 
     def __init__(self, known: PodSelectors, schedulers: frozenset[str]) -> None:
         self._known = known
@@ -45,13 +42,13 @@ class DefaultSelectors:
 
 
 def selector_of(pod: Pod, known: PodSelectors) -> Selector:
-    """Return what the services and the controller of the pod select it by; empty if nothing does."""
+    """Return the combined selector of the pod's Services and controller, possibly empty."""
     services = known.services.get(pod.namespace, ())
     return default_selector(pod.labels, services, controller=_controller(pod, known))
 
 
 def _controller(pod: Pod, known: PodSelectors) -> Controller | None:
-    """Return what the pod's controller selects by, None where that is not known."""
+    """Return the selector of the pod's controller, or None if it is unknown."""
     owner = pod.owner
     if owner is None:
         return None
@@ -59,7 +56,7 @@ def _controller(pod: Pod, known: PodSelectors) -> Controller | None:
     suffix = f"-{pod.labels.get(HASH_LABEL, '')}"
     if found is not None or owner.kind != "ReplicaSet" or not owner.name.endswith(suffix):
         return found
-    # A dump often lacks the replica sets; a deployment's selects by one label more than it does.
+    # Dumps often omit ReplicaSets. Their selector is the Deployment's plus the hash label.
     name = owner.name.removesuffix(suffix)
     deployed = known.controllers.get(("Deployment", pod.namespace, name))
     if not isinstance(deployed, LabelSelector):
@@ -74,11 +71,11 @@ def default_selector(
     *,
     controller: Controller | None = None,
 ) -> Selector:
-    """Return the selector of a pod with these labels.
+    """Return the default selector for a pod with these labels.
 
-    `services` are the selectors of all services of its namespace. The controller of a replication
-    controller's pod selects by plain labels, which replace those of services; that of a replica
-    set's or stateful set's pod is a condition more. A malformed one does not count.
+    `services` has the selectors of all Services in the namespace. A ReplicationController's labels
+    override theirs; a ReplicaSet's or StatefulSet's selector is added to them. A malformed selector
+    is ignored.
     """
     merged: dict[str, str] = {}
     for selected in services:

@@ -1,8 +1,7 @@
-"""Claims that wait for their first consumer: met by a volume that is there, or by one to be made.
+"""Matches WaitForFirstConsumer claims to existing or provisionable volumes.
 
-A volume serves one claim of the pod only. The smallest claim chooses first, and takes the smallest
-volume that does. What is not met this way is made, if the class can make it: the first claim for
-which it cannot decides why the node is refused.
+Claims choose in ascending size, each taking the smallest matching volume that is left. Unmatched
+claims must be provisioned; the first that cannot be determines the node's rejection reason.
 """
 
 from collections.abc import Iterator, Sequence
@@ -42,14 +41,14 @@ NONE: Final = -1
 
 
 class BindingFailures(msgspec.Struct, frozen=True):
-    """Which rows have no volume for a claim, and which have no room to make one."""
+    """The rows without a volume for some claim, and those without storage capacity."""
 
     no_volume: Bool
     no_space: Bool
 
 
 class ClaimMatch(msgspec.Struct, frozen=True):
-    """One claim, the volumes that could serve it, and by row which of them does (`NONE`: none)."""
+    """A claim, its candidate volumes, and the index chosen on each row (or `NONE`)."""
 
     claim: VolumeClaim
     volumes: Sequence[PersistentVolume]
@@ -57,14 +56,14 @@ class ClaimMatch(msgspec.Struct, frozen=True):
 
 
 class _Provision(msgspec.Struct, frozen=True):
-    """Where a volume may be made, and where there is room for it."""
+    """The nodes where provisioning is allowed, and those with enough capacity."""
 
     allowed: NodeMatcher
     room: NodeMatcher
 
 
 class VolumeIndex:
-    """The volumes of a storage by who may take them: most of a cluster's are taken for good."""
+    """Unclaimed volumes by class and reserved ones by claim; most volumes are reserved."""
 
     def __init__(self, storage: StorageObjects) -> None:
         self.storage = storage
@@ -80,14 +79,14 @@ class VolumeIndex:
     def open_to(self, claim: VolumeClaim) -> Iterator[PersistentVolume]:
         """Yield the volumes of the claim's class that are not reserved for another."""
         for volume in self._reserved.get(claim.key, ()):
-            is_meant = volume.claim is not None and volume.claim.uid in {"", claim.uid}
-            if is_meant and volume.class_name == claim.class_name:
+            is_selected = volume.claim is not None and volume.claim.uid in {"", claim.uid}
+            if is_selected and volume.class_name == claim.class_name:
                 yield volume
         yield from self._free.get(claim.class_name, ())
 
 
 class DelayedClaims:
-    """The waiting claims of one pod, judged on any rows."""
+    """The WaitForFirstConsumer claims of one pod."""
 
     def __init__(
         self, claims: Sequence[VolumeClaim], shelf: VolumeIndex, columns: LabelColumns
@@ -113,7 +112,6 @@ class DelayedClaims:
         self._unions = [_union(volumes, columns) for volumes in self._volumes]
 
     def judge(self, ledger: Ledger, selected: RowSelection) -> BindingFailures:
-        """Return the verdict over the selected rows."""
         is_open = self._is_meant(ledger, selected.rows)
         no_volume = ~is_open
         no_space: Bool = np.zeros_like(is_open)
@@ -127,21 +125,21 @@ class DelayedClaims:
                 no_volume |= wanting
                 is_open = is_open & ~wanting
                 continue
-            may_make = provision.allowed.where(ledger, selected)
-            has_room = provision.room.where(ledger, selected)
-            has_room |= self._new_nodes.where(ledger, selected)
-            no_volume |= wanting & ~may_make
-            no_space |= wanting & may_make & ~has_room
-            is_open = is_open & ~(wanting & ~(may_make & has_room))
+            can_provision = provision.allowed.where(ledger, selected)
+            has_capacity = provision.room.where(ledger, selected)
+            has_capacity |= self._new_nodes.where(ledger, selected)
+            no_volume |= wanting & ~can_provision
+            no_space |= wanting & can_provision & ~has_capacity
+            is_open = is_open & ~(wanting & ~(can_provision & has_capacity))
         return BindingFailures(no_volume, no_space)
 
     @property
     def claims(self) -> list[VolumeClaim]:
-        """Return the claims in the order in which volumes are made for them."""
+        """Return the claims in provisioning order."""
         return [*self._meant, *self._free]
 
     def served(self, ledger: Ledger, selected: RowSelection) -> list[ClaimMatch]:
-        """Return which volume serves each claim that no node is chosen for."""
+        """Match volumes to the claims that have no selected node."""
         distinct = {volume.name: volume for volumes in self._volumes for volume in volumes}
         reaches = self._reaches or {
             name: _union([volume], self._columns) for name, volume in distinct.items()
@@ -152,14 +150,14 @@ class DelayedClaims:
         return [ClaimMatch(*each) for each in zip(self._free, self._volumes, chosen, strict=True)]
 
     def _is_meant(self, ledger: Ledger, rows: Rows) -> Bool:
-        """Return which rows are the one that every claim with a chosen node is meant for."""
-        is_meant: Bool = np.ones(len(rows), np.bool_)
+        """Return which rows match the selected node of every claim that has one."""
+        is_selected: Bool = np.ones(len(rows), np.bool_)
         for claim in self._meant:
-            is_meant &= rows == ledger.rows.get(claim.selected_node or "", _NO_ROW)
-        return is_meant
+            is_selected &= rows == ledger.rows.get(claim.selected_node or "", _NO_ROW)
+        return is_selected
 
     def _met(self, ledger: Ledger, selected: RowSelection) -> list[Bool]:
-        """Return for each free claim on which rows a volume that is there serves it."""
+        """Return, per claim without a selected node, the rows with a matching volume."""
         if not self._is_contested:
             return [union.where(ledger, selected) for union in self._unions]
         return [each.chosen != NONE for each in self.served(ledger, selected)]
@@ -174,7 +172,7 @@ def _union(volumes: Sequence[PersistentVolume], columns: LabelColumns) -> NodeMa
 def _assign_first(
     volumes: Sequence[Sequence[PersistentVolume]], masks: dict[str, Bool], count: int
 ) -> list[Rows]:
-    """Let each claim have the first of its volumes, which no other claim could take."""
+    """Give each claim its first accessible volume; no candidate is shared."""
     chosen: list[Rows] = [np.full(count, NONE, np.intp) for _ in volumes]
     for own_choice, own in zip(chosen, volumes, strict=True):
         for position in reversed(range(len(own))):
@@ -185,7 +183,7 @@ def _assign_first(
 def _assign_contested(
     volumes: Sequence[Sequence[PersistentVolume]], masks: dict[str, Bool], count: int
 ) -> list[Rows]:
-    """Let each claim choose in turn, row by row, among volumes that several could take."""
+    """Assign shared candidate volumes to the claims in order, row by row."""
     chosen: list[Rows] = [np.full(count, NONE, np.intp) for _ in volumes]
     for index in range(count):
         taken: set[str] = set()
@@ -205,10 +203,10 @@ def _assign_contested(
 def candidate_volumes(
     claim: VolumeClaim, shelf: VolumeIndex, *, earlier: int = 0
 ) -> tuple[PersistentVolume, ...]:
-    """Return the volumes that would serve a claim, wherever they are, the smallest first.
+    """Return a claim's matching volumes on any node, smallest first.
 
-    A volume that is reserved for the claim is the only one. A pod may name a claim twice; as in
-    kube-scheduler, that takes two volumes, so `earlier` ones have taken what is reserved.
+    A volume reserved for the claim is the only candidate. As in kube-scheduler, a claim listed
+    twice needs two volumes; `earlier` counts its previous occurrences.
     """
     requested = (claim.requested or _NOTHING).nano
     fitting = [
@@ -241,7 +239,7 @@ def _suits(volume: PersistentVolume, claim: VolumeClaim) -> bool:
 def _provision(
     claim: VolumeClaim, storage: StorageObjects, columns: LabelColumns
 ) -> _Provision | None:
-    """Return where a volume for the claim may be made, None if its class makes none."""
+    """Return where the claim can be provisioned, or None without a provisioner."""
     storage_class = storage.classes[claim.class_name]
     if storage_class.provisioner in {"", NO_PROVISIONER}:
         return None
@@ -263,7 +261,7 @@ def _nodes_with_capacity(
 def sufficient_capacities(
     claim: VolumeClaim, storage_class: StorageClass, storage: StorageObjects
 ) -> list[StorageCapacity] | None:
-    """Return the reports of enough room for the claim, None if room does not matter."""
+    """Return the CSIStorageCapacity objects that fit the claim, or None if untracked."""
     driver = storage.drivers.get(storage_class.provisioner)
     if claim.requested is None or driver is None or not driver.reports_capacity:
         return None

@@ -1,7 +1,7 @@
-"""DynamicResources: the pod's claims exist, and devices for them can be allocated on the node.
+"""DynamicResources: the pod's ResourceClaims exist and can be allocated on the node.
 
-Extended resources that a class of devices stands for make one more claim, on nodes that do not offer
-them themselves. What nodes say is found by `claims_check`.
+DRA-backed extended resources add an implicit claim on nodes that do not advertise them. The Filter
+step is in `claims_check`.
 """
 
 from collections.abc import Hashable, Iterable
@@ -31,7 +31,7 @@ DEALLOCATED: Final = "deallocation of ResourceClaim completed"
 
 
 class DynamicResources:
-    """The DynamicResources plugin of kube-scheduler; without objects it looks at nothing."""
+    """The DynamicResources filter plugin. It is skipped without DRA objects."""
 
     name = "DynamicResources"
     reads = PluginScope.USAGE
@@ -48,47 +48,49 @@ class DynamicResources:
 
     @property
     def refusal(self) -> Rejection:
-        """Return what a node without the devices says."""
+        """Return the rejection for a node on which allocation fails."""
         return unresolvable_rejection(self.name, CANNOT_ALLOCATE)
 
     @property
     def delegated(self) -> frozenset[str]:
-        """Return the resources that classes of devices stand for."""
+        """Return the extended resources backed by a DeviceClass."""
         return frozenset(self._allocator.classes) if self._allocator is not None else frozenset()
 
     @property
     def has_shared_devices(self) -> bool:
-        """Return whether there are devices that several nodes reach."""
+        """Return whether any device is accessible from several nodes."""
         return self._allocator is not None and bool(self._allocator.supply.shared)
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Look up the classes of all requests; a claim or class that is not there rejects the pod."""
+        """Resolve device classes; a missing claim or class rejects the pod."""
         allocator = self._allocator
         if allocator is None:
             return SKIPPED
-        asked = ask.device_ask or NO_CLAIMS
+        resolved = ask.device_ask or NO_CLAIMS
         extended = extended_names(ask.spec) & allocator.classes.keys()
-        if asked.fault:
-            return PreFilterReject(unresolvable_rejection(self.name, asked.fault))
-        if not asked.claims and not extended:
+        if resolved.fault:
+            return PreFilterReject(unresolvable_rejection(self.name, resolved.fault))
+        if not resolved.claims and not extended:
             return SKIPPED
-        given = [(claim, _allocation_of(claim, ledger)) for claim in asked.claims]
+        allocations = [(claim, _allocation_of(claim, ledger)) for claim in resolved.claims]
         try:
-            waiting = [_unallocated(claim, allocator) for claim, found in given if found is None]
-        except UnknownDeviceClassError as fault:
-            return PreFilterReject(unresolvable_rejection(self.name, str(fault)))
+            waiting = [
+                _unallocated(claim, allocator) for claim, found in allocations if found is None
+            ]
+        except UnknownDeviceClassError as error:
+            return PreFilterReject(unresolvable_rejection(self.name, str(error)))
         check = ClaimsCheck(
             allocator,
             ask,
             waiting=waiting,
             reused=tuple(
                 HeldClaim(claim.key, found)
-                for claim, found in given
+                for claim, found in allocations
                 if found is not None and claim.allocation is None
             ),
             placed=[
                 (claim.key, found.terms)
-                for claim, found in given
+                for claim, found in allocations
                 if found is not None and found.terms is not None
             ],
             extended=extended,
@@ -96,19 +98,19 @@ class DynamicResources:
         return PreFilterSuccess(check, elsewhere=self.elsewhere(ask, ledger))
 
     def is_asked(self, ask: PodInfo) -> bool:
-        """Return whether a placement of the pod has to find devices for its claims."""
+        """Return whether placing the pod requires a DRA allocation."""
         if self._allocator is None:
             return False
-        asked = ask.device_ask or NO_CLAIMS
-        is_open = any(claim.allocation is None for claim in asked.claims)
+        resolved = ask.device_ask or NO_CLAIMS
+        is_open = any(claim.allocation is None for claim in resolved.claims)
         return is_open or not self._allocator.classes.keys().isdisjoint(extended_names(ask.spec))
 
     def elsewhere(self, ask: PodInfo, ledger: Ledger) -> Hashable:
-        """Return what the rule reads of other nodes: what is taken there, and claims given there."""
+        """Return the cross-node state that results depend on: shared pools and claims."""
         if self._allocator is None or not self.reads_elsewhere(ask):
             return None
-        asked = ask.device_ask or NO_CLAIMS
-        open_claims = (claim for claim in asked.claims if claim.key and claim.allocation is None)
+        resolved = ask.device_ask or NO_CLAIMS
+        open_claims = (claim for claim in resolved.claims if claim.key and claim.allocation is None)
         usage = self._allocator.usage(ledger.held_claims.usage)
         return (
             tuple(usage(pool.name) for pool in self._allocator.supply.shared),
@@ -116,25 +118,25 @@ class DynamicResources:
         )
 
     def reads_elsewhere(self, ask: PodInfo) -> bool:
-        """Return whether a placement on one node may decide about the pod on another.
+        """Return whether a placement on one node can change the pod's result on another.
 
-        It may if nodes share devices, or pods share a claim that is still to be allocated.
+        That happens if nodes share devices or pods share an unallocated claim.
         """
-        asked = ask.device_ask or NO_CLAIMS
-        is_open = any(claim.key and claim.allocation is None for claim in asked.claims)
+        resolved = ask.device_ask or NO_CLAIMS
+        is_open = any(claim.key and claim.allocation is None for claim in resolved.claims)
         return is_open or (self.has_shared_devices and self.is_asked(ask))
 
 
 def pre_enqueue(ask: PodInfo) -> Rejection | None:
-    """Return what keeps a pod out of the queue: a claim that is not there; None if nothing does."""
-    fault = ask.device_ask.fault if ask.device_ask is not None else ""
-    return unresolvable_rejection(DynamicResources.name, fault) if fault else None
+    """Return the PreEnqueue rejection for a missing claim, or None."""
+    error = ask.device_ask.fault if ask.device_ask is not None else ""
+    return unresolvable_rejection(DynamicResources.name, error) if error else None
 
 
 def deallocation(uid: str, unavailable: Iterable[str], objects: DraObjects) -> str:
-    """Return what is said after no node took the pod of this uid, empty if nothing is.
+    """Return the PostFilter message, or an empty string.
 
-    Of the claims that have devices out of reach, one that no other pod uses gives them back.
+    An inaccessible claim is deallocated unless it is reserved for another pod.
     """
     claims = (objects.claims[key] for key in unavailable)
     users = (set(each.reserved_for) for each in claims if each.allocation is not None)
@@ -142,7 +144,7 @@ def deallocation(uid: str, unavailable: Iterable[str], objects: DraObjects) -> s
 
 
 def _allocation_of(claim: ResolvedClaim, ledger: Ledger) -> ClaimAllocation | None:
-    """Return what a claim has, by what the API says or by what a placed pod was given."""
+    """Return a claim's allocation, from the API or from an earlier placement."""
     if claim.allocation is not None or not claim.key:
         return claim.allocation
     return ledger.held_claims.given(claim.key)

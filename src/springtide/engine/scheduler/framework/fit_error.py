@@ -1,7 +1,7 @@
-"""The sentence with which kube-scheduler says that a pod fits nowhere.
+"""Formats kube-scheduler's FitError message.
 
-Every node contributes each of its reasons, so that the counts may add up to more than the nodes.
-The parts are sorted as text, by their first digit before their number.
+A node counts once per reason, so counts may exceed the number of nodes. As upstream, entries are
+sorted as strings, not by number.
 """
 
 from collections import Counter
@@ -17,22 +17,22 @@ def fit_error(
     *,
     postfilter_message: str = "",
 ) -> str:
-    """Return `0/N nodes are available: …` for these refusals with their numbers of nodes.
+    """Return `0/N nodes are available: …` for (rejection, node count) pairs.
 
-    A pod that was rejected before any node was looked at has only `prefilter_message` to tell.
+    A `prefilter_message` replaces the counts.
     """
-    told = prefilter_message or _histogram(refusals)
+    summary = prefilter_message or _histogram(refusals)
     parts = [f"0/{total} nodes are available:"]
-    if told:
-        parts.append(f"{told}.")
+    if summary:
+        parts.append(f"{summary}.")
     if postfilter_message:
         parts.append(postfilter_message)
     return " ".join(parts)
 
 
-def _histogram(refusals: Iterable[tuple[Rejection, int]]) -> str:
+def _histogram(rejections: Iterable[tuple[Rejection, int]]) -> str:
     counts: Counter[str] = Counter()
-    for refusal, nodes in refusals:
-        for reason in refusal.reasons:
+    for rejection, nodes in rejections:
+        for reason in rejection.reasons:
             counts[reason] += nodes
     return ", ".join(sorted(f"{nodes} {reason}" for reason, nodes in counts.items()))

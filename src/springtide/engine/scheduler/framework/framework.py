@@ -1,7 +1,6 @@
-"""All filter rules together: one verdict a row, the first rule in official order that refuses.
+"""Runs the filter plugins of a profile and keeps the first rejection of each row.
 
-`prepare` combines what every rule makes of an ask before it sees a node, `evaluate` judges rows,
-`refusal` renders the verdict of one row in kube-scheduler's words.
+`prepare` runs PreFilter, `evaluate` runs Filter, and `refusal` formats one row's result.
 """
 
 from collections.abc import Iterable, Sequence
@@ -78,17 +77,16 @@ NEEDS_PRE_FILTER: Final = frozenset(
         "InterPodAffinity",
     }
 )
-"""Rules that fail where their PreFilter did not run."""
+"""Plugins that fail if their PreFilter did not run."""
 
 
 class FrameworkConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """What a scheduler profile may change. Rules named in `disabled` do not judge rows.
+    """The filter settings of a scheduler profile.
 
-    `added_node_terms` are required of every pod; None adds nothing, no terms at all match no node.
-    `default_spread` is for pods that state no constraint of their own. `filters` names the rules that
-    judge rows, in their order, and `pre_filters` those that are asked before any row is looked at;
-    None is all of them, in official order. `post_filters` are the plugins that look for a way out
-    where no node will do, and `preemption` says how hard one of them looks.
+    `filters` (ordered) and `pre_filters` name the plugins at each extension point; None enables
+    all, in upstream order. Plugins in `disabled` do not filter. `added_node_terms` are required of
+    every pod: None adds nothing, and an empty tuple matches no node. `default_spread` applies to
+    pods without constraints of their own.
     """
 
     ignored_resources: frozenset[str] = frozenset()
@@ -103,10 +101,10 @@ class FrameworkConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Framework:
-    """The filter plugins of one scheduler profile, for asks about one ledger after the other.
+    """The filter plugins (`rules`) of one scheduler profile, reusable across ledgers.
 
-    Without `storage` nothing is known of claims, and no rule looks at them. The same goes for claims
-    of `devices`, which are found by their `selectors`.
+    PersistentVolumeClaims are ignored without `storage`, and ResourceClaims without `devices` and
+    `selectors`.
     """
 
     def __init__(
@@ -142,78 +140,78 @@ class Framework:
             self.device_rule,
             NodeDeclaredFeatures(),
         )
-        """In the order of kube-scheduler; a rule's code is its position from `FIRST_RULE` on."""
+        """In kube-scheduler's order. A plugin's code is its index plus `FIRST_PLUGIN`."""
         self._configure(config)
         self._first_usage_code = FIRST_PLUGIN + _leading_static(self.rules)
         self._cluster_rules = _cluster_scoped(self.rules)
         self._cluster_codes = frozenset(code for code, _ in self._cluster_rules)
 
     def _configure(self, config: FrameworkConfig) -> None:
-        """Let the rules judge in the order of the profile, and leave out what it leaves out."""
+        """Order and disable plugins as the profile specifies."""
         if config.filters is not None:
-            place = {name: index for index, name in enumerate(config.filters)}
-            last = len(place)
-            self.rules = tuple(sorted(self.rules, key=lambda rule: place.get(rule.name, last)))
-            self._disabled |= {rule.name for rule in self.rules if rule.name not in place}
+            order = {name: index for index, name in enumerate(config.filters)}
+            last = len(order)
+            self.rules = tuple(sorted(self.rules, key=lambda rule: order.get(rule.name, last)))
+            self._disabled |= {plugin.name for plugin in self.rules if plugin.name not in order}
         if config.pre_filters is not None:
-            names = {rule.name for rule in self.rules}
+            names = {plugin.name for plugin in self.rules}
             self._unprepared = frozenset(names - config.pre_filters)
 
     def counts(self, resource: str, ask: PodInfo | None = None) -> bool:
-        """Return whether a shortage of this resource keeps pods away."""
+        """Return whether NodeResourcesFit checks this resource."""
         return self.judges(self._fit.name) and self._fit.counts(resource, ask)
 
     def prepares(self, rule: str) -> bool:
-        """Return whether the plugin of this name is asked before any row is looked at."""
+        """Return whether a plugin is enabled at PreFilter."""
         return self.config.pre_filters is None or rule in self.config.pre_filters
 
     def judges(self, rule: str) -> bool:
-        """Return whether the rule of this name may refuse a row."""
+        """Return whether a plugin is enabled at Filter."""
         return rule not in self._disabled
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterState:
-        """Return what all rules together make of the ask before any row is looked at."""
-        preparation = PreFilterBuilder()
-        for code, rule in enumerate(self.rules, FIRST_PLUGIN):
-            if rule.name in self._unprepared:
-                self._prepare_rows_only(code, rule, preparation, ask, ledger)
+        """Run PreFilter for all plugins."""
+        builder = PreFilterBuilder()
+        for code, plugin in enumerate(self.rules, FIRST_PLUGIN):
+            if plugin.name in self._unprepared:
+                self._prepare_rows_only(code, plugin, builder, ask, ledger)
                 continue
-            preparation.ask(rule)
-            match rule.prepare(ask, ledger):
+            builder.ask(plugin)
+            match plugin.prepare(ask, ledger):
                 case PreFilterSkip(is_lasting=is_lasting):
-                    preparation.last(is_lasting=is_lasting)
+                    builder.last(is_lasting=is_lasting)
                 case PreFilterSuccess(
                     check=check, nodes=nodes, is_lasting=is_lasting, elsewhere=elsewhere
                 ):
-                    preparation.last(is_lasting=is_lasting)
-                    preparation.read(elsewhere)
-                    preparation.restrict(rule, nodes)
-                    if rule.name not in self._disabled:
-                        preparation.check(code, check)
+                    builder.last(is_lasting=is_lasting)
+                    builder.read(elsewhere)
+                    builder.restrict(plugin, nodes)
+                    if plugin.name not in self._disabled:
+                        builder.check(code, check)
                 case PreFilterReject(refusal=refusal):
-                    preparation.reject(refusal)
+                    builder.reject(refusal)
                 case PluginFailure(message=message):
-                    preparation.fail(rule, message)
-            if preparation.is_over:
+                    builder.fail(plugin, message)
+            if builder.is_over:
                 break
-        return preparation.prepared(self._first_usage_code, cluster_codes=self._cluster_codes)
+        return builder.prepared(self._first_usage_code, cluster_codes=self._cluster_codes)
 
     def prepare_again(
         self, prepared: PreFilterState, ask: PodInfo, ledger: Ledger
     ) -> PreFilterState:
-        """Return what `prepare` would, after a change of the ledger that `prepared` was made on."""
+        """Update the PreFilter state after a ledger change; equivalent to `prepare`."""
         if prepared.is_lasting:
             return prepared
         if not prepared.lasts_by_row or not self._reads_the_same(prepared, ask, ledger):
             return self.prepare(ask, ledger)
         checks: list[tuple[int, FilterCheck]] = []
-        for code, rule in self._cluster_rules:
-            again = rule.prepare(ask, ledger)
+        for code, plugin in self._cluster_rules:
+            again = plugin.prepare(ask, ledger)
             assert (
                 not isinstance(again, PreFilterReject | PluginFailure)
-                or rule.name in self._unprepared
+                or plugin.name in self._unprepared
             ), "a rejection is about the ask itself"
-            if isinstance(again, PreFilterSuccess) and rule.name not in self._disabled:
+            if isinstance(again, PreFilterSuccess) and plugin.name not in self._disabled:
                 checks.append((code, again.check))
         if not checks and not prepared.cluster_checks:
             return prepared
@@ -227,9 +225,9 @@ class Framework:
     def prepare_beside(
         self, prepared: PreFilterState, ask: PodInfo, ledger: Ledger
     ) -> PreFilterState:
-        """Return what was prepared, brought up to a ledger on which pods were tried or taken away.
+        """Update the PreFilter state after a dry run added or removed pods.
 
-        As in kube-scheduler, a rule that had nothing to say before is not asked again.
+        As in kube-scheduler, a plugin that was skipped stays skipped.
         """
         if prepared.lasts_by_row and not prepared.cluster_checks:
             return prepared
@@ -241,7 +239,7 @@ class Framework:
         )
 
     def _checked(self, checks: Checks, ask: PodInfo, ledger: Ledger) -> Checks:
-        """Return these checks made anew, without those that have nothing to say any more."""
+        """Rebuild the checks, dropping those that no longer apply."""
         again = ((code, self.rules[code - FIRST_PLUGIN].prepare(ask, ledger)) for code, _ in checks)
         return tuple(
             (code, each.check) for code, each in again if isinstance(each, PreFilterSuccess)
@@ -251,59 +249,59 @@ class Framework:
         self,
         code: int,
         rule: FilterPlugin,
-        preparation: PreFilterBuilder,
+        builder: PreFilterBuilder,
         ask: PodInfo,
         ledger: Ledger,
     ) -> None:
-        """Let a rule judge rows that the profile does not ask before; some of them cannot."""
+        """Prepare a plugin that is enabled at Filter but not at PreFilter."""
         if rule.name in self._disabled:
             return
         if rule.name in NEEDS_PRE_FILTER:
-            preparation.fail(rule, f'reading "PreFilter{rule.name}" from cycleState: not found')
+            builder.fail(rule, f'reading "PreFilter{rule.name}" from cycleState: not found')
             return
-        preparation.ask(rule)
+        builder.ask(rule)
         match rule.prepare(ask, ledger):
             case PreFilterSuccess(check=check, elsewhere=elsewhere):
-                preparation.check(code, check)
-                preparation.read(elsewhere)
+                builder.check(code, check)
+                builder.read(elsewhere)
             case PreFilterSkip() | PreFilterReject() | PluginFailure():
                 pass
 
     def evaluate(self, prepared: PreFilterState, ledger: Ledger, rows: Rows) -> FilterResults:
-        """Return the verdicts over these rows of the ledger that the ask was prepared on."""
+        """Run all filters on rows of the ledger that `prepared` was built for."""
         groups = (prepared.node_checks, prepared.later_checks)
         return _evaluate_allowed_rows(prepared, groups, ledger, rows)
 
     def evaluate_node(self, prepared: PreFilterState, ledger: Ledger, rows: Rows) -> FilterResults:
-        """Return what `evaluate` does but for the rules that read other nodes."""
+        """Run all filters except those that depend on other nodes."""
         groups = (prepared.node_checks, prepared.usage_checks)
         return _evaluate_allowed_rows(prepared, groups, ledger, rows)
 
     def evaluate_usage(self, prepared: PreFilterState, ledger: Ledger, rows: Rows) -> FilterResults:
-        """Return what `evaluate_node` does, for rows not settled and still the same nodes."""
+        """Rerun the usage filters on rows that passed the node-only filters."""
         return _evaluate_allowed_rows(prepared, (prepared.usage_checks,), ledger, rows)
 
     def evaluate_cluster(
         self, prepared: PreFilterState, ledger: Ledger, rows: Rows
     ) -> FilterResults:
-        """Return what the rules that read other nodes say, whatever the others say."""
+        """Run only the filters that depend on other nodes."""
         return run_checks((prepared.cluster_checks,), ledger, rows)
 
     def devices_on(
         self, prepared: PreFilterState, ledger: Ledger, row: int
     ) -> tuple[HeldClaim, ...] | None:
-        """Return what the claims of an ask are given on a row, None if the row has not got it."""
+        """Return the DRA allocations on a row, or None if allocation fails."""
         _, check = self.claims_check(prepared)
         return () if check is None else check.allocate(ledger, row)
 
     def claims_check(self, prepared: PreFilterState) -> tuple[int, ClaimsCheck | None]:
-        """Return what judges the claims of devices of an ask, by its rule's code; None without."""
+        """Return the DynamicResources plugin code and its check, which is None if skipped."""
         coded = (pair for pair in prepared.usage_checks if isinstance(pair[1], ClaimsCheck))
         code, check = next(coded, (PASSES, None))
         return code, check if isinstance(check, ClaimsCheck) else None
 
     def is_settled(self, codes: npt.NDArray[np.uint8]) -> Bool:
-        """Return for each rule code whether it stands whatever is placed on the row."""
+        """Return which plugin codes are rejections that no placement can change."""
         return (codes > PASSES) & (codes < self._first_usage_code)
 
     def refusal(
@@ -313,7 +311,7 @@ class Framework:
         detail: int,
         unresolvable: bool,  # noqa: FBT001 - one row of `Verdicts`, in its order
     ) -> Rejection:
-        """Return the refusal that one row's verdict stands for; the row must be refused."""
+        """Convert the result of a rejected row to a `Rejection`."""
         assert rule_code != PASSES
         if rule_code == OUTSIDE:
             assert prepared.outside is not None
@@ -328,28 +326,28 @@ class Framework:
         )
 
 
-def _leading_static(rules: Sequence[FilterPlugin]) -> int:
-    """Return how many rules come before the first one that placements concern."""
-    return [is_static(rule) for rule in rules].index(False)
+def _leading_static(plugins: Sequence[FilterPlugin]) -> int:
+    """Count the plugins before the first one that depends on placements."""
+    return [is_static(plugin) for plugin in plugins].index(False)
 
 
-def _cluster_scoped(rules: Sequence[FilterPlugin]) -> list[tuple[int, FilterPlugin]]:
-    """Return the rules, with their codes, that have to be asked again after any change."""
-    coded = enumerate(rules, FIRST_PLUGIN)
-    return [(code, rule) for code, rule in coded if rule.reads is PluginScope.CLUSTER]
+def _cluster_scoped(plugins: Sequence[FilterPlugin]) -> list[tuple[int, FilterPlugin]]:
+    """Return the plugins that must be prepared again after any change, with their codes."""
+    coded = enumerate(plugins, FIRST_PLUGIN)
+    return [(code, plugin) for code, plugin in coded if plugin.reads is PluginScope.CLUSTER]
 
 
 def _evaluate_allowed_rows(
     prepared: PreFilterState, groups: Sequence[Checks], ledger: Ledger, rows: Rows
 ) -> FilterResults:
-    """Judge the rows that the ask is about; the others are outside."""
+    """Run the checks on the rows that PreFilter allows, and mark the rest `OUTSIDE`."""
     if prepared.outside is None:
         return run_checks(groups, ledger, rows)
-    verdicts = uniform_results(len(rows), OUTSIDE, unresolvable=prepared.outside.is_unresolvable)
+    results = uniform_results(len(rows), OUTSIDE, unresolvable=prepared.outside.is_unresolvable)
     if prepared.rejection is None and not prepared.error:
         inside = np.flatnonzero(np.isin(rows, _rows_of(prepared.nodes or (), ledger)))
-        put_results(verdicts, inside, run_checks(groups, ledger, rows[inside]))
-    return verdicts
+        put_results(results, inside, run_checks(groups, ledger, rows[inside]))
+    return results
 
 
 def _rows_of(nodes: Iterable[str], ledger: Ledger) -> list[int]:

@@ -1,7 +1,7 @@
-"""InterPodAffinity: a pod goes where the pods it needs are, and not where either side objects.
+"""InterPodAffinity: required affinity and anti-affinity of incoming and existing pods.
 
-Near and away are meant within a domain of a node label. All affinity terms are about the same pods,
-anti-affinity terms are each for themselves. Pods that are being deleted count until they are gone.
+An existing pod satisfies affinity only if it matches all terms; anti-affinity terms apply
+individually. Terminating pods still count.
 """
 
 from collections.abc import Iterable
@@ -41,7 +41,7 @@ EXISTING_ANTI_AFFINITY_MISMATCH: Final = "node(s) didn't satisfy existing pods a
 NEIGHBOURS_CACHE_ENTRIES: Final = 4096
 
 DomainMasks = list[tuple[Codes, Bool]]
-"""The domain of each row, and something that is true of some domains, for each of several keys."""
+"""For each topology key, the domain code of each row and a mask over the domains."""
 
 
 class InterPodAffinity:
@@ -54,57 +54,57 @@ class InterPodAffinity:
         self._recent: LedgerCache[tuple[str, Labels], _MatchingTerms] = LedgerCache()
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Find the domains with pods that are wanted, not wanted, or do not want this one."""
-        asked = ask.spec.neighbours
-        if asked is NO_INTER_POD_CONSTRAINTS and not ledger.presences.repelling:
+        """Find the domains that match affinity, anti-affinity and existing anti-affinity."""
+        constraints = ask.spec.neighbours
+        if constraints is NO_INTER_POD_CONSTRAINTS and not ledger.presences.repelling:
             return SKIPPED
-        found = affinity_errors(asked)
+        found = affinity_errors(constraints)
         if found:
             reason = f"parsing pod: {join_errors(found)}"
             return PreFilterReject(
                 Rejection(rule=self.name, reasons=(reason,), is_unresolvable=True)
             )
         repelled = self._repelled(ask, ledger)
-        if not (asked.affinity or asked.anti_affinity or repelled):
+        if not (constraints.affinity or constraints.anti_affinity or repelled):
             return SKIPPED
-        wanted, is_first = _affinity_domains(asked.affinity, ask, ledger)
+        wanted, is_first = _affinity_domains(constraints.affinity, ask, ledger)
         unwanted = [
             _matching_domains(term.topology_key, (scope_of(term, ask, ledger),), ledger)
-            for term in asked.anti_affinity
+            for term in constraints.anti_affinity
         ]
         return PreFilterSuccess(_AffinityCheck(wanted, unwanted, repelled, is_first=is_first))
 
     def _repelled(self, ask: PodInfo, ledger: Ledger) -> DomainMasks:
-        """Return the domains with pods that keep this one away."""
+        """Return the domains excluded by the anti-affinity of existing pods."""
         presences = ledger.presences
         if not presences.repelling:
             return []
         key = (ask.namespace, ask.labels)
-        concerned = self._recent.get(presences, key, lambda: _MatchingTerms(ask, ledger))
+        matching = self._recent.get(presences, key, lambda: _MatchingTerms(ask, ledger))
         by_key: dict[str, list[int]] = {}
-        for code in concerned.among(presences.repelling):
+        for code in matching.among(presences.repelling):
             found = by_key.setdefault(presences.repulsions.values[code].topology_key, [])
             found.extend(presences.repelling[code])
-        marks: DomainMasks = []
+        masks: DomainMasks = []
         for topology_key, rows in by_key.items():
             codes, size = topology_domains(ledger, topology_key)
             has = _among(codes[rows], size)
             if has.any():
-                marks.append((codes, has))
-        return marks
+                masks.append((codes, has))
+        return masks
 
 
 def _affinity_domains(
     terms: tuple[AffinityTerm, ...], ask: PodInfo, ledger: Ledger
 ) -> tuple[DomainMasks, bool]:
-    """Return the domains with wanted pods, and whether the pod may be the first of its kind."""
+    """Return the matching domains, and whether the pod is the first of a self-affine group."""
     scopes = tuple(scope_of(term, ask, ledger) for term in terms)
-    marks = [_matching_domains(term.topology_key, scopes, ledger) for term in terms]
+    masks = [_matching_domains(term.topology_key, scopes, ledger) for term in terms]
     labels = dict(ask.labels)
-    is_first = not any(has.any() for _, has in marks) and all(
+    is_first = not any(has.any() for _, has in masks) and all(
         scope.contains(ask.namespace, labels) for scope in scopes
     )
-    return marks, is_first
+    return masks, is_first
 
 
 def _matching_domains(key: str, scopes: tuple[PodScope, ...], ledger: Ledger) -> tuple[Codes, Bool]:
@@ -114,7 +114,7 @@ def _matching_domains(key: str, scopes: tuple[PodScope, ...], ledger: Ledger) ->
 
 
 class _MatchingTerms:
-    """Which repulsions of a ledger concern one kind of pod; follows those that come later."""
+    """Caches which existing anti-affinity terms match an incoming pod."""
 
     def __init__(self, ask: PodInfo, ledger: Ledger) -> None:
         self._namespace = ask.namespace
@@ -124,10 +124,10 @@ class _MatchingTerms:
         self._answers: list[bool] = []
 
     def among(self, codes: Iterable[int]) -> list[int]:
-        """Return those of the repulsions that keep the pod away."""
-        for repulsion in self._repulsions.values[len(self._answers) :]:
+        """Return the term codes that match the pod."""
+        for term in self._repulsions.values[len(self._answers) :]:
             self._answers.append(
-                repulsion.concerns(self._namespace, self._labels, self._namespace_labels)
+                term.concerns(self._namespace, self._labels, self._namespace_labels)
             )
         return [code for code in codes if self._answers[code]]
 
@@ -146,7 +146,7 @@ class _AffinityCheck:
         far: Bool = np.zeros(len(selected.rows), np.bool_)
         for codes, has in self._wanted:
             here = codes[selected.cells]
-            # Where nobody is wanted yet, the first of a group only needs the label.
+            # The first pod of a self-affine group needs only the topology label.
             far |= here == 0 if self._is_first else ~has[here]
         near = _anywhere(self._unwanted, selected)
         repelled = _anywhere(self._repelled, selected)
@@ -164,15 +164,15 @@ class _AffinityCheck:
         return (*self._wanted, *self._unwanted, *self._repelled)[0][0]
 
 
-def _anywhere(marks: DomainMasks, selected: RowSelection) -> Bool:
+def _anywhere(masks: DomainMasks, selected: RowSelection) -> Bool:
     found: Bool = np.zeros(len(selected.rows), np.bool_)
-    for codes, has in marks:
+    for codes, has in masks:
         found |= has[codes[selected.cells]]
     return found
 
 
 def _among(codes: Codes, size: int) -> Bool:
-    """Return for each code whether it is one of these; nodes without the label share no domain."""
+    """Return a mask of these domain codes. Unlabelled nodes (code 0) form no domain."""
     found: Bool = np.zeros(size, np.bool_)
     found[codes] = True
     found[0] = False
@@ -180,7 +180,7 @@ def _among(codes: Codes, size: int) -> Bool:
 
 
 def scope_of(term: AffinityTerm, ask: PodInfo, ledger: Ledger) -> PodScope:
-    """Return the pods that a term of the pod is about, its namespaces resolved."""
+    """Return a term's selector with its namespaces resolved."""
     selector = compile_selector(term.selector)
     if term.namespace_selector is None:
         return PodScope(selector, frozenset(term.namespaces or (ask.namespace,)))
@@ -193,14 +193,14 @@ def scope_of(term: AffinityTerm, ask: PodInfo, ledger: Ledger) -> PodScope:
 
 @lru_cache(maxsize=NEIGHBOURS_CACHE_ENTRIES)
 def affinity_errors(asked: InterPodConstraints) -> tuple[str, ...]:
-    """Return what is wrong with the terms, the first fault of each list of them."""
+    """Return the first selector error in each list of terms."""
     lists = (
         ("requiredAffinityTerms", asked.affinity),
         ("requiredAntiAffinityTerms", asked.anti_affinity),
         ("preferredAffinityTerms", asked.preferred_affinity),
         ("preferredAntiAffinityTerms", asked.preferred_anti_affinity),
     )
-    return tuple(f"{name}: {fault}" for name, terms in lists if (fault := _first_error(terms)))
+    return tuple(f"{name}: {error}" for name, terms in lists if (error := _first_error(terms)))
 
 
 def _first_error(terms: tuple[AffinityTerm, ...]) -> str:
@@ -208,6 +208,6 @@ def _first_error(terms: tuple[AffinityTerm, ...]) -> str:
         try:
             compile_selector(term.selector)
             compile_selector(term.namespace_selector)
-        except MalformedSelectorError as fault:
-            return fault.reason
+        except MalformedSelectorError as error:
+            return error.reason
     return ""

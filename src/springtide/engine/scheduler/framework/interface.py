@@ -1,10 +1,7 @@
-"""What a filter rule is.
+"""The filter plugin interface.
 
-A rule looks at one ask once (`prepare`, kube-scheduler's PreFilter) and answers with one of four
-records: it has nothing to say (`Skipped`), it refuses the pod everywhere (`Rejected`), it cannot
-work (`Broken`), or it is `Ready` with a check, perhaps for named nodes only. The check is the
-rule's memory of the ask; it judges any rows of the ledger it was prepared on, any number of times,
-also rows that were added since.
+`prepare` (PreFilter) runs once per pod and skips, rejects, fails, or succeeds with a check. The
+check (Filter) can evaluate any rows of the same ledger repeatedly, including rows added later.
 """
 
 from collections.abc import Hashable
@@ -24,7 +21,7 @@ Bits = npt.NDArray[np.uint64]
 
 
 class RowSelection(msgspec.Struct, frozen=True):
-    """The rows to judge, and the quickest index of a column that gives their cells."""
+    """Rows to evaluate. `cells` indexes the same rows, as a slice where possible."""
 
     rows: Rows
     cells: Rows | slice
@@ -33,13 +30,13 @@ class RowSelection(msgspec.Struct, frozen=True):
         """Return the cells of several columns [columns, rows] at once."""
         if isinstance(self.cells, slice):
             return columns[:, self.cells]
-        # Several times faster than an index of a slice and an array.
+        # Several times faster than `columns[:, cells]`.
         found: Int64 = columns.take(self.cells, axis=1)
         return found
 
 
 def select_rows(rows: Rows) -> RowSelection:
-    """Return the selection of these rows; a run of adjacent rows is read without copying."""
+    """Select rows; a contiguous range is read without copying."""
     if not len(rows):
         return RowSelection(rows, rows)
     first, last = int(rows[0]), int(rows[-1])
@@ -48,23 +45,23 @@ def select_rows(rows: Rows) -> RowSelection:
 
 
 class PluginScope(StrEnum):
-    """What a rule's verdict on a row depends on, besides the ask."""
+    """The cluster state that a plugin's result for a row depends on."""
 
     NODE = "node"
-    """The node's own record: its name, labels, taints. Placing a pod changes nothing."""
+    """The Node object only. Placements have no effect."""
     USAGE = "usage"
-    """Also what the pods on that node hold. Placing a pod changes its own row only."""
+    """Also the pods on the node. A placement affects only its own row."""
     CLUSTER = "cluster"
-    """Also pods and objects elsewhere: the ask must be prepared again after a change.
+    """Also other nodes, so PreFilter must run again after any change.
 
-    Such a rule rejects an ask, or cannot judge it, for what the ask itself says only.
+    Its PreFilter rejections and errors must depend only on the pod.
     """
 
 
 class PluginResult(msgspec.Struct, frozen=True, kw_only=True):
-    """One rule's verdict over n rows; `unresolvable` and `detail` only count where `refused`.
+    """One plugin's result over n rows. The other arrays are valid only where `refused`.
 
-    `detail` is a set of bits that the check itself turns into reasons, None if the rule has one.
+    `detail` has bits that the check decodes into reasons, or is None if there is only one reason.
     """
 
     refused: Bool
@@ -73,41 +70,40 @@ class PluginResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FilterCheck(Protocol):
-    """A rule's memory of one ask."""
+    """A plugin's Filter step, prepared for one pod."""
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        """Return the verdict over the selected rows, None if all of them pass."""
+        """Evaluate the selected rows; None means that all pass."""
         ...
 
     def reasons(self, detail: int) -> tuple[str, ...]:
-        """Return the texts that a row's bits stand for."""
+        """Decode a row's detail bits."""
         ...
 
 
 class PreFilterSkip(msgspec.Struct, frozen=True):
-    """The rule has nothing to say about this ask, `is_lasting` whatever is placed anywhere."""
+    """The plugin does not apply. With `is_lasting`, no placement changes that."""
 
     is_lasting: bool = True
 
 
 class PreFilterReject(msgspec.Struct, frozen=True):
-    """No node can take the pod, whatever the nodes are."""
+    """The pod is rejected on all nodes."""
 
     refusal: Rejection
 
 
 class PluginFailure(msgspec.Struct, frozen=True):
-    """The rule cannot judge this ask; kube-scheduler aborts the attempt with an internal error."""
+    """A plugin error, which aborts the scheduling attempt."""
 
     message: str
 
 
 class PreFilterSuccess(msgspec.Struct, frozen=True):
-    """The rule will judge rows. `nodes` are the only nodes that may pass, None if any may.
+    """The plugin's check. `nodes`, unless None, are the only candidates.
 
-    Unless the check `is_lasting`, a placement on any row may change its verdict on every row. So it
-    is too once `elsewhere`, what the check reads of other rows, is no longer what it was; None is
-    nothing.
+    Without `is_lasting`, any placement invalidates all rows. So does a change of `elsewhere`, the
+    cross-node state that the check depends on.
     """
 
     check: FilterCheck
@@ -125,19 +121,19 @@ class FilterPlugin(Protocol):
 
     @property
     def name(self) -> str:
-        """Return the plugin's name as kube-scheduler spells it."""
+        """Return the upstream plugin name."""
         ...
 
     @property
     def reads(self) -> PluginScope:
-        """Return what a verdict depends on."""
+        """Return the state that results depend on."""
         ...
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Return what the rule makes of the ask before it sees any row."""
+        """Run PreFilter."""
         ...
 
 
 def is_static(rule: FilterPlugin) -> bool:
-    """Return whether verdicts of this rule outlive every placement."""
+    """Return whether the plugin's results are independent of placements."""
     return rule.reads is PluginScope.NODE

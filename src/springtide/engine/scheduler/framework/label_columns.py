@@ -1,8 +1,7 @@
-"""The labels of all distinct label sets, one column a key, so that a condition is judged per value.
+"""Node labels as one column per key, so that predicates run once per distinct value.
 
-Nodes have thousands of label sets where each carries a label of its own, yet a condition looks at
-one key, and most keys have few values. A column is made when a key is first asked for, and follows
-label sets that are added later.
+There can be thousands of label sets, but most keys have few values. Columns are built on first use
+and extended as label sets are added.
 """
 
 from collections.abc import Callable
@@ -36,7 +35,7 @@ class LabelColumns:
         return np.array([holds(value) for value in column.values.values], np.bool_)[column.codes]
 
     def codes(self, key: str) -> tuple[npt.NDArray[np.intp], int]:
-        """Return for every label set a code of its value, 0 without one, and how many codes are."""
+        """Return each label set's value code (0 if absent) and the number of codes."""
         column = self._column(key)
         return column.codes, len(column.values)
 
@@ -55,7 +54,7 @@ class LabelColumns:
 
 @lru_cache(maxsize=LEDGERS_MAX)
 def columns_of(labelsets: LabelSets) -> LabelColumns:
-    """Return the columns over these very label sets, which all rules share."""
+    """Return the columns of an interner, shared by all plugins."""
     return LabelColumns(labelsets)
 
 

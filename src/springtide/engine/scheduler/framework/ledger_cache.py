@@ -1,6 +1,6 @@
-"""What was worked out lately about one ledger, so that equal parts of different asks share it.
+"""A cache for values derived from one ledger.
 
-Pods that ask for different resources often have the same tolerations and the same affinity.
+It lets pod classes with different requests share compiled tolerations and affinity.
 """
 
 from collections.abc import Callable, Hashable
@@ -13,7 +13,7 @@ ValueT = TypeVar("ValueT")
 
 
 class LedgerCache(Generic[KeyT, ValueT]):
-    """Things made from a key for the owner seen last; forgotten with it, or when there are many."""
+    """A cache that is cleared when it is full or its owner changes."""
 
     __slots__ = ("_made", "_owner")
 
@@ -22,11 +22,11 @@ class LedgerCache(Generic[KeyT, ValueT]):
         self._made: dict[KeyT, ValueT] = {}
 
     def get(self, owner: object, key: KeyT, make: Callable[[], ValueT]) -> ValueT:
-        """Return what was made from this key for this very owner, now if it is the first time."""
+        """Return the value for `key`, calling `make` on a miss."""
         if owner is not self._owner or len(self._made) >= ENTRIES_MAX:
             self._owner = owner
             self._made = {}
-        made = self._made.get(key)
-        if made is None:
-            made = self._made[key] = make()
-        return made
+        value = self._made.get(key)
+        if value is None:
+            value = self._made[key] = make()
+        return value

@@ -1,7 +1,7 @@
-"""NodeAffinity: the node must meet the pod's selector and its required terms.
+"""NodeAffinity: the node matches the pod's node selector and required affinity.
 
-Terms that name their nodes (`matchFields` on `metadata.name`) restrict the pod to these nodes before
-any node is looked at, which is how the pods of a DaemonSet find theirs.
+Terms with `matchFields` on `metadata.name`, as used by DaemonSet pods, restrict the candidate nodes
+in PreFilter.
 """
 
 from collections.abc import Sequence
@@ -43,7 +43,7 @@ _Key = tuple[tuple[tuple[str, str], ...], tuple[NodeSelectorTerm, ...] | None]
 
 
 class NodeAffinity:
-    """The NodeAffinity plugin of kube-scheduler; `added_terms` are those it adds to every pod's."""
+    """The NodeAffinity filter plugin. `added_terms` is the profile's addedAffinity."""
 
     name = "NodeAffinity"
     reads = PluginScope.NODE
@@ -53,7 +53,7 @@ class NodeAffinity:
         self._recent: LedgerCache[_Key, _NodeAffinityCheck] = LedgerCache()
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Compile the conditions, and find out whether they name the nodes."""
+        """Compile the terms and extract any node names."""
         spec = ask.spec
         terms = spec.required_node_terms
         if terms is None and not spec.node_selector and self._added_terms is None:
@@ -66,7 +66,7 @@ class NodeAffinity:
         return PreFilterSuccess(self._compiled(spec, ledger), nodes)
 
     def meeting(self, spec: PodSpec, ledger: Ledger, selected: RowSelection) -> Bool | None:
-        """Return which rows meet the pod's own conditions, None if it has none."""
+        """Return which rows match the pod's own terms, or None if it has none."""
         if spec.required_node_terms is None and not spec.node_selector:
             return None
         return self._compiled(spec, ledger).own.where(ledger, selected)
@@ -87,9 +87,9 @@ class NodeAffinity:
 
 
 def named_nodes(terms: Sequence[NodeSelectorTerm]) -> frozenset[str] | None:
-    """Return the nodes that the terms name, None unless every term names some.
+    """Return the nodes that the terms name, or None unless every term names some.
 
-    Well-formed or not does not matter here, as in kube-scheduler.
+    As in kube-scheduler, the terms are not validated here.
     """
     named = [_named_by(term) for term in terms]
     known = [nodes for nodes in named if nodes is not None]
@@ -118,13 +118,13 @@ class _NodeAffinityCheck:
         self._added = added
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        refused = ~self.own.where(ledger, selected)
+        rejected = ~self.own.where(ledger, selected)
         detail: Bits | None = None
         if self._added is not None:
             enforced = self._added.where(ledger, selected)
             detail = np.where(enforced, np.uint64(1), np.uint64(2))
-            refused |= ~enforced
-        return PluginResult(refused=refused, unresolvable=refused, detail=detail)
+            rejected |= ~enforced
+        return PluginResult(refused=rejected, unresolvable=rejected, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return (MISMATCH_ENFORCED if detail & 2 else MISMATCH,)

@@ -1,4 +1,4 @@
-"""NodeDeclaredFeatures: a pod that needs a kubelet to know something goes where it does."""
+"""NodeDeclaredFeatures: the node declares the kubelet features that the pod requires."""
 
 from typing import Final
 
@@ -25,7 +25,6 @@ class NodeDeclaredFeatures:
     reads = PluginScope.NODE
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Note what the pod requires of the kubelet, if anything."""
         required = frozenset(ask.spec.required_features)
         return PreFilterSuccess(_FeaturesCheck(required)) if required else SKIPPED
 
@@ -39,8 +38,8 @@ class _FeaturesCheck:
         lacking = [
             not self._required <= nodes[row].declared_features for row in selected.rows.tolist()
         ]
-        refused = np.array(lacking, np.bool_)
-        return PluginResult(refused=refused, unresolvable=refused)
+        rejected = np.array(lacking, np.bool_)
+        return PluginResult(refused=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail

@@ -1,4 +1,4 @@
-"""NodeName: a pod that names its node goes there or nowhere."""
+"""NodeName: the node matches the pod's `spec.nodeName`, if set."""
 
 from springtide.engine.scheduler.framework.interface import (
     PluginResult,
@@ -21,7 +21,6 @@ class NodeName:
     reads = PluginScope.NODE
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Restrict the pod to the node that it names, if it names one."""
         nodes = frozenset({ask.node_name}) if ask.node_name else None
         return PreFilterSuccess(_NodeNameCheck(ask.node_name), nodes)
 
@@ -33,8 +32,8 @@ class _NodeNameCheck:
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         if not self._node_name:
             return None
-        refused: Bool = selected.rows != ledger.rows.get(self._node_name, NOWHERE)
-        return PluginResult(refused=refused, unresolvable=refused)
+        rejected: Bool = selected.rows != ledger.rows.get(self._node_name, NOWHERE)
+        return PluginResult(refused=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail

@@ -1,4 +1,4 @@
-"""NodePorts: a port of the node can be given to one pod only."""
+"""NodePorts: the pod's host ports are free on the node."""
 
 from collections.abc import Collection, Iterable
 
@@ -25,7 +25,6 @@ class NodePorts:
     reads = PluginScope.USAGE
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Collect the ports that the pod wants of its node."""
         wanted = pod_host_ports(ask.spec)
         return PreFilterSuccess(_PortsCheck(wanted)) if wanted else SKIPPED
 
@@ -49,7 +48,7 @@ class _PortsCheck:
 
 
 def conflicts(wanted: Iterable[HostPort], used: Collection[HostPort]) -> bool:
-    """Return whether any wanted port meets a used one; IPv6's `::` is an address like any other."""
+    """Return whether any requested port is in use. IPv6 `::` is not a wildcard."""
     return any(_conflicts_with(port, used) for port in wanted)
 
 

@@ -1,8 +1,7 @@
-"""NodeResourcesFit: what the pod asks must be free, and every shortage is told.
+"""NodeResourcesFit: the node has enough free resources. Every shortage is reported.
 
-A shortage is unresolvable where the pod asks more than the node has in all. The number of pods is a
-resource like the others, of which every pod asks one, but a node without room for a pod is always
-worth an eviction.
+A shortage is unresolvable if the request exceeds allocatable. Each pod also requests one of `pods`,
+whose shortage is always resolvable.
 """
 
 from typing import Final
@@ -49,29 +48,29 @@ class NodeResourcesFit:
         ignored_groups: frozenset[str] = frozenset(),
         delegated: frozenset[str] = frozenset(),
     ) -> None:
-        """Leave the resources that are delegated to claims, where a node does not offer them itself."""
+        """Leave `delegated` resources to DRA on nodes that do not advertise them."""
         self._ignored_resources = ignored_resources
         self._ignored_groups = ignored_groups
         self._delegated = delegated
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Collect the amounts that count, in the order in which shortages are told."""
-        asked = pod_requests(ask.spec)
-        native = (name for name in NATIVE_ORDER if name in asked)
-        scalar = sorted(name for name in asked if name not in NATIVE_ORDER)
+        """Collect the checked requests, in the order in which shortages are reported."""
+        requested = pod_requests(ask.spec)
+        native = (name for name in NATIVE_ORDER if name in requested)
+        scalar = sorted(name for name in requested if name not in NATIVE_ORDER)
         counted = (
-            name for name in (*native, *scalar) if asked[name] > 0 and self.counts(name, ask)
+            name for name in (*native, *scalar) if requested[name] > 0 and self.counts(name, ask)
         )
         return PreFilterSuccess(
             _ResourcesCheck(
-                [(PODS, 1), *((name, asked[name]) for name in counted)],
+                [(PODS, 1), *((name, requested[name]) for name in counted)],
                 self._delegated,
                 dict(ask.device_model.per_node),
             )
         )
 
     def counts(self, name: str, ask: PodInfo | None = None) -> bool:
-        """Return whether a shortage of this resource keeps pods away; `pods` always does."""
+        """Return whether this resource is checked; `pods` always is."""
         is_forced = ask is not None and name in ask.device_model.counted
         return name == PODS or (is_counted(name) and (is_forced or not self._is_ignored(name)))
 
@@ -100,23 +99,23 @@ class _ResourcesCheck:
         if self._wanted is None:
             return self._one_by_one(ledger, selected)
         height = len(self._wanted)
-        have = selected.of(resources.allocatable[:height])
-        short = have - selected.of(resources.used[:height]) < self._wanted
+        allocatable = selected.of(resources.allocatable[:height])
+        short = allocatable - selected.of(resources.used[:height]) < self._wanted
         if not np.count_nonzero(short):
             return None
-        # What is short of all that a node has is short of what is left of it, too.
-        lasting = have < self._lasting
+        # A request that exceeds allocatable also exceeds the free amount.
+        exceeds_allocatable = allocatable < self._lasting
         detail = np.add.reduce(short * self._bits, axis=0)
         return PluginResult(
             refused=detail != 0,
-            unresolvable=np.logical_or.reduce(lasting, axis=0),
+            unresolvable=np.logical_or.reduce(exceeds_allocatable, axis=0),
             detail=detail,
         )
 
     def _listed(self, resources: ResourceColumns) -> Int64 | None:
-        """Return the amounts as a column beside the ledger's first ones, if all have their rows.
+        """Return the requests aligned with the ledger's resources, or None to use the slow path.
 
-        What is not asked is never short.
+        Unrequested resources get a value that always fits.
         """
         known = [resources.known(name) for name, _ in self._amounts]
         indices = [index for index in known if index is not None]
@@ -137,34 +136,39 @@ class _ResourcesCheck:
         for bit, (name, wanted) in enumerate(self._amounts):
             index = resources.known(name)
             if index is None:
-                have = used = np.zeros(len(selected.rows), np.int64)
+                allocatable = used = np.zeros(len(selected.rows), np.int64)
             else:
-                have, used = resources.allocatable[index][cells], resources.used[index][cells]
-            short: Bool = have - used < wanted
+                allocatable, used = (
+                    resources.allocatable[index][cells],
+                    resources.used[index][cells],
+                )
+            short: Bool = allocatable - used < wanted
             if name in self._delegated:
-                short &= have > 0
+                short &= allocatable > 0
             elif name in self._families:
                 # A template with a device profile need not list the resource.
-                short &= (have > 0) | ~ledger.is_registered(self._families[name], selected.rows)
+                short &= (allocatable > 0) | ~ledger.is_registered(
+                    self._families[name], selected.rows
+                )
             if np.count_nonzero(short):
-                shortages.add(bit, short, short & (have < wanted) if name != PODS else None)
+                shortages.add(bit, short, short & (allocatable < wanted) if name != PODS else None)
         return shortages.outcome
 
     def reasons(self, detail: int) -> tuple[str, ...]:
-        told = zip(range(BITS), self._amounts, strict=False)
-        return tuple(_reason(name) for bit, (name, _) in told if detail >> bit & 1)
+        indexed = zip(range(BITS), self._amounts, strict=False)
+        return tuple(_reason(name) for bit, (name, _) in indexed if detail >> bit & 1)
 
 
 class _Shortages:
-    """Shortages of one resource after the other, as bits of the rows."""
+    """Accumulates shortages as one bit per resource and row."""
 
     def __init__(self, rows: int) -> None:
         self._octets: dict[int, npt.NDArray[np.uint8]] = {}
         self._unresolvable: Bool = np.zeros(rows, np.bool_)
 
     def add(self, bit: int, short: Bool, unresolvable: Bool | None) -> None:
-        """Note where a resource is short, and where evicting pods could not help."""
-        # Beyond the last bit, a shortage is told under the name that has it.
+        """Record where a resource is insufficient, and where that is unresolvable."""
+        # Resources beyond the last bit are reported under that bit's name.
         octet, weight = divmod(min(bit, BITS - 1), 8)
         weighted = short.view(np.uint8) * np.uint8(1 << weight)
         known = self._octets.get(octet)
@@ -174,7 +178,7 @@ class _Shortages:
 
     @property
     def outcome(self) -> PluginResult | None:
-        """Return the verdict, None if nothing is short."""
+        """Return the result, or None without shortages."""
         if not self._octets:
             return None
         detail = np.zeros(len(self._unresolvable), np.uint64)

@@ -1,8 +1,8 @@
-"""Conditions on nodes, compiled for columns: which rows meet at least one of several terms.
+"""Node selector terms compiled for vectorized matching.
 
-Conditions on labels are judged once per distinct label set. Those on the hostname and on the node's
-own name differ from row to row, so they are judged by row, and only where the rest of the term
-holds. A malformed term is never met, and neither is an empty one.
+Label requirements are evaluated once per distinct label set. Hostname and node name requirements
+are evaluated per row, and only where the rest of the term matches. Malformed and empty terms match
+nothing.
 """
 
 import operator
@@ -33,14 +33,14 @@ LabelPredicate = Callable[[str | None], bool]
 
 
 class Conjunction(msgspec.Struct, frozen=True, kw_only=True):
-    """Conditions that one node must all meet, on labels by key and on fields."""
+    """Label and field requirements that must all match."""
 
     labels: tuple[tuple[str, LabelPredicate], ...] = ()
     fields: tuple[NodeSelectorRequirement, ...] = ()
 
     @property
     def is_particular(self) -> bool:
-        """Return whether two nodes with the same labels may be told apart."""
+        """Return whether the requirements depend on the hostname or on fields."""
         return bool(self.fields) or any(key == HOSTNAME_LABEL for key, _ in self.labels)
 
     def also(self, other: "Conjunction") -> "Conjunction":
@@ -54,12 +54,12 @@ def from_selector(selector: Iterable[tuple[str, str]]) -> Conjunction:
 
 
 def from_terms(terms: Iterable[NodeSelectorTerm]) -> tuple[Conjunction, ...]:
-    """Return the conditions of the terms that can be met at all."""
+    """Compile terms, dropping malformed and empty ones."""
     return tuple(each for each in map(_conjunction, terms) if each is not None)
 
 
 class NodeMatcher:
-    """At least one of the conjunctions, over the label sets of one ledger."""
+    """Matches the nodes of one ledger against any of several conjunctions."""
 
     def __init__(self, conjunctions: Sequence[Conjunction], columns: LabelColumns) -> None:
         self._columns = columns
@@ -70,17 +70,17 @@ class NodeMatcher:
         self._may_meet: list[Bool] = []
 
     def where(self, ledger: Ledger, selected: RowSelection) -> Bool:
-        """Return which of the selected rows meet a conjunction."""
+        """Return which of the selected rows match."""
         self._follow(ledger)
         codes = ledger.labelset[selected.cells]
-        met = self._met_alike.take(codes)
+        matched = self._met_alike.take(codes)
         for conjunction, may_meet in zip(self._particular, self._may_meet, strict=True):
-            candidates = np.flatnonzero(may_meet.take(codes) & ~met)
-            met[candidates] = _meets(conjunction, ledger, selected.rows[candidates])
-        return met
+            candidates = np.flatnonzero(may_meet.take(codes) & ~matched)
+            matched[candidates] = _meets(conjunction, ledger, selected.rows[candidates])
+        return matched
 
     def _follow(self, ledger: Ledger) -> None:
-        """Judge the label sets, again if there are more of them than last time."""
+        """Reevaluate the label sets if any were added."""
         assert ledger.labelsets is self._columns.labelsets
         if self._labelsets == len(ledger.labelsets):
             return
@@ -91,11 +91,11 @@ class NodeMatcher:
         self._may_meet = [self._by_labelset(each) for each in self._particular]
 
     def _by_labelset(self, conjunction: Conjunction) -> Bool:
-        met: Bool = np.ones(self._labelsets, np.bool_)
-        for key, holds in conjunction.labels:
+        matched: Bool = np.ones(self._labelsets, np.bool_)
+        for key, predicate in conjunction.labels:
             if key != HOSTNAME_LABEL:
-                met &= self._columns.where(key, holds)
-        return met
+                matched &= self._columns.where(key, predicate)
+        return matched
 
 
 @lru_cache(maxsize=TERM_CACHE_ENTRIES)
@@ -123,14 +123,14 @@ def _term_meets(term: NodeSelectorTerm, value: str | None) -> bool:
 
 
 def _meets(conjunction: Conjunction, ledger: Ledger, rows: Rows) -> Bool:
-    met: Bool = np.ones(len(rows), np.bool_)
+    matched: Bool = np.ones(len(rows), np.bool_)
     for field in conjunction.fields:
-        met &= _field_meets(field, ledger, rows)
-    for key, holds in conjunction.labels:
+        matched &= _field_meets(field, ledger, rows)
+    for key, predicate in conjunction.labels:
         if key == HOSTNAME_LABEL:
-            left = np.flatnonzero(met)
-            met[left] = [holds(ledger.hostnames[row]) for row in rows[left].tolist()]
-    return met
+            left = np.flatnonzero(matched)
+            matched[left] = [predicate(ledger.hostnames[row]) for row in rows[left].tolist()]
+    return matched
 
 
 def _field_meets(field: NodeSelectorRequirement, ledger: Ledger, rows: Rows) -> Bool:
@@ -138,6 +138,6 @@ def _field_meets(field: NodeSelectorRequirement, ledger: Ledger, rows: Rows) -> 
     if field.key == NAME_FIELD:
         same: Bool = rows == ledger.rows.get(wanted, NO_ROW)
     else:
-        # Nodes show one field; kube-scheduler reads any other as an empty text.
+        # kube-scheduler reads any other field as an empty string.
         same = np.full(len(rows), not wanted)
     return same if field.operator == "In" else ~same

@@ -1,4 +1,4 @@
-"""NodeUnschedulable: a cordoned node takes only pods that tolerate being there."""
+"""NodeUnschedulable: a cordoned node accepts only pods that tolerate its taint."""
 
 from typing import Final
 
@@ -23,7 +23,6 @@ class NodeUnschedulable:
     reads = PluginScope.NODE
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Note whether the pod tolerates the taint that stands for a cordon."""
         tolerations = ask.spec.tolerations
         return PreFilterSuccess(
             _CordonCheck(any(tolerates(each, UNSCHEDULABLE) for each in tolerations))
@@ -37,8 +36,8 @@ class _CordonCheck:
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         if self._is_tolerated:
             return None
-        refused = ledger.unschedulable[selected.cells]
-        return PluginResult(refused=refused, unresolvable=refused)
+        rejected = ledger.unschedulable[selected.cells]
+        return PluginResult(refused=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail

@@ -1,8 +1,8 @@
-"""NodeVolumeLimits: a CSI driver attaches only so many volumes to one node.
+"""NodeVolumeLimits: the pod's volumes stay within each CSI driver's attach limit.
 
-Volumes count once, however many pods of the node use them. One that is known only from a
-VolumeAttachment counts as attached and, if the pod brings it, as new. A node of which no CSINode is
-known has no limits, and a new node is taken to have every driver.
+A volume counts once per node, however many pods use it. A volume known only from a VolumeAttachment
+counts as attached and, if the pod uses it, again as new. A node without a CSINode has no limits,
+and a template node is assumed to have every driver.
 """
 
 from collections import Counter
@@ -32,16 +32,16 @@ from springtide.model.storage import CsiNode, StorageObjects
 from springtide.model.volumes import DiskKind
 
 TOO_MANY: Final = "node(s) exceed max volume count"
-# Disks that a CSI driver may stand in for.
+# In-tree disk types with CSI migration.
 _MIGRATABLE: Final = frozenset({DiskKind.GCE, DiskKind.AWS, DiskKind.AZURE})
 _TOO_MANY: Final = 1
 
 Attachable = tuple[str, str]
-"""A volume as the attaching side knows it: the driver and its name for the volume."""
+"""A CSI driver name and a volume handle."""
 
 
 class NodeVolumeLimits:
-    """The NodeVolumeLimits plugin of kube-scheduler; without storage it looks at nothing."""
+    """The NodeVolumeLimits filter plugin. Claims are ignored without `storage`."""
 
     name = "NodeVolumeLimits"
     reads = PluginScope.USAGE
@@ -51,31 +51,31 @@ class NodeVolumeLimits:
         self._attachables = AttachmentCache(storage or StorageObjects())
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Collect the volumes that the pod brings along."""
         claims = requested_claims(ask) if self._storage is not None else ()
         if not claims and not any(
             each.kind in _MIGRATABLE for each in named_disks(ask.spec.volumes)
         ):
             return SKIPPED
         storage = self._storage or StorageObjects()
-        brought: list[Attachable] = []
+        volumes: list[Attachable] = []
         for named in claims:
             claim = storage.claims.get(named.key)
             if claim is None:
                 return PreFilterSuccess(
                     _InvalidClaimCheck(f"looking up PVC {named.key}: {named.not_found}")
                 )
-            if complaint := ownership_error(named, claim, ask):
-                return PreFilterSuccess(_InvalidClaimCheck(complaint))
+            if error := ownership_error(named, claim, ask):
+                return PreFilterSuccess(_InvalidClaimCheck(error))
             if (attachable := self._attachables.of_claim(named.key)) is not None:
-                brought.append(attachable)
-        return PreFilterSuccess(_VolumeLimitsCheck(dict.fromkeys(brought), self._attachables))
+                volumes.append(attachable)
+        return PreFilterSuccess(_VolumeLimitsCheck(dict.fromkeys(volumes), self._attachables))
 
 
 class NodeAttachments(msgspec.Struct, frozen=True):
-    """What is attached to one row: by its pods, and in all by driver.
+    """The volumes used by a row's pods, and the attachment count per driver.
 
-    `claims` is the ledger's own tally, which every change on the row replaces by another one.
+    `claims` is the ledger's own mapping. It is replaced on every change, so its identity validates
+    the cache.
     """
 
     node: str
@@ -85,7 +85,7 @@ class NodeAttachments(msgspec.Struct, frozen=True):
 
 
 class AttachmentCache:
-    """Which volumes claims and attachments are about, looked up once each."""
+    """Caches the volumes behind claims and VolumeAttachments."""
 
     def __init__(self, storage: StorageObjects) -> None:
         self.storage = storage
@@ -94,7 +94,7 @@ class AttachmentCache:
         self._ledger: Ledger | None = None
 
     def use(self, ledger: Ledger, row: int) -> NodeAttachments:
-        """Return what is attached to a row, worked out once until its pods change."""
+        """Return a row's attachments, cached until its pods change."""
         if ledger is not self._ledger:
             self._ledger, self._uses = ledger, {}
         known, node, claims = self._uses.get(row), ledger.names[row], ledger.claims.get(row)
@@ -109,13 +109,13 @@ class AttachmentCache:
         return NodeAttachments(node, claims, by_pods, counts)
 
     def of_claim(self, key: str) -> Attachable | None:
-        """Return the volume of a claim, one to be made if there is none; None if not attached."""
+        """Return a claim's volume, a placeholder if unprovisioned, or None if not attachable."""
         if key not in self._of_claims:
             self._of_claims[key] = self._of_claim(key)
         return self._of_claims[key]
 
     def of_volume(self, name: str) -> Attachable | None:
-        """Return the volume as its driver knows it, None if it has no driver."""
+        """Return a volume's driver and handle, or None if it is not a CSI volume."""
         volume = self.storage.volumes.get(name)
         if volume is None or not volume.driver or not volume.handle:
             return None
@@ -135,19 +135,19 @@ class AttachmentCache:
         storage_class = self.storage.classes.get(claim.class_name)
         if storage_class is None or not storage_class.provisioner:
             return None
-        # No volume has such a handle: a slash cannot start one that a driver made.
+        # The leading slash keeps the placeholder distinct from real handles.
         return storage_class.provisioner, f"/{key}"
 
 
 class _InvalidClaimCheck:
-    """No node will do, because a claim is not what the pod says."""
+    """Rejects all nodes because a claim is missing or not owned by the pod."""
 
     def __init__(self, reason: str) -> None:
         self._reason = reason
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        refused = np.ones(len(selected.rows), np.bool_)
-        return PluginResult(refused=refused, unresolvable=refused)
+        rejected = np.ones(len(selected.rows), np.bool_)
+        return PluginResult(refused=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail
@@ -172,8 +172,8 @@ class _VolumeLimitsCheck:
             return None
         found = [self._judge(ledger, row) for row in selected.rows.tolist()]
         detail = np.array(found, np.uint64)
-        refused = detail > 0
-        return PluginResult(refused=refused, unresolvable=np.zeros_like(refused), detail=detail)
+        rejected = detail > 0
+        return PluginResult(refused=rejected, unresolvable=np.zeros_like(rejected), detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         if detail == _TOO_MANY:
@@ -182,7 +182,7 @@ class _VolumeLimitsCheck:
         return (f"{driver} CSI driver is not installed on the node",)
 
     def _judge(self, ledger: Ledger, row: int) -> int:
-        """Return zero if the row takes the volumes, else a bit for the reason."""
+        """Return 0 if the volumes fit the row, otherwise a reason bit."""
         csi_node = self._attachables.storage.csi_nodes.get(ledger.names[row])
         if self._needed and TEMPLATE_LABEL not in ledger.nodes[row].labels:
             installed = dict(csi_node.drivers) if csi_node else {}

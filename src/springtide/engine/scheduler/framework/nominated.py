@@ -1,9 +1,8 @@
-"""Pods nominated to nodes, and verdicts that take them into account.
+"""Filtering with nominated pods.
 
-A pod that had others evicted for it is not on its node yet, but the node is promised to it. So
-kube-scheduler judges a node twice: with the pods of at least the same priority that are nominated to
-it, and without them, because they may end up elsewhere; a node must pass both times. Rows without
-such pods are judged once, all together.
+kube-scheduler filters a node twice: with the nominated pods of equal or higher priority, and
+without them, because they may end up elsewhere. The node must pass both times. Rows without
+nominated pods are evaluated once, in a single batch.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -27,14 +26,14 @@ from springtide.model.rejection import Rejection
 
 
 class NominatedPod(msgspec.Struct, frozen=True):
-    """A pod that waits for its node, and what it will hold there; the ledger does not count it."""
+    """A nominated pod and its future holding, which the ledger does not count."""
 
     pod: Pod
     holding: Holding
 
 
 class NominatedPods:
-    """The nominees by row."""
+    """Nominated pods by row."""
 
     def __init__(self, nominees: Iterable[NominatedPod] = ()) -> None:
         self._by_row: dict[int, list[NominatedPod]] = {}
@@ -42,7 +41,7 @@ class NominatedPods:
             self._by_row.setdefault(each.holding.row, []).append(each)
 
     def before(self, pod: Pod) -> dict[int, list[Holding]]:
-        """Return, by row, what the nominees will hold that come before this pod."""
+        """Return the holdings of other nominated pods of equal or higher priority, by row."""
         found = {
             row: [each.holding for each in nominees if _comes_before(each.pod, pod)]
             for row, nominees in self._by_row.items()
@@ -58,9 +57,9 @@ def _comes_before(nominee: Pod, pod: Pod) -> bool:
 
 
 class FilterRunner:
-    """Judges one ask by all rules, on an overlay that may change between two questions.
+    """Runs all filters for one pod on an overlay that may change between calls.
 
-    `promised` is what nominees will hold, by row.
+    `promised` has the holdings of nominated pods, by row.
     """
 
     def __init__(
@@ -81,45 +80,45 @@ class FilterRunner:
 
     @property
     def is_over(self) -> bool:
-        """Return whether no row was worth a look."""
+        """Return whether PreFilter rejected the pod or failed."""
         return self.prepared.rejection is not None or bool(self.prepared.error)
 
     @property
     def is_by_row(self) -> bool:
-        """Return whether what is tried on one row changes nothing on any other."""
+        """Return whether rows can be evaluated independently."""
         return self.prepared.lasts_by_row and not self.prepared.cluster_checks
 
     def verdicts(self) -> FilterResults:
-        """Return the verdicts over all rows, if nothing has been tried yet."""
+        """Filter all rows. The overlay must be unchanged since construction."""
         rows = np.arange(self.overlay.ledger.count)
         return self._with_nominees(self._evaluate(self.prepared, rows), rows)
 
     def verdicts_now(self, rows: Rows) -> FilterResults:
-        """Return the verdicts over these rows as they are now; several only if `is_by_row`."""
+        """Filter rows in their current state. Several rows require `is_by_row`."""
         assert self.is_by_row or len(rows) <= 1, "a trial on one row is seen from the others"
         return self._with_nominees(self._evaluate(self._now(), rows), rows)
 
     def told(self, verdicts: FilterResults, index: int) -> Rejection | None:
-        """Return the refusal that one of the verdicts stands for, None if it is none."""
+        """Return the rejection at `index`, or None if the row passes."""
         code = int(verdicts.rule[index])
         if code == PASSES:
             return None
-        detail, is_final = int(verdicts.detail[index]), bool(verdicts.unresolvable[index])
-        return self.framework.refusal(self.prepared, code, detail, is_final)
+        detail, is_unresolvable = int(verdicts.detail[index]), bool(verdicts.unresolvable[index])
+        return self.framework.refusal(self.prepared, code, detail, is_unresolvable)
 
-    def _with_nominees(self, verdicts: FilterResults, rows: Rows) -> FilterResults:
-        """Let what is said beside nominees stand where they are in the way."""
+    def _with_nominees(self, results: FilterResults, rows: Rows) -> FilterResults:
+        """Override the results of rows that fail once nominated pods are added."""
         if not self._promised or self.is_over:
-            return verdicts
+            return results
         found = np.flatnonzero(np.isin(rows, self._promised_rows))
         for at in self._groups(found):
-            beside = self._beside_nominees(rows[at])
-            refused = beside.rule != PASSES
-            put_results(verdicts, at[refused], mask_results(beside, refused))
-        return verdicts
+            with_nominated = self._beside_nominees(rows[at])
+            rejected = with_nominated.rule != PASSES
+            put_results(results, at[rejected], mask_results(with_nominated, rejected))
+        return results
 
     def _groups(self, found: Rows) -> list[Rows]:
-        """Part what is judged beside nominees into what can be judged at once."""
+        """Split rows into batches that can be evaluated together."""
         if self.is_by_row:
             return [found]
         return [found[index : index + 1] for index in range(len(found))]
@@ -132,7 +131,7 @@ class FilterRunner:
             return self._evaluate(self._now(), rows)
 
     def _now(self) -> PreFilterState:
-        """Return the ask as it is prepared now; other rules between pods look at nothing else."""
+        """Return the PreFilter state, updated if the pods that it depends on changed."""
         ledger = self.overlay.ledger
         version, prepared = self._latest
         if version != ledger.presences.version or not self.prepared.lasts_by_row:

@@ -1,8 +1,7 @@
-"""What scores take a pod to need where its containers state no cpu or no memory.
+"""kube-scheduler's non-zero request defaults, used for scoring only.
 
-A container that states none of either counts as a little of it, so that pods without requests do
-not all end up on one node. A container that states zero means it. Only the scores that compare free
-room count so; no filter does.
+A container without a CPU or memory request counts as requesting a small amount, so that such pods
+do not pile up on one node. An explicit zero is respected.
 """
 
 from functools import lru_cache
@@ -29,33 +28,33 @@ DEFAULT_REQUESTS: Final[DefaultRequests] = {
     CPU: Quantity(nano=100 * 10**6),
     MEMORY: Quantity(nano=200 * 2**20 * 10**9),
 }
-"""A tenth of a core and 200 MiB."""
+"""100m CPU and 200 MiB."""
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def nonzero_requests(spec: PodSpec) -> Amounts:
-    """Return what an incoming pod is taken to ask by its containers. Shared: do not change it.
+    """Return an incoming pod's requests with defaults. Do not modify the result.
 
-    kube-scheduler looks past what is stated for the pod as a whole here, though not elsewhere.
+    kube-scheduler ignores pod-level requests here, unlike elsewhere.
     """
-    asked = aggregate_containers(
+    requested = aggregate_containers(
         spec, lambda container: _with_defaults(container.requests, DEFAULT_REQUESTS)
     )
-    add(asked, nanos(spec.overhead))
-    return {name: _amount(name, asked) for name in asked}
+    add(requested, nanos(spec.overhead))
+    return {name: _amount(name, requested) for name in requested}
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def nonzero_surplus(spec: PodSpec, resize: PodResize | None = None) -> ScoringDefaults | None:
-    """Return what is added to the cpu and memory that a pod holds, None if nothing is."""
-    stated = _held(spec, resize)
-    # What is stated for the pod as a whole, or by any of its containers, is enough then.
-    enough = stated.keys() if at_pod_level(nanos(spec.requests)) else frozenset[str]()
-    assumed = {name: quantity for name, quantity in DEFAULT_REQUESTS.items() if name not in enough}
-    if not assumed:
+    """Return the CPU and memory that defaults add to a bound pod, or None."""
+    declared = _held(spec, resize)
+    # With pod-level requests, a resource specified anywhere in the pod gets no default.
+    enough = declared.keys() if at_pod_level(nanos(spec.requests)) else frozenset[str]()
+    defaults = {name: quantity for name, quantity in DEFAULT_REQUESTS.items() if name not in enough}
+    if not defaults:
         return None
-    held = _held(spec, resize, lambda requests: _with_defaults(requests, assumed))
-    cpu, memory = (_amount(name, held) - _amount(name, stated) for name in (CPU, MEMORY))
+    held = _held(spec, resize, lambda requests: _with_defaults(requests, defaults))
+    cpu, memory = (_amount(name, held) - _amount(name, declared) for name in (CPU, MEMORY))
     return (cpu, memory) if cpu or memory else None
 
 
@@ -64,13 +63,13 @@ def _held(
 ) -> Nanos:
     if resize is not None:
         return add(held_nanos(spec, resize, complete), nanos(spec.overhead))
-    asked = aggregate_containers(spec, lambda container: complete(container.requests))
-    asked.update(at_pod_level(nanos(spec.requests)))
-    return add(asked, nanos(spec.overhead))
+    requested = aggregate_containers(spec, lambda container: complete(container.requests))
+    requested.update(at_pod_level(nanos(spec.requests)))
+    return add(requested, nanos(spec.overhead))
 
 
-def _with_defaults(requests: Resources, assumed: DefaultRequests) -> Resources:
-    return tuple((assumed | dict(requests)).items())
+def _with_defaults(requests: Resources, defaults: DefaultRequests) -> Resources:
+    return tuple((defaults | dict(requests)).items())
 
 
 def _amount(name: str, totals: Nanos) -> int:

@@ -1,8 +1,8 @@
-"""What the plugin lists of a profile amount to, point by point.
+"""Expands a profile's plugin sets into one list per extension point.
 
-A plugin is asked at a point if it is enabled there, or enabled for several points and not disabled
-there. Plugins enabled at the point come first as far as they are enabled for several as well, then
-the others that are enabled for several, then those that only the point names.
+A plugin runs at a point if it is enabled there, or enabled in `multiPoint` and not disabled there.
+Plugins listed in both come first, then the other `multiPoint` plugins, then those listed only at
+the point.
 """
 
 from collections.abc import Iterable, Mapping
@@ -31,7 +31,7 @@ EXTENSION_POINTS: Final[Mapping[str, str]] = {
     "preEnqueue": "PreEnqueuePlugin",
     "queueSort": "QueueSortPlugin",
 }
-"""Extension points in the order in which they are set up, with what a plugin there is called."""
+"""Extension points in initialization order, with their upstream interface names."""
 
 _MULTI_POINT: Final = ("plugins", "multiPoint", "enabled")
 _FILTERS: Final = ("preFilter", "filter")
@@ -64,13 +64,13 @@ KNOWN_PLUGINS: Final[Mapping[str, frozenset[str]]] = {
         "NodeDeclaredFeatures": _FILTERS,
     }.items()
 }  # fmt: skip
-"""The plugins that kube-scheduler 1.37 has, and the points that each is for."""
+"""The plugins of kube-scheduler 1.37 and their extension points."""
 
 Lists = Mapping[str, tuple[str, ...]]
 
 
 class PluginConfigError(Exception):
-    """A profile's plugins cannot be set up; the text is kube-scheduler's, the path leads there."""
+    """An invalid plugin set, with kube-scheduler's message and the field path."""
 
     def __init__(self, text: str, *path: str | int) -> None:
         super().__init__(text)
@@ -79,24 +79,24 @@ class PluginConfigError(Exception):
 
 
 class EffectivePlugins(msgspec.Struct, frozen=True, kw_only=True):
-    """The plugins of a profile by point, in the order in which they are asked, and score weights."""
+    """A profile's ordered plugins by extension point, and their score weights."""
 
     points: Lists
     weights: tuple[tuple[str, int], ...]
 
 
 def effective_plugins(plugins: Plugins, profile: str) -> EffectivePlugins:
-    """Return the lists of the profile of this name, or raise Misconfigured."""
+    """Expand a profile's plugin sets, or raise `PluginConfigError`."""
     sets = dict(plugins.points())
-    several = plugins.multi_point.enabled
+    multi_point = plugins.multi_point.enabled
     for point, kind in EXTENSION_POINTS.items():
         _check(point, kind, sets[point])
     points = {
-        point: _expand_multi_point(point, kind, sets[point], several)
+        point: _expand_multi_point(point, kind, sets[point], multi_point)
         for point, kind in EXTENSION_POINTS.items()
     }
     _check_counts(points, profile)
-    weights = _weights((*plugins.score.enabled, *several))
+    weights = _weights((*plugins.score.enabled, *multi_point))
     scores = tuple((name, weights[name]) for name in points[SCORE])
     return EffectivePlugins(points=points, weights=scores)
 
@@ -106,10 +106,10 @@ def names_of(plugins: Plugins) -> frozenset[str]:
     return frozenset(plugin.name for _, each in plugins.points() for plugin in each.enabled)
 
 
-def _check(point: str, kind: str, given: PluginSet) -> None:
-    """Refuse what a point itself names and cannot have."""
+def _check(point: str, kind: str, plugin_set: PluginSet) -> None:
+    """Validate the plugins enabled at one extension point."""
     seen: set[str] = set()
-    for index, plugin in enumerate(given.enabled):
+    for index, plugin in enumerate(plugin_set.enabled):
         name, path = plugin.name, ("plugins", point, "enabled", index)
         _check_known(name, kind, *path)
         if point not in KNOWN_PLUGINS[name]:
@@ -125,15 +125,15 @@ def _check_known(name: str, kind: str, *path: str | int) -> None:
 
 
 def _expand_multi_point(
-    point: str, kind: str, given: PluginSet, several: Iterable[Plugin]
+    point: str, kind: str, plugin_set: PluginSet, multi_point: Iterable[Plugin]
 ) -> tuple[str, ...]:
-    own = [plugin.name for plugin in given.enabled]
-    disabled = given.disabled_names
+    own = [plugin.name for plugin in plugin_set.enabled]
+    disabled = plugin_set.disabled_names
     if ALL_PLUGINS in disabled:
         return tuple(own)
     overridden: set[str] = set()
     added: list[str] = []
-    for plugin in several:
+    for plugin in multi_point:
         name = plugin.name
         _check_known(name, kind, *_MULTI_POINT)
         if point not in KNOWN_PLUGINS[name] or name in disabled:
@@ -161,14 +161,14 @@ def _check_counts(points: Lists, profile: str) -> None:
 
 
 def _weights(plugins: Iterable[Plugin]) -> dict[str, int]:
-    """Return the weight of each plugin that scores: the first one given, 1 where none is."""
+    """Return each score plugin's weight: the first one specified, or 1."""
     weights: dict[str, int] = {}
     total = 0
     for plugin in plugins:
         if SCORE not in KNOWN_PLUGINS[plugin.name] or plugin.name in weights:
             continue
         weights[plugin.name] = weight = plugin.weight or 1
-        # Negative weights are caught by this alone, because the difference wraps around.
+        # This also catches negative weights, because the int64 difference overflows.
         if weight * SCORE_MAX > _wrap_int64(_INT64_MAX - total):
             text = "score plugins: total score of Score plugins could overflow"
             raise PluginConfigError(text, "plugins", SCORE)

@@ -1,6 +1,6 @@
-"""What the framework is asked: everything about a pod that some rule may read.
+"""The part of a pod that filter plugins read.
 
-Equal asks get equal verdicts, so a table of verdicts is kept once an ask, not once a pod.
+Equal values give equal filter results, so they serve as cache keys.
 """
 
 from collections.abc import Iterable
@@ -18,12 +18,11 @@ from springtide.model.volumes import ClaimVolume, EphemeralVolume
 
 
 class PodInfo(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
-    """One pod as the rules see it. What no rule reads of its identity is empty.
+    """A pod as filter plugins see it. Identity fields are empty unless a plugin needs them.
 
-    Claims are looked up in the pod's namespace, and those made for it by its name and uid.
-    `default_selector` is what the pod's services and its controller select it by, where the profile
-    spreads pods that have no constraints of their own; None elsewhere. `device_ask` are the pod's claims
-    of devices, None where nothing is known of them.
+    Volume claims need the namespace, and ephemeral volumes also the name and UID.
+    `default_selector` is set if the profile's default spread constraints apply. `device_ask` has
+    the pod's DRA claims, or None if they are unknown.
     """
 
     spec: PodSpec
@@ -38,7 +37,7 @@ class PodInfo(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fal
 
     @property
     def reads_others(self) -> bool:
-        """Return whether any rule of the pod reads other pods."""
+        """Return whether the pod has inter-pod constraints."""
         return self.default_selector is not None or self.spec.neighbours.may_exclude
 
 
@@ -51,9 +50,9 @@ def build_pod_info(
     default_selector: Selector | None = None,
     device_model: DeviceModel = HAMI_MODEL,
 ) -> PodInfo:
-    """Return what the pod asks; its namespace and labels only count if some rule reads them.
+    """Build the `PodInfo` of a pod.
 
-    `keys` are the labels that rules read, None stands for all.
+    `with_identity` includes the namespace and the labels in `keys` (all labels for None).
     """
     volumes = pod.spec.volumes
     names_claims = bool(volumes) and any(isinstance(each, ClaimVolume) for each in volumes)
@@ -76,22 +75,21 @@ def build_pod_info(
 def referenced_label_keys(
     specs: Iterable[PodSpec], selectors: Iterable[Selector] = ()
 ) -> frozenset[str] | None:
-    """Return which labels of pods the rules between pods of these specs read, None without rules.
+    """Return the label keys used by inter-pod constraints, or None without constraints.
 
-    `selectors` are those by which pods are spread that state no constraint.
+    `selectors` are those of default spread constraints.
     """
     selected = {each.key for selector in selectors for each in selector.requirements}
-    asked = {
+    constraints = {
         id(spec.neighbours): spec.neighbours
         for spec in specs
         if spec.neighbours is not NO_INTER_POD_CONSTRAINTS
     }
-    excluding = [each for each in asked.values() if each.may_exclude]
+    excluding = [each for each in constraints.values() if each.may_exclude]
     if not excluding and not selected:
         return None
     return frozenset(selected.union(key for each in excluding for key in each.label_keys()))
 
 
 def has_inter_pod_constraints(specs: Iterable[PodSpec]) -> bool:
-    """Return whether any pod of these specs has a rule that reads other pods."""
     return referenced_label_keys(specs) is not None

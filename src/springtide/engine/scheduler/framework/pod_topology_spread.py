@@ -1,8 +1,7 @@
-"""PodTopologySpread: equal pods lie evenly over the domains of a node label.
+"""PodTopologySpread: the pod's DoNotSchedule constraints stay within their maxSkew.
 
-Only hard constraints exclude nodes. A domain counts the pods of the nodes that have all the labels
-of all constraints and that the constraint's policies include; a node that is not counted is judged
-by its domain all the same.
+Pods are counted on nodes that have every constraint's topology key and pass its inclusion policies.
+Other nodes are still filtered by their domain's count.
 """
 
 from collections.abc import Mapping, Sequence
@@ -43,7 +42,7 @@ MALFORMED: Final = "get constraints from pod: obtaining pod's hard topology spre
 
 
 class PodTopologySpread:
-    """The PodTopologySpread plugin of kube-scheduler; `defaults` are for pods without constraints."""
+    """The PodTopologySpread filter plugin. `defaults` apply to pods without constraints."""
 
     name = "PodTopologySpread"
     reads = PluginScope.CLUSTER
@@ -54,7 +53,7 @@ class PodTopologySpread:
         self._taints = TaintToleration()
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Count the pods of each domain, and find the domains that take no further one."""
+        """Count matching pods by domain and find the full domains."""
         constraints = ask.spec.neighbours.spread
         default = ask.default_selector if not constraints and self._defaults else None
         if default is not None and not default.is_empty:
@@ -67,8 +66,8 @@ class PodTopologySpread:
         labels = dict(ask.labels)
         try:
             selectors = [spread_selector(each, labels) for each in hard]
-        except MalformedSelectorError as fault:
-            return PluginFailure(f"{MALFORMED}: {fault.reason}")
+        except MalformedSelectorError as error:
+            return PluginFailure(f"{MALFORMED}: {error.reason}")
         return PreFilterSuccess(self._spread(hard, selectors, ask, ledger))
 
     def _spread(
@@ -92,7 +91,7 @@ class PodTopologySpread:
         return _SpreadCheck(spread)
 
     def included(self, constraint: SpreadConstraint, ask: PodInfo, ledger: Ledger) -> Bool:
-        """Return the rows that the constraint's policies do not leave out of the count."""
+        """Return the rows that pass the constraint's node inclusion policies."""
         rows = select_rows(np.arange(ledger.count))
         included: Bool = np.ones(ledger.count, np.bool_)
         if constraint.honors_affinity:
@@ -104,7 +103,7 @@ class PodTopologySpread:
 
 
 class _DomainCounts(msgspec.Struct, frozen=True):
-    """Domain and number of pods of each row that counts, and how many domain codes there are."""
+    """The domain and pod count of each included row, and the number of domain codes."""
 
     codes: Codes
     pods: Int64
@@ -112,28 +111,28 @@ class _DomainCounts(msgspec.Struct, frozen=True):
 
 
 class _SpreadCheck:
-    """By constraint the domain of each row, and which domains are full."""
+    """For each constraint, the domain of each row and a mask of the full domains."""
 
     def __init__(self, spread: list[tuple[Codes, Bool]]) -> None:
         self._spread = spread
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         assert ledger.count == len(self._spread[0][0]), "the ask must be prepared again"
-        refused: Bool = np.zeros(len(selected.rows), np.bool_)
+        rejected: Bool = np.zeros(len(selected.rows), np.bool_)
         unlabelled: Bool = np.zeros(len(selected.rows), np.bool_)
         for codes, full in self._spread:
             here = codes[selected.cells]
-            unlabelled |= (here == 0) & ~refused
-            refused |= (here == 0) | full[here]
+            unlabelled |= (here == 0) & ~rejected
+            rejected |= (here == 0) | full[here]
         detail = unlabelled.astype(np.uint64) + np.uint64(1)
-        return PluginResult(refused=refused, unresolvable=unlabelled, detail=detail)
+        return PluginResult(refused=rejected, unresolvable=unlabelled, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return (NO_LABEL if detail & 2 else SPREAD_MISMATCH,)
 
 
 def spread_selector(constraint: SpreadConstraint, labels: Mapping[str, str]) -> Selector:
-    """Return what counted pods match, or raise MalformedSelector."""
+    """Compile a constraint's selector with its matchLabelKeys; raise if it is malformed."""
     selector = compile_selector(constraint.selector)
     same = tuple(
         Requirement(key=key, operator=Operator.EQUALS, values=(labels[key],))
@@ -146,7 +145,7 @@ def spread_selector(constraint: SpreadConstraint, labels: Mapping[str, str]) -> 
 
 
 def count_matching(selector: Selector, ask: PodInfo, ledger: Ledger) -> Int64:
-    """Return how many pods of each row match; kube-scheduler lets an empty selector count none."""
+    """Count matching pods per row. As upstream, an empty selector matches none."""
     if selector.is_empty:
         return np.zeros(ledger.count, np.int64)
     scope = PodScope(selector, frozenset({ask.namespace}))
@@ -155,7 +154,7 @@ def count_matching(selector: Selector, ask: PodInfo, ledger: Ledger) -> Int64:
 
 
 def _full(constraint: SpreadConstraint, own: int, counts: _DomainCounts) -> Bool:
-    """Return for each domain code whether one more pod would make the domain too full."""
+    """Return the domains in which one more pod would exceed maxSkew."""
     pods = np.bincount(counts.codes, weights=counts.pods, minlength=counts.size).astype(np.int64)
     is_domain = np.bincount(counts.codes, minlength=counts.size) > 0
     number = int(np.count_nonzero(is_domain))

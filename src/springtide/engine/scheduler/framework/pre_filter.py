@@ -1,7 +1,7 @@
-"""What all rules together make of one ask before any row is looked at (PreFilter).
+"""Combines the PreFilter results of all plugins.
 
-A rejection ends the matter, and sets of named nodes are intersected. What nodes outside the set are
-told names the rules that restricted it.
+Sets of allowed node names are intersected. The rejection for other nodes names the plugins that
+restricted the set.
 """
 
 from collections.abc import Hashable, Iterable, Sequence
@@ -15,16 +15,16 @@ from springtide.model.rejection import Rejection
 
 
 class PreFilterState(msgspec.Struct, frozen=True, kw_only=True):
-    """One ask, ready to be judged on one ledger.
+    """The PreFilter state of one pod on one ledger.
 
-    The checks are by rule code: `node_checks` are those of the leading rules that judge by the node
-    alone, whose verdicts no placement changes, `usage_checks` those of the rules that judge by what
-    the node holds, and `cluster_checks` those of the last rules, which judge by other nodes too.
-    `nodes` are the only nodes that may pass, None if any may. `outside` refuses the rows that are
-    not looked at, and `restricting` are the rules that named the others. `rejection` is set if that is every row, and `error` if a rule cannot judge the
-    ask. `is_lasting` says that no change of the ledger makes this stale, and `lasts_by_row` that, but
-    for the cluster checks, a change makes it stale on its own row only, as long as `elsewhere` is the
-    same.
+    Checks are paired with their plugin codes. `node_checks` depend only on the node, `usage_checks`
+    also on its pods, and `cluster_checks` also on other nodes.
+
+    `nodes`, unless None, are the only candidates, as set by the `restricting` plugins; `outside` is
+    the rejection for all others. `rejection` and `error` apply to every row.
+
+    With `is_lasting`, no ledger change invalidates the state. With `lasts_by_row`, a change affects
+    only its own row and the cluster checks, as long as `elsewhere` is unchanged.
     """
 
     node_checks: Checks = ()
@@ -41,14 +41,14 @@ class PreFilterState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def later_checks(self) -> Checks:
-        """Return the checks of all rules that placements concern, in official order."""
+        """Return the usage and cluster checks in plugin order."""
         if not self.cluster_checks:
             return self.usage_checks
         return tuple(sorted((*self.usage_checks, *self.cluster_checks), key=itemgetter(0)))
 
 
 class PreFilterBuilder:
-    """What the rules have made of one ask so far."""
+    """Accumulates PreFilter results."""
 
     def __init__(self) -> None:
         self._checks: list[tuple[int, FilterCheck]] = []
@@ -62,35 +62,35 @@ class PreFilterBuilder:
 
     @property
     def is_over(self) -> bool:
-        """Return whether the remaining rules are not asked any more.
+        """Return whether to skip the remaining plugins.
 
-        kube-scheduler asks them all if eviction could help, so that preemption has their state.
+        After a resolvable rejection they still run, because preemption needs their state.
         """
         rejected = self._rejection is not None and self._rejection.is_unresolvable
         return rejected or bool(self._error)
 
     def ask(self, rule: FilterPlugin) -> None:
-        """Note that a rule is asked; some have to be asked again after a change elsewhere."""
+        """Record that a plugin runs. A cluster-scoped one makes the state non-lasting."""
         self._is_lasting &= rule.reads is not PluginScope.CLUSTER
 
     def last(self, *, is_lasting: bool) -> None:
-        """Take in whether a rule's answer to this ask outlives placements on other rows."""
+        """Record whether a plugin's result survives placements on other rows."""
         self._is_lasting &= is_lasting
         self._lasts_by_row &= is_lasting
 
     def read(self, elsewhere: Hashable) -> None:
-        """Take in what a rule reads of other rows; one rule at most reads anything."""
+        """Record cross-node state. At most one plugin may have any."""
         if elsewhere is not None:
             assert self._elsewhere is None, "two rules read other rows"
             self._elsewhere = elsewhere
             self._is_lasting = False
 
     def check(self, code: int, check: FilterCheck) -> None:
-        """Let a rule judge rows."""
+        """Add a plugin's filter check."""
         self._checks.append((code, check))
 
     def restrict(self, rule: FilterPlugin, nodes: frozenset[str] | None) -> None:
-        """Take in which nodes a rule leaves, None if all of them."""
+        """Intersect the candidates with a plugin's nodes; None allows all."""
         if nodes is None:
             return
         self._restricting.append(rule.name)
@@ -99,17 +99,17 @@ class PreFilterBuilder:
             self._rejection = _no_nodes_left(self._restricting)
 
     def reject(self, refusal: Rejection) -> None:
-        """Take in that a rule rejects the pod; the last one has the word."""
+        """Record a rejection, replacing any earlier one."""
         self._rejection = refusal
 
     def fail(self, rule: FilterPlugin, message: str) -> None:
-        """Take in that a rule cannot judge the ask."""
+        """Record a plugin error."""
         self._error = f'running PreFilter plugin "{rule.name}": {message}'
 
     def prepared(
         self, first_usage_code: int, *, cluster_codes: frozenset[int] = frozenset()
     ) -> PreFilterState:
-        """Return the outcome; rules below the first code judge by the node alone."""
+        """Build the state. Plugins below `first_usage_code` depend only on the node."""
         later = tuple(each for each in self._checks if each[0] >= first_usage_code)
         return PreFilterState(
             node_checks=tuple(each for each in self._checks if each[0] < first_usage_code),
@@ -120,7 +120,7 @@ class PreFilterBuilder:
             restricting=tuple(self._restricting),
             rejection=self._rejection,
             error=self._error,
-            # A rejection and an error are about the ask itself.
+            # Rejections and errors do not depend on the ledger.
             is_lasting=self._is_lasting or self.is_over,
             lasts_by_row=self._lasts_by_row or self.is_over,
             elsewhere=None if self.is_over else self._elsewhere,
@@ -145,5 +145,5 @@ def _listed(names: Iterable[str]) -> str:
 
 
 def _unresolvable(reason: str) -> Rejection:
-    """Return a refusal of the framework itself, which belongs to no rule."""
+    """Return a rejection that belongs to no plugin."""
     return Rejection(rule="", reasons=(reason,), is_unresolvable=True)

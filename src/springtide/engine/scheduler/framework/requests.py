@@ -1,8 +1,7 @@
-"""What a pod asks of a node's resources and ports, and what a pod that runs there holds.
+"""Effective resource requests and host ports of pods, cached by spec.
 
-Sums are exact; they are rounded away from zero once, at the end, to the scheduler's units. Names
-that kube-scheduler does not count are left out. All questions are answered once for equal specs,
-because replicas share theirs.
+Sums are exact, and rounded away from zero to scheduler units once, at the end. Resources that
+kube-scheduler does not count are omitted.
 """
 
 from functools import lru_cache
@@ -28,20 +27,20 @@ TCP: Final = "TCP"
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def pod_requests(spec: PodSpec) -> Amounts:
-    """Return what an incoming pod asks, without itself as one of `pods`. Shared: do not change it."""
-    asked = aggregate_containers(spec, lambda container: container.requests)
-    asked.update(at_pod_level(nanos(spec.requests)))
-    return _counted(add(asked, nanos(spec.overhead)))
+    """Return an incoming pod's requests, without `pods`. Do not modify the result."""
+    requested = aggregate_containers(spec, lambda container: container.requests)
+    requested.update(at_pod_level(nanos(spec.requests)))
+    return _counted(add(requested, nanos(spec.overhead)))
 
 
 def held_requests(pod: Pod) -> Amounts:
-    """Return what a pod holds on its node, without itself as one of `pods`. Do not change it."""
+    """Return a bound pod's requests, without `pods`. Do not modify the result."""
     return pod_requests(pod.spec) if pod.resize is None else _held(pod.spec, pod.resize)
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def pod_host_ports(spec: PodSpec) -> tuple[HostPort, ...]:
-    """Return the node ports of a pod; init containers that end before it runs keep none."""
+    """Return the host ports of app containers and native sidecars."""
     sidecars = (each for each in spec.init_containers if each.is_sidecar)
     ports = (port for each in (*spec.containers, *sidecars) for port in each.host_ports)
     return tuple(_normal(port) for port in ports if port.port > 0)
@@ -55,7 +54,7 @@ def resource_names(spec: PodSpec) -> frozenset[str]:
 
 
 def is_counted(name: str) -> bool:
-    """Return whether kube-scheduler counts what pods ask under this name."""
+    """Return whether kube-scheduler counts requests for this resource."""
     return name != PODS and (name in NATIVE_NAMES or is_scalar_resource(name))
 
 

@@ -1,9 +1,8 @@
-"""What a pod that was resized in place holds on its node.
+"""Effective requests of a pod that is resized in place.
 
-A resize is in three places at once: wanted (the spec), allocated (the kubelet has agreed) and
-actuated (the runtime has done it). The node must be able to carry each of them, so the pod holds
-the largest of the three per resource. A resize that the kubelet calls infeasible will not happen,
-so then the spec does not count. The rules are those of kube-scheduler 1.37 with its default gates.
+Per resource, the pod holds the maximum of its desired (spec), allocated (kubelet) and actuated
+(runtime) requests. The spec is ignored if the resize is infeasible. This matches kube-scheduler
+1.37 with default feature gates.
 """
 
 from collections.abc import Callable
@@ -22,12 +21,12 @@ RequestDefaulter = Callable[[Resources], Resources]
 
 
 def no_defaults(resources: Resources) -> Resources:
-    """Return what a container states, and nothing more."""
+    """Return the requests unchanged."""
     return resources
 
 
 def held_nanos(spec: PodSpec, resize: PodResize, complete: RequestDefaulter = no_defaults) -> Nanos:
-    """Return what the pod holds, without its overhead; `complete` adds what containers leave out."""
+    """Return the pod's requests without overhead; `complete` fills in container defaults."""
     held = _by_containers(spec, resize, complete)
     if at_pod_level(nanos(spec.requests)):
         held.update(_at_pod_level(spec, resize))
@@ -51,7 +50,7 @@ def _by_containers(spec: PodSpec, resize: PodResize, complete: RequestDefaulter)
     if not resize.is_infeasible:
         raise_to(held, aggregate_containers(spec, lambda container: complete(container.requests)))
     if resize.allocated is not None and resize.actuated is not None:
-        # The kubelet's reports on the pod as a whole already sum up its containers.
+        # The pod-level status already sums up the containers.
         raise_to(held, nanos(resize.allocated))
         return raise_to(held, nanos(resize.actuated))
     raise_to(held, aggregate_containers(spec, allocated))

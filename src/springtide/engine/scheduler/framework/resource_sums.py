@@ -1,7 +1,7 @@
-"""Exact sums of what containers ask, in nano units by resource name.
+"""Exact sums of container requests, in nano units by resource name.
 
-A pod needs what its containers need together, and at times more while it starts: init containers
-run one after the other, beside the sidecars that were started before them.
+A pod's peak may occur during start-up: init containers run one at a time, together with the
+sidecars started before them.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,7 +21,7 @@ def nanos(resources: Resources) -> Nanos:
 
 
 def aggregate_containers(spec: PodSpec, asked: Callable[[Container], Resources]) -> Nanos:
-    """Return what the pod needs at its peak, if each container needs what `asked` says."""
+    """Return the pod's peak requests; `asked` returns those of one container."""
     total: Nanos = {}
     sidecars: Nanos = {}
     peak: Nanos = {}
@@ -46,7 +46,7 @@ def add(totals: Nanos, more: Mapping[str, int]) -> Nanos:
 
 
 def raise_to(peaks: Nanos, others: Mapping[str, int]) -> Nanos:
-    """Raise each peak in place to the other value where that is higher, and return the peaks."""
+    """Update `peaks` in place to the element-wise maximum, and return it."""
     for name, nano in others.items():
         if name not in peaks or nano > peaks[name]:
             peaks[name] = nano
@@ -54,7 +54,7 @@ def raise_to(peaks: Nanos, others: Mapping[str, int]) -> Nanos:
 
 
 def at_pod_level(stated: Mapping[str, int]) -> Nanos:
-    """Return the part of these amounts that may be stated for a pod as a whole."""
+    """Keep only the resources that support pod-level requests."""
     return {name: nano for name, nano in stated.items() if _is_pod_level(name)}
 
 

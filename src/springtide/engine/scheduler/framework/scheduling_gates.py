@@ -1,4 +1,4 @@
-"""SchedulingGates: a gated pod never enters the queue, so that no rule is asked about it."""
+"""SchedulingGates: a gated pod does not enter the scheduling queue."""
 
 from springtide.engine.scheduler.framework.volume_claims import unresolvable_rejection
 from springtide.model.pod import PodSpec
@@ -6,7 +6,7 @@ from springtide.model.rejection import Rejection
 
 
 def pre_enqueue(spec: PodSpec) -> Rejection | None:
-    """Return what keeps a pod out of the queue (kube-scheduler's PreEnqueue), None if nothing."""
+    """Return the PreEnqueue rejection, or None."""
     if not spec.scheduling_gates:
         return None
     gates = " ".join(spec.scheduling_gates)

@@ -25,7 +25,10 @@ Taints = tuple[Taint, ...]
 
 
 class InternedPredicate(Generic[KeyT]):
-    """The answers of one question to the values of one interner, asked when first needed."""
+    """A predicate evaluated lazily, once per interned value.
+
+    Thousands of nodes typically share a few dozen taint sets.
+    """
 
     __slots__ = ("_answers", "_ask", "_interner")
 
@@ -37,7 +40,7 @@ class InternedPredicate(Generic[KeyT]):
         self._answers: Bool = np.zeros(0, np.bool_)
 
     def of(self, codes: Int32) -> Bool:
-        """Return the answer for each code."""
+        """Return the predicate's value for each code."""
         known = len(self._answers)
         if known < len(self._interner):
             fresh = self._ask(self._interner.values[known:])
@@ -55,11 +58,11 @@ class TaintToleration:
         self._recent: LedgerCache[tuple[Toleration, ...], _TaintCheck] = LedgerCache()
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Judge each distinct set of taints once."""
+        """Evaluate each distinct taint set once."""
         return PreFilterSuccess(self._judged(ask, ledger))
 
     def repelled(self, ask: PodInfo, ledger: Ledger, selected: RowSelection) -> Bool:
-        """Return which rows have a taint that keeps the pod away."""
+        """Return which rows have an untolerated taint."""
         return self._judged(ask, ledger).evaluate(ledger, selected).refused
 
     def _judged(self, ask: PodInfo, ledger: Ledger) -> "_TaintCheck":
@@ -76,8 +79,8 @@ class _TaintCheck:
         self._repelled = repelled
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult:
-        refused = self._repelled.of(ledger.taintset[selected.cells])
-        return PluginResult(refused=refused, unresolvable=refused)
+        rejected = self._repelled.of(ledger.taintset[selected.cells])
+        return PluginResult(refused=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail
@@ -85,7 +88,7 @@ class _TaintCheck:
 
 
 class _TolerationIndex:
-    """A pod's tolerations by the key they are about; one without a key is about every taint."""
+    """Tolerations by key. One without a key applies to every taint."""
 
     def __init__(self, tolerations: Sequence[Toleration]) -> None:
         self._of_any_key = [each for each in tolerations if not each.key]
@@ -95,12 +98,12 @@ class _TolerationIndex:
                 self._by_key.setdefault(each.key, list(self._of_any_key)).append(each)
 
     def repelled(self, sets: Sequence[Taints]) -> list[bool]:
-        """Return for each set of taints whether one of them keeps the pod away."""
-        keeps_away = {taint: self._keeps_away(taint) for taint in set(chain(*sets))}
-        return [any(keeps_away[taint] for taint in taints) for taints in sets]
+        """Return which taint sets contain an untolerated taint."""
+        untolerated = {taint: self._keeps_away(taint) for taint in set(chain(*sets))}
+        return [any(untolerated[taint] for taint in taints) for taints in sets]
 
     def _keeps_away(self, taint: Taint) -> bool:
         if taint.effect not in BLOCKING_EFFECTS:
             return False
-        about = self._by_key.get(taint.key, self._of_any_key)
-        return not any(tolerates(each, taint) for each in about)
+        tolerations = self._by_key.get(taint.key, self._of_any_key)
+        return not any(tolerates(each, taint) for each in tolerations)

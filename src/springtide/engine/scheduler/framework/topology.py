@@ -1,4 +1,4 @@
-"""The domains of node labels: which nodes have a value of a key in common, as codes by row."""
+"""Topology domains of a node label, as one code per row."""
 
 import numpy as np
 import numpy.typing as npt
@@ -11,7 +11,7 @@ Codes = npt.NDArray[np.intp]
 
 
 def topology_domains(ledger: Ledger, key: str) -> tuple[Codes, int]:
-    """Return the domain of every row, 0 without the label, and how many codes there are."""
+    """Return each row's domain code (0 without the label) and the number of codes."""
     if key == HOSTNAME_LABEL:
         codes = ledger.hostname[: ledger.count].astype(np.intp)
         return codes, len(ledger.known_hostnames)

@@ -1,8 +1,8 @@
-"""VolumeBinding: the pod's bound volumes can be reached, and its unbound claims can be met.
+"""VolumeBinding: bound volumes are accessible, and unbound claims can be bound.
 
-A claim that waits for its first consumer is met by the smallest volume that is there and fits, or
-else by one that is made: where its class may make one, and where the driver has room for it. What
-drivers report of their room does not cover new nodes, which are taken to have enough.
+A WaitForFirstConsumer claim gets the smallest matching volume, or is provisioned where its class
+allows and the driver has capacity. Template nodes have no CSIStorageCapacity and are assumed to
+have enough.
 """
 
 from collections.abc import Sequence
@@ -48,7 +48,7 @@ LOST: Final = "Lost"
 
 
 class VolumeBinding:
-    """The VolumeBinding plugin of kube-scheduler; without storage it looks at nothing."""
+    """The VolumeBinding filter plugin. It is skipped without `storage`."""
 
     name = "VolumeBinding"
     reads = PluginScope.NODE
@@ -58,16 +58,16 @@ class VolumeBinding:
         self._shelf = VolumeIndex(storage or StorageObjects())
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Part the claims into bound and waiting ones; any other kind rejects the pod."""
+        """Split the claims into bound and delayed ones; any other claim rejects the pod."""
         storage = self._storage
         if storage is None or not ask.spec.volumes:
             return SKIPPED
         named = requested_claims(ask)
         if not named:
             return SKIPPED
-        fault = next(filter(None, (_claim_error(each, storage, ask) for each in named)), "")
-        if fault:
-            return PreFilterReject(unresolvable_rejection(self.name, fault))
+        error = next(filter(None, (_claim_error(each, storage, ask) for each in named)), "")
+        if error:
+            return PreFilterReject(unresolvable_rejection(self.name, error))
         claims = [storage.claims[each.key] for each in named]
         waiting = [claim for claim in claims if not claim.is_bound]
         for claim in waiting:
@@ -84,7 +84,7 @@ class VolumeBinding:
 
 
 def _claim_error(named: NamedClaim, storage: StorageObjects, ask: PodInfo) -> str:
-    """Return why a pod cannot use a claim anywhere, empty if it can."""
+    """Return why the claim is unusable on every node, or an empty string."""
     claim = storage.claims.get(named.key)
     quoted = f'persistentvolumeclaim "{named.name}"'
     if claim is None:
@@ -98,14 +98,14 @@ def _claim_error(named: NamedClaim, storage: StorageObjects, ask: PodInfo) -> st
 
 
 def _is_delayed(claim: VolumeClaim, storage: StorageObjects) -> bool:
-    """Return whether an unbound claim waits for a pod; one with a volume in view does not."""
+    """Return whether a claim waits for its first consumer and is not pre-bound."""
     storage_class = storage.classes.get(claim.class_name)
     mode = storage_class.binding_mode if storage_class is not None else None
     return mode == WAIT_FOR_FIRST_CONSUMER and not claim.volume
 
 
 class VolumeBindingCheck:
-    """The bound and the waiting claims of one ask."""
+    """Evaluates the bound and the delayed claims of one pod."""
 
     def __init__(
         self,
@@ -126,18 +126,18 @@ class VolumeBindingCheck:
         self.waiting = DelayedClaims(waiting, shelf, columns) if waiting else None
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        within_reach: Bool = np.ones(len(selected.rows), np.bool_)
+        accessible: Bool = np.ones(len(selected.rows), np.bool_)
         for each in self._bound:
-            within_reach &= each.where(ledger, selected)
-        detail: Bits = np.where(within_reach, np.uint64(0), _OUT_OF_REACH)
+            accessible &= each.where(ledger, selected)
+        detail: Bits = np.where(accessible, np.uint64(0), _OUT_OF_REACH)
         if self._is_missing:
-            detail[within_reach] |= _NO_SUCH_VOLUME
+            detail[accessible] |= _NO_SUCH_VOLUME
         if self.waiting is not None:
             verdict = self.waiting.judge(ledger, selected)
             detail[verdict.no_volume] |= _NO_VOLUME
             detail[verdict.no_space] |= _NO_SPACE
-        refused = detail > 0
-        return PluginResult(refused=refused, unresolvable=refused, detail=detail)
+        rejected = detail > 0
+        return PluginResult(refused=rejected, unresolvable=rejected, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return tuple(text for bit, text in enumerate(_REASONS) if detail >> bit & 1)

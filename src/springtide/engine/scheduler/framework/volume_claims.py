@@ -1,7 +1,6 @@
-"""The claims of pods: what they are called, and which of them are the pod's own.
+"""Resolves the PersistentVolumeClaims of a pod.
 
-A generic ephemeral volume has a claim of its own, named for the pod and the volume. It is the pod's
-only if the pod controls it; another object of that name is a mistake that the pod must not use.
+A generic ephemeral volume uses the claim `<pod>-<volume>`, which must be owned by the pod.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,7 +15,7 @@ from springtide.model.volumes import ClaimVolume, DiskVolume, EphemeralVolume, V
 
 
 class NamedClaim(msgspec.Struct, frozen=True, kw_only=True):
-    """A claim that a pod uses, whether or not it exists."""
+    """A reference to a claim that may not exist."""
 
     namespace: str
     name: str
@@ -29,12 +28,12 @@ class NamedClaim(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def not_found(self) -> str:
-        """Return how the API says that there is no such claim."""
+        """Return the API server's NotFound message."""
         return f'persistentvolumeclaim "{self.name}" not found'
 
 
 def requested_claims(ask: PodInfo) -> tuple[NamedClaim, ...]:
-    """Return the claims that the ask names, in the order of its volumes."""
+    """Return the pod's claims, in volume order."""
     return _named(ask.spec.volumes, namespace=ask.namespace, pod=ask.name)
 
 
@@ -50,7 +49,7 @@ def named_disks(volumes: Iterable[Volume]) -> tuple[DiskVolume, ...]:
 
 
 def ownership_error(named: NamedClaim, claim: VolumeClaim, ask: PodInfo) -> str:
-    """Return the complaint about a claim that is not made for this pod, empty if it is."""
+    """Return an error if the pod does not own its ephemeral claim, else an empty string."""
     if not named.is_ephemeral or (claim.owner is not None and claim.owner.uid == ask.uid):
         return ""
     pod = f"{ask.namespace}/{ask.name}"
@@ -58,7 +57,7 @@ def ownership_error(named: NamedClaim, claim: VolumeClaim, ask: PodInfo) -> str:
 
 
 def unresolvable_rejection(rule: str, reason: str) -> Rejection:
-    """Return the refusal of a pod whose storage is not in order, whatever the nodes are."""
+    """Return a rejection that preemption cannot resolve."""
     return Rejection(rule=rule, reasons=(reason,), is_unresolvable=True)
 
 

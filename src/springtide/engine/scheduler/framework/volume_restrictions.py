@@ -1,7 +1,7 @@
-"""VolumeRestrictions: a disk has one writer on a node, a ReadWriteOncePod claim one pod in the cluster.
+"""VolumeRestrictions: inline disks and ReadWriteOncePod claims do not conflict.
 
-Disks are those that pods name themselves. Two pods share one only if both merely read; for disks of
-Amazon's cloud not even then.
+Two pods on a node can share an inline disk only if both mount it read-only, and never an AWS EBS
+volume. A ReadWriteOncePod claim has one pod in the cluster.
 """
 
 from collections.abc import Iterable, Sequence
@@ -38,7 +38,7 @@ _CLAIM: Final = 2
 
 
 class VolumeRestrictions:
-    """The VolumeRestrictions plugin of kube-scheduler; without storage no claim is looked at."""
+    """The VolumeRestrictions filter plugin. Claims are ignored without `storage`."""
 
     name = "VolumeRestrictions"
     reads = PluginScope.USAGE
@@ -47,7 +47,7 @@ class VolumeRestrictions:
         self._storage = storage
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Find the disks that are watched over, and whether a claim for one pod is taken."""
+        """Collect restricted disks and check whether a ReadWriteOncePod claim is in use."""
         disks = restricted_disks(ask.spec.volumes)
         once: list[str] = []
         for named in requested_claims(ask) if self._storage is not None else ():
@@ -59,7 +59,7 @@ class VolumeRestrictions:
             if READ_WRITE_ONCE_POD in claim.access_modes:
                 once.append(named.key)
         is_taken = any(key in ledger.claimed for key in once)
-        # Any pod that is placed, wherever it is, may take such a claim.
+        # A placement on any node may take such a claim.
         if disks or is_taken:
             return PreFilterSuccess(
                 _RestrictionsCheck(disks, is_taken=is_taken), is_lasting=not once
@@ -68,7 +68,7 @@ class VolumeRestrictions:
 
 
 def restricted_disks(volumes: Iterable[Volume]) -> tuple[DiskVolume, ...]:
-    """Return the disks that one node can mount only once."""
+    """Return the inline disks that can conflict."""
     return tuple(each for each in named_disks(volumes) if each.kind is not DiskKind.AZURE)
 
 
@@ -83,8 +83,8 @@ class _RestrictionsCheck:
             used = map(ledger.disks.get, selected.rows.tolist())
             taken = [disks is not None and _conflict(self._disks, disks) for disks in used]
             detail[np.array(taken, np.bool_)] = _DISK
-        refused = detail > 0
-        return PluginResult(refused=refused, unresolvable=np.zeros_like(refused), detail=detail)
+        rejected = detail > 0
+        return PluginResult(refused=rejected, unresolvable=np.zeros_like(rejected), detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return (DISK_IN_USE,) if detail & _DISK else (CLAIM_IN_USE,)

@@ -1,7 +1,7 @@
-"""Where volumes can be reached from, where they may be made, and where there is room: as columns.
+"""Node matchers for volume affinity, allowed topologies and storage capacity.
 
-Storage names nodes by their labels only. Thousands of local volumes each name one host, so that
-conditions on nothing but the hostname are joined into one.
+Storage selects nodes by label only. Hostname-only terms are merged into one, because there can be
+thousands of local volumes.
 """
 
 from collections.abc import Iterable
@@ -23,7 +23,7 @@ EVERYWHERE: Final = Conjunction()
 
 
 def accessible_nodes(terms: Iterable[NodeSelectorTerm], columns: LabelColumns) -> NodeMatcher:
-    """Return the nodes that meet one of the terms by their labels; fields are never looked at."""
+    """Match nodes against any of the terms, ignoring matchFields."""
     hosts: set[str] = set()
     others: list[NodeSelectorTerm] = []
     for term in terms:
@@ -38,17 +38,16 @@ def accessible_nodes(terms: Iterable[NodeSelectorTerm], columns: LabelColumns) -
 
 
 def all_nodes(columns: LabelColumns) -> NodeMatcher:
-    """Return all nodes."""
     return NodeMatcher([EVERYWHERE], columns)
 
 
 def new_nodes(columns: LabelColumns) -> NodeMatcher:
-    """Return the nodes that do not exist yet."""
+    """Match template nodes."""
     return NodeMatcher([from_selector([(TEMPLATE_LABEL, "true")])], columns)
 
 
 def selected_by(selectors: Iterable[LabelSelector], columns: LabelColumns) -> NodeMatcher:
-    """Return the nodes that one of the selectors selects; an empty one selects them all."""
+    """Match nodes against any of the selectors; an empty selector matches all."""
     terms = [_as_term(each) for each in selectors]
     if any(not term.expressions for term in terms):
         return all_nodes(columns)
@@ -56,7 +55,7 @@ def selected_by(selectors: Iterable[LabelSelector], columns: LabelColumns) -> No
 
 
 def allowed_by(storage_class: StorageClass, columns: LabelColumns) -> NodeMatcher:
-    """Return where a class may make volumes."""
+    """Match the nodes in a StorageClass's allowedTopologies."""
     if not storage_class.topologies:
         return all_nodes(columns)
     return accessible_nodes(

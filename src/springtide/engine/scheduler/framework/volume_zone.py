@@ -1,7 +1,7 @@
-"""VolumeZone: a bound volume that is labelled with a zone or region is used from there.
+"""VolumeZone: the node matches the zone and region labels of bound volumes.
 
-A label may list several zones, joined by `__`. A node without any zone or region label takes every
-volume, as in clusters that have no zones.
+A label may list several zones, joined by `__`. A node without any zone or region label accepts
+every volume.
 """
 
 from collections.abc import Iterable, Sequence
@@ -42,14 +42,14 @@ _KEYS: Final = (*_GENERAL, _ZONE, _REGION)
 
 
 class ZoneConstraint(msgspec.Struct, frozen=True):
-    """The values of one label that a volume can be reached from."""
+    """The values of one topology label from which a volume is accessible."""
 
     key: str
     values: frozenset[str]
 
 
 class VolumeZone:
-    """The VolumeZone plugin of kube-scheduler; without storage it looks at nothing."""
+    """The VolumeZone filter plugin. It is skipped without `storage`."""
 
     name = "VolumeZone"
     reads = PluginScope.NODE
@@ -58,26 +58,25 @@ class VolumeZone:
         self._storage = storage
 
     def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        """Collect where the pod's bound volumes are."""
         storage = self._storage
         if storage is None or not ask.spec.volumes:
             return SKIPPED
-        places: list[ZoneConstraint] = []
+        constraints: list[ZoneConstraint] = []
         for named in requested_claims(ask):
             found = () if named.is_ephemeral else _claim_constraints(named, storage)
             if isinstance(found, str):
                 return PreFilterReject(unresolvable_rejection(self.name, found))
-            places += found
-        if not places:
+            constraints += found
+        if not constraints:
             return SKIPPED
         columns = columns_of(ledger.labelsets)
-        return PreFilterSuccess(_ZoneCheck(places, columns))
+        return PreFilterSuccess(_ZoneCheck(constraints, columns))
 
 
 def _claim_constraints(
     named: NamedClaim, storage: StorageObjects
 ) -> Sequence[ZoneConstraint] | str:
-    """Return where a claim's volume is, or why that cannot be told."""
+    """Return the zone constraints of a claim's volume, or an error message."""
     claim = storage.claims.get(named.key)
     if claim is None:
         return named.not_found
@@ -102,7 +101,7 @@ def _unbound(class_name: str, storage: StorageObjects) -> Sequence[ZoneConstrain
 
 
 def zone_constraints(volume: PersistentVolume) -> tuple[ZoneConstraint, ...]:
-    """Return the places that a volume's labels name; a label with an empty zone names none."""
+    """Parse a volume's topology labels, ignoring any that contain an empty zone."""
     found = ((key, _zones(volume.labels[key])) for key in _KEYS if key in volume.labels)
     return tuple(ZoneConstraint(key, zones) for key, zones in found if zones)
 
@@ -121,10 +120,10 @@ class _ZoneCheck:
         assert ledger.labelsets is self._columns.labelsets
         has_place: Bool = self._any_given(_KEYS)
         elsewhere: Bool = np.zeros_like(has_place)
-        for place in self._places:
-            elsewhere |= ~self._meets(place)
-        refused = (has_place & elsewhere).take(ledger.labelset[selected.cells])
-        return PluginResult(refused=refused, unresolvable=refused)
+        for constraint in self._places:
+            elsewhere |= ~self._meets(constraint)
+        rejected = (has_place & elsewhere).take(ledger.labelset[selected.cells])
+        return PluginResult(refused=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail
@@ -135,11 +134,11 @@ class _ZoneCheck:
         any_given: Bool = np.logical_or.reduce(given)
         return any_given
 
-    def _meets(self, place: ZoneConstraint) -> Bool:
-        """Return which label sets have one of the values; the label's newer name stands in."""
-        met = self._columns.where(place.key, place.values.__contains__)
-        newer = _GENERAL.get(place.key)
+    def _meets(self, constraint: ZoneConstraint) -> Bool:
+        """Return which label sets match. A missing beta label falls back to its GA name."""
+        met = self._columns.where(constraint.key, constraint.values.__contains__)
+        newer = _GENERAL.get(constraint.key)
         if newer is None:
             return met
-        is_absent = self._columns.where(place.key, lambda value: value is None)
-        return met | (is_absent & self._columns.where(newer, place.values.__contains__))
+        is_absent = self._columns.where(constraint.key, lambda value: value is None)
+        return met | (is_absent & self._columns.where(newer, constraint.values.__contains__))

@@ -1,4 +1,4 @@
-"""What kube-scheduler's plugin DefaultPreemption decides for a pod that fits nowhere."""
+"""kube-scheduler's DefaultPreemption plugin, as a dry run."""
 
 from springtide.engine.scheduler.preemption.default_preemption import (
     EvictablePods,

@@ -1,7 +1,7 @@
-"""Which pods cannot go without breaking a PodDisruptionBudget, if they go in this order.
+"""PodDisruptionBudget accounting for preemption.
 
-A budget without a selector is about nobody; kube-scheduler takes an empty selector for that too, and
-a pod without labels for one that no budget is about.
+In kube-scheduler, a missing or empty selector matches no pod, and a pod without labels matches no
+budget.
 """
 
 from collections import Counter
@@ -15,15 +15,15 @@ from springtide.model.pod import Pod
 def split_by_violation(
     pods: Iterable[Pod], budgets: Sequence[DisruptionBudget]
 ) -> tuple[list[Pod], list[Pod]]:
-    """Return the pods that break a budget and the others, both in the given order."""
-    purses = [_BudgetCounter(each) for each in budgets]
-    breaking: list[Pod] = []
+    """Split pods into those that violate a budget and the rest, evicting in this order."""
+    counters = [_BudgetCounter(each) for each in budgets]
+    violating: list[Pod] = []
     others: list[Pod] = []
     for pod in pods:
-        # Every budget is charged, also behind one that is broken.
-        is_broken = [purse.breaks(pod) for purse in purses]
-        (breaking if any(is_broken) else others).append(pod)
-    return breaking, others
+        # Charge every budget, even after a violation.
+        violations = [counter.breaks(pod) for counter in counters]
+        (violating if any(violations) else others).append(pod)
+    return violating, others
 
 
 class EvictionBudgets:
@@ -66,7 +66,7 @@ class EvictionBudgets:
 
 
 class _BudgetCounter:
-    """What is left of one budget."""
+    """The remaining disruptions of one budget."""
 
     def __init__(self, budget: DisruptionBudget) -> None:
         self._budget = budget
@@ -74,7 +74,7 @@ class _BudgetCounter:
         self._selector = _selector(budget)
 
     def breaks(self, pod: Pod) -> bool:
-        """Charge the pod, if the budget is about it, and return whether that is too much."""
+        """Charge a matching pod and return whether it violates the budget."""
         budget, selector = self._budget, self._selector
         if selector is None or pod.namespace != budget.namespace or not pod.labels:
             return False

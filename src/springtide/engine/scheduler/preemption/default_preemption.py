@@ -1,8 +1,8 @@
-"""DefaultPreemption: whether evicting pods of lower priority would make room, where, and whose.
+"""DefaultPreemption: finds a node where evicting lower-priority pods makes a pod fit.
 
-Only nodes whose refusal evictions could change are tried, from an offset on, which kube-scheduler
-draws, and only until there are enough candidates. Nothing is evicted here, and the overlay is as it
-was afterwards. Extenders with a verb for preemption have no part in it.
+Nodes with resolvable rejections are tried from an offset (random in kube-scheduler) until there are
+enough candidates. This is a dry run that restores the overlay. Extenders' preempt verbs are not
+called.
 """
 
 from collections import Counter
@@ -36,14 +36,14 @@ NO_HELP: Final = Rejection(
 
 
 class EvictablePods(msgspec.Struct, frozen=True, kw_only=True):
-    """Who could go: the pods that are there, and the budgets that protect some of them."""
+    """Potential victims and their disruption budgets."""
 
     residents: PodsByNode
     budgets: tuple[DisruptionBudget, ...] = ()
 
 
 class PreemptionResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What came of it: the victims with their node, or None; a fault of the dry run is an error."""
+    """The PostFilter message, and the victims if preemption would help."""
 
     message: str
     victims: NodeVictims | None = None
@@ -59,10 +59,10 @@ def preempt(
     offset: int = 0,
     below: int | None = None,
 ) -> PreemptionResult:
-    """Return what preemption says for a pod that fits nowhere.
+    """Simulate preemption for an unschedulable pod.
 
-    `promising` are the rows whose refusal evictions could change. Rows from `below` on are not
-    there, if it is given.
+    `promising` has the rows with resolvable rejections. Rows from `below` on are not counted as
+    nodes.
     """
     ledger = judge.overlay.ledger
     if not pod.spec.may_preempt:
@@ -71,20 +71,22 @@ def preempt(
         pod, ledger.rows.get(pod.nominated_node), judge, evictable.residents
     ):
         return PreemptionResult(message=f"preemption: {WAITS}")
-    trial = _DryRun(pod, judge, evictable)
+    dry_run = _DryRun(pod, judge, evictable)
     enough = _candidate_count(judge.framework.config.preemption, len(promising))
-    trial.run(np.roll(promising, -offset), enough)
-    if trial.candidates:
-        return _found(best_candidate(trial.candidates), ledger.names)
-    if trial.faults:
-        return PreemptionResult(message=f"preemption: {_join_errors(trial.faults)}", is_error=True)
+    dry_run.run(np.roll(promising, -offset), enough)
+    if dry_run.candidates:
+        return _found(best_candidate(dry_run.candidates), ledger.names)
+    if dry_run.faults:
+        return PreemptionResult(
+            message=f"preemption: {_join_errors(dry_run.faults)}", is_error=True
+        )
     return PreemptionResult(
-        message=f"preemption: {trial.text(ledger.count if below is None else below)}"
+        message=f"preemption: {dry_run.text(ledger.count if below is None else below)}"
     )
 
 
 def _candidate_count(args: DefaultPreemptionArgs, nodes: int) -> int:
-    """Return how many candidates are enough among so many nodes that are worth a trial."""
+    """Return how many candidates to find among this many nodes."""
     part = nodes * (args.min_candidate_nodes_percentage or 0) // 100
     return min(nodes, max(part, args.min_candidate_nodes_absolute or 0))
 
@@ -92,7 +94,7 @@ def _candidate_count(args: DefaultPreemptionArgs, nodes: int) -> int:
 def _has_terminating_victims(
     pod: Pod, nominated: int | None, judge: FilterRunner, residents: PodsByNode
 ) -> bool:
-    """Return whether the pod's nominated node is being cleared for it already."""
+    """Return whether earlier victims are still terminating on the nominated node."""
     if nominated is None:
         return False
     verdicts = judge.verdicts_now(np.array([nominated], np.intp))
@@ -102,7 +104,7 @@ def _has_terminating_victims(
 
 
 class _DryRun:
-    """What the nodes said that were tried."""
+    """Collects candidates, rejections and errors across nodes."""
 
     def __init__(self, pod: Pod, judge: FilterRunner, evictable: EvictablePods) -> None:
         self.candidates: list[NodeVictims] = []
@@ -113,10 +115,10 @@ class _DryRun:
         self._evictable = evictable
 
     def run(self, rows: Rows, enough: int) -> None:
-        """Try the rows in order, until there are enough candidates and one breaks no budget."""
-        is_worth_it = self._evictable.residents.has_below(self._priority, rows)
-        self._refusals[NO_VICTIMS] += int(np.count_nonzero(~is_worth_it))
-        left = self._without_idle(rows[is_worth_it])
+        """Try rows until there are enough candidates and one violates no budget."""
+        has_victims = self._evictable.residents.has_below(self._priority, rows)
+        self._refusals[NO_VICTIMS] += int(np.count_nonzero(~has_victims))
+        left = self._without_idle(rows[has_victims])
         while len(left) and not self._has(enough):
             count = max(1, enough - len(self.candidates)) if self._judge.is_by_row else 1
             self._try(left[:count].tolist())
@@ -127,32 +129,32 @@ class _DryRun:
         return is_enough and not all(each.broken for each in self.candidates)
 
     def _without_idle(self, rows: Rows) -> Rows:
-        """Return the rows without those where evictions change nothing, because the pod fits.
+        """Drop the rows that pass all plugins, and record an error for each.
 
-        An extender has refused it there. Everybody would come back, so they are not tried.
+        Only an extender rejected them, so every victim would be reprieved.
         """
         if not self._judge.is_by_row:
             return rows
-        is_idle: Bool = self._judge.verdicts_now(rows).rule == PASSES
-        for row in rows[is_idle].tolist():
+        fits: Bool = self._judge.verdicts_now(rows).rule == PASSES
+        for row in rows[fits].tolist():
             self._fault(row)
-        left: Rows = rows[~is_idle]
+        left: Rows = rows[~fits]
         return left
 
     def text(self, total: int) -> str:
-        """Return the sentence about all nodes, of which this many are there."""
+        """Return the FitError message for a cluster of `total` nodes."""
         untried = total - self._refusals.total()
-        refusals = +(self._refusals + Counter({NO_HELP: untried}))
-        return fit_error(total, refusals.items())
+        rejections = +(self._refusals + Counter({NO_HELP: untried}))
+        return fit_error(total, rejections.items())
 
     def _try(self, rows: Sequence[int]) -> None:
         lower = [(row, self._evictable.residents.below(self._priority, row)) for row in rows]
-        answers = find_victims(self._judge, lower, budgets=self._evictable.budgets)
-        for row, answer in zip(rows, answers, strict=True):
-            if isinstance(answer, Rejection):
-                self._refusals[answer] += 1
-            elif answer.pods:
-                self.candidates.append(answer)
+        results = find_victims(self._judge, lower, budgets=self._evictable.budgets)
+        for row, result in zip(rows, results, strict=True):
+            if isinstance(result, Rejection):
+                self._refusals[result] += 1
+            elif result.pods:
+                self.candidates.append(result)
             else:
                 self._fault(row)
 
@@ -162,10 +164,10 @@ class _DryRun:
 
 
 def _found(chosen: NodeVictims, names: Sequence[str]) -> PreemptionResult:
-    place, count = names[chosen.row], len(chosen.pods)
-    message = f"found a potential placement for pod on node {place}, preempting {count} victims"
+    node, count = names[chosen.row], len(chosen.pods)
+    message = f"found a potential placement for pod on node {node}, preempting {count} victims"
     return PreemptionResult(message=f"preemption: {message}", victims=chosen)
 
 
-def _join_errors(faults: Sequence[str]) -> str:
-    return faults[0] if len(faults) == 1 else f"[{', '.join(faults)}]"
+def _join_errors(errors: Sequence[str]) -> str:
+    return errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]"

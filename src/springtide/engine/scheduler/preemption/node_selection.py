@@ -1,4 +1,4 @@
-"""Which node loses its victims: the one where it hurts least, by one criterion after the other."""
+"""Picks the node on which preemption is least disruptive."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -11,15 +11,15 @@ _OFFSET: Final = 2**31
 
 
 def best_candidate(candidates: Iterable[NodeVictims]) -> NodeVictims:
-    """Return the first of the candidates that no other one is better than.
+    """Return the best candidate, or the first of several.
 
-    What counts: few broken budgets, a low highest priority, a small sum of priorities, few pods,
-    and that the longest-running of the most important pods was started late.
+    The criteria, in order: fewest budget violations, lowest top priority, lowest priority sum,
+    fewest victims, and latest start of the oldest top-priority victim.
     """
     left = list(candidates)
-    for pain in (_violations, _highest, _sum, _count):
-        least = min(map(pain, left))
-        left = [each for each in left if pain(each) == least]
+    for cost in (_violations, _highest, _sum, _count):
+        least = min(map(cost, left))
+        left = [each for each in left if cost(each) == least]
     return max(left, key=lambda each: _earliest_start(each.pods))
 
 
@@ -40,6 +40,6 @@ def _count(victims: NodeVictims) -> int:
 
 
 def _earliest_start(pods: tuple[Pod, ...]) -> str:
-    """Return when the first of the most important pods was started."""
+    """Return the earliest start time among the highest-priority pods."""
     highest = pods[0].spec.priority
     return min(start_time(pod) for pod in pods if pod.spec.priority == highest)

@@ -1,6 +1,6 @@
-"""Who is on which node: the pods that others may be given the place of.
+"""Bound pods by node, as potential preemption victims.
 
-The lowest priority of each row is a column, so that the nodes with nobody to evict are found at once.
+Each row's lowest priority is kept in an array, to skip nodes without victims quickly.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,7 +16,7 @@ NO_PODS: Final = np.iinfo(np.int64).max
 
 
 class PodsByNode:
-    """The pods of each row, in the order in which they are given."""
+    """The pods of each row, in input order."""
 
     def __init__(self, pods: Iterable[tuple[int, Pod]] = ()) -> None:
         self._on: dict[int, list[Pod]] = {}
@@ -28,7 +28,6 @@ class PodsByNode:
             self._lowest[row] = min(pod.spec.priority for pod in on)
 
     def on(self, row: int) -> Sequence[Pod]:
-        """Return the pods of a row."""
         return self._on.get(row, ())
 
     def below(self, priority: int, row: int) -> list[Pod]:

@@ -1,8 +1,8 @@
-"""Whom nodes would have to lose for a pod: found by trying it on an overlay.
+"""Selects preemption victims by a dry run on an overlay.
 
-All pods of lower priority go; if that is not enough, nobody needs to. Then they come back as long as
-the pod still fits, the more important ones first, and before them those that a budget protects. Who
-cannot come back is a victim. Rows that do not see each other are tried together, step by step.
+All lower-priority pods are removed; if the pod still does not fit, the node is rejected. They are
+then reprieved one by one while the pod fits: budget-protected pods first, then by importance. The
+rest are victims. Independent rows are processed in lockstep.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,29 +20,29 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
-# After every time that an API server writes.
+# Sorts after any RFC 3339 timestamp.
 _NOT_STARTED = "~"
 
 
 class VictimFilter(Protocol):
-    """Judges rows for one pod, on an overlay that changes between two questions."""
+    """Filters rows for one pod on an overlay that changes between calls."""
 
     @property
     def overlay(self) -> Overlay:
-        """Return what is judged."""
+        """Return the overlay under evaluation."""
         ...
 
     def verdicts_now(self, rows: Rows) -> FilterResults:
-        """Return the verdicts over these rows as they are now."""
+        """Filter rows in their current state."""
         ...
 
     def told(self, verdicts: FilterResults, index: int) -> Rejection | None:
-        """Return the refusal that one of the verdicts stands for, None if it is none."""
+        """Return the rejection at `index`, or None if the row passes."""
         ...
 
 
 class NodeVictims(msgspec.Struct, frozen=True, kw_only=True):
-    """The pods that a row would lose, the most important first, and how many break a budget."""
+    """A row's victims, most important first. `broken` counts budget violations."""
 
     row: int
     pods: tuple[Pod, ...]
@@ -50,12 +50,12 @@ class NodeVictims(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def start_time(pod: Pod) -> str:
-    """Return when the pod was started, as a text that sorts; one that was not comes last."""
+    """Return a sortable start time; pods that have not started come last."""
     return pod.started or _NOT_STARTED
 
 
 def importance(pod: Pod) -> tuple[int, str]:
-    """Return what pods are sorted by: high priority first, then those that run for longer."""
+    """Return a sort key: highest priority first, then longest running."""
     return -pod.spec.priority, start_time(pod)
 
 
@@ -65,28 +65,28 @@ def find_victims(
     *,
     budgets: Sequence[DisruptionBudget],
 ) -> list[NodeVictims | Rejection]:
-    """Return whom each row would lose of its pods of lower priority, or why that is no help.
+    """Return each row's victims among its `lower` pods, or why eviction does not help.
 
-    There must be one row only, unless the judge says that rows do not see each other.
+    Pass several rows only if they can be evaluated independently.
     """
     with judge.overlay.trial():
         trials = [_NodeDryRun(row, pods, judge.overlay) for row, pods in lower]
-        verdicts = _evaluate(judge, trials)
-        refusals = [judge.told(verdicts, index) for index in range(len(trials))]
+        results = _evaluate(judge, trials)
+        rejections = [judge.told(results, index) for index in range(len(trials))]
         promising = [
-            trial for trial, refusal in zip(trials, refusals, strict=True) if refusal is None
+            trial for trial, rejection in zip(trials, rejections, strict=True) if rejection is None
         ]
         for trial in promising:
             trial.line_up(budgets)
         while promising:
             promising = [trial for trial in promising if trial.let_next_back()]
             fits = _evaluate(judge, promising).rule == PASSES
-            for trial, is_well in zip(promising, fits.tolist(), strict=True):
-                if not is_well:
+            for trial, is_reprieved in zip(promising, fits.tolist(), strict=True):
+                if not is_reprieved:
                     trial.send_away()
     return [
-        trial.victims() if refusal is None else refusal
-        for trial, refusal in zip(trials, refusals, strict=True)
+        trial.victims() if rejection is None else rejection
+        for trial, rejection in zip(trials, rejections, strict=True)
     ]
 
 
@@ -95,7 +95,7 @@ def _evaluate(judge: VictimFilter, trials: Sequence["_NodeDryRun"]) -> FilterRes
 
 
 class _NodeDryRun:
-    """One row without its pods of lower priority, which come back one by one."""
+    """One row whose potential victims are removed, then reprieved one at a time."""
 
     def __init__(self, row: int, lower: Sequence[Pod], overlay: Overlay) -> None:
         self.row = row
@@ -108,13 +108,13 @@ class _NodeDryRun:
         self._away: list[Pod] = []
 
     def line_up(self, budgets: Sequence[DisruptionBudget]) -> None:
-        """Say in which order the pods may come back."""
+        """Set the reprieve order."""
         protected, others = split_by_violation(sorted(self._lower, key=importance), budgets)
         self._protected = frozenset(pod.uid for pod in protected)
         self._line = iter((*protected, *others))
 
     def let_next_back(self) -> bool:
-        """Let the next pod come back, and return whether there was one."""
+        """Add the next pod back, and return whether there was one."""
         self._last = next(self._line, None)
         if self._last is None:
             return False
@@ -122,13 +122,13 @@ class _NodeDryRun:
         return True
 
     def send_away(self) -> None:
-        """Let the pod that came last be a victim."""
+        """Remove the last added pod again and make it a victim."""
         assert self._last is not None
         self._overlay.release(self._last.uid)
         self._away.append(self._last)
 
     def victims(self) -> NodeVictims:
-        """Return who must not come back."""
+        """Return the pods that could not be reprieved."""
         return NodeVictims(
             row=self.row,
             pods=tuple(sorted(self._away, key=importance)),

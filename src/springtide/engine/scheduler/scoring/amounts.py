@@ -1,7 +1,7 @@
-"""What there would be and what would be in use of each resource, row by row, with the pod there.
+"""Per-row allocatable and requested amounts for resource scoring.
 
-A resource that a node has none of does not count there. One that is counted by its name counts only
-for pods that ask for it.
+A resource is ignored on nodes that have none of it. Scalar resources count only for pods that
+request them.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,7 +18,7 @@ from springtide.model.resources import Amounts
 
 
 class ScoredResource(msgspec.Struct, frozen=True, kw_only=True):
-    """One resource on the selected rows, before the pod comes, and what the pod adds."""
+    """One resource's allocatable (`there`) and used amounts, and the pod's request."""
 
     there: Int64
     used: Int64
@@ -29,7 +29,7 @@ class ScoredResource(msgspec.Struct, frozen=True, kw_only=True):
 def real_amounts(
     resources: Iterable[ResourceSpec], asked: Amounts, ledger: Ledger, selected: RowSelection
 ) -> Iterator[ScoredResource]:
-    """Yield the resources in order, of pods that state too little as little as they state."""
+    """Yield the resources in order, using actual requests."""
     columns, cells = ledger.resources, selected.cells
     for each in resources:
         wanted = asked.get(each.name, 0)
@@ -47,7 +47,7 @@ def real_amounts(
 def nonzero_amounts(
     resources: Iterable[ResourceSpec], asked: Amounts, ledger: Ledger, selected: RowSelection
 ) -> Iterator[ScoredResource]:
-    """Yield the resources in order, with what pods are taken to use that state too little."""
+    """Yield the resources in order, with non-zero request defaults added to their usage."""
     for each in resources:
         for amount in real_amounts([each], asked, ledger, selected):
             line = _UNSTATED.get(each.name)
@@ -62,5 +62,5 @@ _UNSTATED = {CPU: 0, MEMORY: 1}
 
 
 def or_one(there: Int64) -> Int64:
-    """Return the amounts to divide by: one where there is nothing, which nobody looks at."""
+    """Return a safe divisor. Callers ignore the rows where the amount is 0."""
     return np.maximum(there, 1)

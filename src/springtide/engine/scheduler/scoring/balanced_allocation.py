@@ -1,7 +1,6 @@
-"""NodeResourcesBalancedAllocation: resources of a node are used alike, or at least more alike.
+"""NodeResourcesBalancedAllocation: prefers nodes whose utilization becomes more even.
 
-A node is judged by what the pod changes: how far apart the used parts of its resources are with the
-pod, against how far apart they are without it. What is not stated does not count here.
+The score compares the balance with and without the pod. Non-zero request defaults do not apply.
 """
 
 from collections.abc import Sequence
@@ -36,11 +35,10 @@ class BalancedAllocation:
         self._resources = resources
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Compare how even the use is with the pod and without it."""
-        asked = pod_requests(ask.framework.spec)
-        if not any(asked.get(each.name) for each in self._resources):
+        requested = pod_requests(ask.framework.spec)
+        if not any(requested.get(each.name) for each in self._resources):
             return UNSCORED
-        amounts = list(real_amounts(self._resources, asked, ledger, selected))
+        amounts = list(real_amounts(self._resources, requested, ledger, selected))
         rows = len(selected.rows)
         after = _balance([each.used + each.asked for each in amounts], amounts, rows)
         before = _balance([each.used for each in amounts], amounts, rows)
@@ -48,7 +46,7 @@ class BalancedAllocation:
 
 
 def _balance(used: Sequence[Int64], amounts: Sequence[ScoredResource], rows: int) -> Int64:
-    """Return 100 where all used parts are equal, less by their standard deviation."""
+    """Return 100 times (1 minus the standard deviation of the utilizations)."""
     parts = _Fractions(rows)
     for each, amount in zip(used, amounts, strict=True):
         parts.add(each, amount.there)
@@ -56,7 +54,7 @@ def _balance(used: Sequence[Int64], amounts: Sequence[ScoredResource], rows: int
 
 
 class _Fractions:
-    """The used parts of the resources of each row, of those that it has at all."""
+    """Per-row utilization of each resource that the node has."""
 
     def __init__(self, rows: int) -> None:
         self._parts: list[Float64] = []
@@ -65,7 +63,6 @@ class _Fractions:
         self._total: Float64 = np.zeros(rows)
 
     def add(self, used: Int64, there: Int64) -> None:
-        """Take in one resource."""
         counted = there != 0
         part = np.where(counted, np.minimum(used / or_one(there), 1.0), 0.0)
         self._parts.append(part)
@@ -74,10 +71,10 @@ class _Fractions:
         self._total += part
 
     def deviation(self) -> Float64:
-        """Return the standard deviation of each row's parts."""
+        """Return the standard deviation per row."""
         if not self._parts:
             return self._total
-        # Of two parts it is half their difference, which is not rounded as often.
+        # For two values it is half their difference, which has less rounding error.
         of_two = np.where(self._number == PAIR, self._apart() / PAIR, 0.0)
         if len(self._parts) <= PAIR:
             return of_two

@@ -1,4 +1,4 @@
-"""What a scheduler profile may change about scores, and the same from its arguments."""
+"""The scoring settings of a scheduler profile."""
 
 from typing import Final, TypeVar
 
@@ -29,23 +29,22 @@ WEIGHTS: Final = (
     ("NodeResourcesBalancedAllocation", 1),
     ("ImageLocality", 1),
 )
-"""The score plugins of a default profile in their order, with what each weighs."""
+"""The default score plugins and their weights, in order."""
 
 SYSTEM_SPREAD: Final = (
     SpreadConstraint(max_skew=3, topology_key=HOSTNAME_LABEL, is_hard=False),
     SpreadConstraint(max_skew=5, topology_key=ZONE_LABEL, is_hard=False),
 )
-"""How Kubernetes spreads pods that have no constraint of their own."""
+"""The system default topology spread constraints."""
 
 RESOURCES: Final = (ResourceSpec(CPU, 1), ResourceSpec(MEMORY, 1))
 
 
 class ScoringConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Which scores count how much, and what they look at.
+    """Score plugin weights and arguments.
 
-    `prepared` are the plugins that are asked before any row is looked at, in their order; None is
-    all that have a weight.
-    A spread that is Kubernetes' own (`is_system_spread`) tolerates nodes without its labels.
+    `prepared` lists the PreScore plugins in order; None means all weighted plugins. With
+    `is_system_spread`, nodes without the topology labels are still scored.
     """
 
     weights: tuple[tuple[str, int], ...] = WEIGHTS
@@ -61,7 +60,7 @@ class ScoringConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def scoring_config(profile: SchedulerProfile, effective: EffectivePlugins) -> ScoringConfig:
-    """Return what a profile says about scores; its arguments are complete."""
+    """Build the scoring settings from a profile with defaulted arguments."""
     fit = _plugin_args(profile, "NodeResourcesFit", arguments.NodeResourcesFitArgs())
     balanced = _plugin_args(
         profile,

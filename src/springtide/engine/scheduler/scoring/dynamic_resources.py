@@ -1,4 +1,4 @@
-"""DynamicResources: nodes on which earlier alternatives of the pod's claims can be met are better."""
+"""DynamicResources: prefers nodes that satisfy earlier `firstAvailable` subrequests."""
 
 import numpy as np
 
@@ -11,7 +11,7 @@ from springtide.model.ledger import Ledger
 
 
 class DynamicResourcesScore:
-    """The DynamicResources plugin of kube-scheduler, by what the filter of that name finds."""
+    """Scores nodes from the allocations that the filter plugin finds."""
 
     name = dynamic_resources.DynamicResources.name
 
@@ -19,7 +19,7 @@ class DynamicResourcesScore:
         self._rule = rule
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Return how early the alternatives are; a pod without claims likes all nodes alike."""
+        """Score by subrequest order; without claims, all nodes score 0."""
         prepared = self._rule.prepare(ask.framework, ledger)
         if not isinstance(prepared, PreFilterSuccess) or not isinstance(
             prepared.check, ClaimsCheck

@@ -1,7 +1,7 @@
-"""ImageLocality: nodes that have the pod's images already, the more so the more nodes have them.
+"""ImageLocality: prefers nodes that already have the pod's images.
 
-A large image that few nodes have would draw all of its pods to them, so what an image is worth
-grows with the share of nodes that have it.
+Each image's size is scaled by the fraction of nodes that have it, so that a rare large image does
+not attract all its pods to a few nodes.
 """
 
 from collections.abc import Iterable
@@ -19,9 +19,9 @@ from springtide.model.node import NodeImage
 
 MIB: Final = 2**20
 BYTES_MIN: Final = 23 * MIB
-"""About the size of the smallest image that is worth anything."""
+"""Totals up to this size score 0."""
 BYTES_MAX: Final = 1000 * MIB
-"""What more of an image is worth nothing, for each container."""
+"""The size per container at which the score reaches its maximum."""
 LEDGERS_MAX: Final = 8
 
 _NOWHERE: Final = (np.zeros(0, np.int64), np.zeros(0, np.int64))
@@ -35,13 +35,13 @@ class ImageLocality:
     name = "ImageLocality"
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Add up what the images are worth on each distinct set of images."""
+        """Sum the scaled image sizes once per distinct image set."""
         images = ask.preferences.images
         worth: Int64 = np.zeros(len(ledger.imagesets), np.int64)
-        holders = _image_index(ledger.imagesets)
+        index = _image_index(ledger.imagesets)
         nodes = np.bincount(ledger.imageset[: ledger.count], minlength=len(ledger.imagesets))
         for name in images:
-            sets, sizes = holders.of(_full_name(name))
+            sets, sizes = index.of(_full_name(name))
             if len(sets):
                 spread = int(nodes[sets].sum()) / ledger.count
                 worth[sets] += (sizes * spread).astype(np.int64)
@@ -51,7 +51,7 @@ class ImageLocality:
 
 
 class _ImageIndex:
-    """Which distinct sets of images hold an image, by each of its names, and its size there."""
+    """Maps an image name to the image sets that contain it, with its size in each."""
 
     def __init__(self, imagesets: ImageSets) -> None:
         self._imagesets = imagesets
@@ -92,5 +92,5 @@ def _column(values: Iterable[int]) -> Int64:
 
 
 def _full_name(name: str) -> str:
-    """Return the name with the tag that is meant where it has none."""
+    """Append `:latest` if the name has no tag."""
     return name if ":" in name.rpartition("/")[2] else f"{name}:latest"

@@ -1,7 +1,7 @@
-"""InterPodAffinity: near the pods that this one likes, and where those that are there like it.
+"""InterPodAffinity: scores the preferred terms of incoming and existing pods.
 
-Weights add up over all pods of a node's domains. Pods that insist on having this one around count
-too, with a weight that the profile states.
+Weights are summed over all pods in a node's domains. Required affinity of existing pods counts with
+the profile's hardPodAffinityWeight.
 """
 
 import numpy as np
@@ -36,15 +36,15 @@ class InterPodAffinityScore:
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Add up the weights of each domain."""
-        liked = ask.preferences
-        # A profile that ignores the others' preferences does so for pods without any of their own.
-        if self._ignores_others and not (liked.near or liked.away):
+        preferences = ask.preferences
+        # ignorePreferredTermsOfExistingPods applies only to pods without preferred terms.
+        if self._ignores_others and not (preferences.near or preferences.away):
             return UNSCORED
-        faults = affinity_errors(ask.framework.spec.neighbours)
-        if faults:
-            return PluginFailure(f"parsing pod: {join_errors(faults)}")
+        errors = affinity_errors(ask.framework.spec.neighbours)
+        if errors:
+            return PluginFailure(f"parsing pod: {join_errors(errors)}")
         sums = _Sums(ledger, selected)
-        _add_own(liked, ask.framework, ledger, sums)
+        _add_own(preferences, ask.framework, ledger, sums)
         for key, lines in ledger.presences.leanings.answer(
             _incoming_pod(ask.framework, ledger)
         ).items():
@@ -58,7 +58,7 @@ class InterPodAffinityScore:
 
 
 class _Sums:
-    """What the selected rows have gathered so far."""
+    """Running score totals of the selected rows."""
 
     def __init__(self, ledger: Ledger, selected: RowSelection) -> None:
         self._ledger = ledger
@@ -67,19 +67,19 @@ class _Sums:
         self.has_any = False
 
     def add(self, key: str, weights: Int64, terms: Int64) -> None:
-        """Spread the weights on all rows over the domains of a label, where terms hold at all."""
+        """Sum per-row weights by topology domain, if any term matches."""
         codes, size = topology_domains(self._ledger, key)
         if not ((terms != 0) & (codes != 0)).any():
             return
         self.has_any = True
-        # Sums of weights stay far below 2**53, so that floating point keeps them whole.
+        # The sums stay far below 2**53, so they are exact as floats.
         found = np.bincount(codes, weights=weights, minlength=size).astype(np.int64)
         found[0] = 0
         self.total += found[codes[self._cells]]
 
 
-def _add_own(liked: Preferences, pod: PodInfo, ledger: Ledger, sums: _Sums) -> None:
-    for preferred, sign in ((liked.near, 1), (liked.away, -1)):
+def _add_own(preferences: Preferences, pod: PodInfo, ledger: Ledger, sums: _Sums) -> None:
+    for preferred, sign in ((preferences.near, 1), (preferences.away, -1)):
         for each in preferred:
             query = PodQuery((scope_of(each.term, pod, ledger),))
             pods = ledger.presences.answer(query)[: ledger.count]
@@ -96,7 +96,7 @@ def _incoming_pod(pod: PodInfo, ledger: Ledger) -> IncomingPod:
 
 
 def _normalize(raw: Int64) -> RowScores:
-    """Return the place of each row between the lowest and the highest sum."""
+    """Scale scores linearly between the minimum and the maximum."""
     if not len(raw):
         return RowScores(raw, raw)
     lowest = int(raw.min())

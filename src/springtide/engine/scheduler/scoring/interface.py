@@ -1,7 +1,6 @@
-"""What a scorer is: it gives each row that a pod fits on a raw score and a normalised one.
+"""The score plugin interface.
 
-A scorer may have nothing to say about an ask (`Unscored`, kube-scheduler's PreScore with Skip), and
-then has no part in the total. One that cannot work (`Broken`) ends the attempt.
+A plugin returns scores, skips the pod (PreScore's Skip status), or fails, which aborts the attempt.
 """
 
 from typing import Final, Protocol, TypeAlias
@@ -17,14 +16,14 @@ SCORE_MAX: Final = 100
 
 
 class RowScores(msgspec.Struct, frozen=True):
-    """The scores of the rows that were asked about, in their order."""
+    """Raw and normalized scores, in the order of the selected rows."""
 
     raw: Int64
     normalised: Int64
 
 
 class ScoreSkip(msgspec.Struct, frozen=True):
-    """The scorer has nothing to say about this ask."""
+    """The plugin does not apply to this pod."""
 
 
 UNSCORED: Final = ScoreSkip()
@@ -37,23 +36,23 @@ class ScorePlugin(Protocol):
 
     @property
     def name(self) -> str:
-        """Return the plugin's name as kube-scheduler spells it."""
+        """Return the upstream plugin name."""
         ...
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Return how well the pod would do on each of the selected rows, all of which it fits."""
+        """Score the selected rows, which must be feasible."""
         ...
 
 
 def unnormalized(raw: Int64) -> RowScores:
-    """Return scores that are between 0 and 100 as they come."""
+    """Wrap scores that are already between 0 and 100."""
     return RowScores(raw, raw)
 
 
 def normalize(raw: Int64, *, reverse: bool = False) -> RowScores:
-    """Return scores as parts of the highest one; in reverse, the highest becomes 0."""
+    """Scale scores so that the highest is 100, or 0 with `reverse`."""
     highest = int(raw.max(initial=0))
     if highest == 0:
         return RowScores(raw, raw + SCORE_MAX if reverse else raw)
-    parts = SCORE_MAX * raw // highest
-    return RowScores(raw, SCORE_MAX - parts if reverse else parts)
+    scaled = SCORE_MAX * raw // highest
+    return RowScores(raw, SCORE_MAX - scaled if reverse else scaled)

@@ -1,4 +1,4 @@
-"""NodeAffinity: the weights of the preferred terms that a node meets, added up."""
+"""NodeAffinity: sums the weights of the preferred terms that a node matches."""
 
 from collections.abc import Sequence
 
@@ -29,17 +29,16 @@ class NodeAffinityScore:
         self._recent: LedgerCache[Preferred, _WeightedTerms] = LedgerCache()
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Judge each term by columns of labels, and leave out those without weight."""
         preferred = ask.preferences.nodes
         if not preferred and not self._added:
             return UNSCORED
-        faults = _errors(preferred)
-        if faults:
-            return PluginFailure(join_errors(faults))
+        errors = _errors(preferred)
+        if errors:
+            return PluginFailure(join_errors(errors))
         terms = _effective_terms((*self._added, *preferred))
         columns = columns_of(ledger.labelsets)
-        weighed = self._recent.get(ledger.labelsets, terms, lambda: _WeightedTerms(terms, columns))
-        return normalize(weighed.sums(ledger, selected))
+        weighted = self._recent.get(ledger.labelsets, terms, lambda: _WeightedTerms(terms, columns))
+        return normalize(weighted.sums(ledger, selected))
 
 
 class _WeightedTerms:
@@ -49,7 +48,7 @@ class _WeightedTerms:
         ]
 
     def sums(self, ledger: Ledger, selected: RowSelection) -> Int64:
-        """Return the weights of the terms that each row meets, added up."""
+        """Return each row's total weight."""
         sums: Int64 = np.zeros(len(selected.rows), np.int64)
         for weight, term in self._terms:
             sums += weight * term.where(ledger, selected)
@@ -57,7 +56,7 @@ class _WeightedTerms:
 
 
 def _effective_terms(preferred: Preferred) -> Preferred:
-    """Return the preferences that have a weight and say something."""
+    """Drop empty and zero-weight terms."""
     return tuple(
         each for each in preferred if each.weight and (each.term.expressions or each.term.fields)
     )
@@ -66,8 +65,8 @@ def _effective_terms(preferred: Preferred) -> Preferred:
 def _errors(preferred: Preferred) -> list[str]:
     counting = set(_effective_terms(preferred))
     return [
-        fault
+        error
         for index, each in enumerate(preferred)
         if each in counting
-        for fault in term_errors(each.term, path=f"[{index}]")
+        for error in term_errors(each.term, path=f"[{index}]")
     ]

@@ -1,7 +1,7 @@
-"""NodeResourcesFit: how full a node would be with the pod on it, as the profile likes it.
+"""NodeResourcesFit: scores a node's utilization with the pod added.
 
-The least full node is best, or the fullest, or what a line through given points says. Pods that
-state no cpu or memory count as a little of it, on the node and as newcomers.
+The strategies are LeastAllocated, MostAllocated and RequestedToCapacityRatio. Non-zero request
+defaults apply to incoming and existing pods.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -24,7 +24,7 @@ MOST_ALLOCATED: Final = "MostAllocated"
 RATIO: Final = "RequestedToCapacityRatio"
 
 ResourceScorer: TypeAlias = Callable[[Sequence[ScoredResource], int], Int64]
-"""Resources and the number of rows to a score a row."""
+"""Maps resources and a row count to one score per row."""
 
 
 class NodeResourcesFitScore:
@@ -37,9 +37,8 @@ class NodeResourcesFitScore:
         self._judge = _scorer(strategy)
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Judge every resource that the profile names by what would be in use."""
-        asked = nonzero_requests(ask.framework.spec)
-        amounts = list(nonzero_amounts(self._resources, asked, ledger, selected))
+        requested = nonzero_requests(ask.framework.spec)
+        amounts = list(nonzero_amounts(self._resources, requested, ledger, selected))
         return unnormalized(self._judge(amounts, len(selected.rows)))
 
 
@@ -51,12 +50,14 @@ def _scorer(strategy: ScoringStrategy) -> ResourceScorer:
     return lambda amounts, rows: _average(of_each, amounts, rows)
 
 
-def _least(needed: Int64, there: Int64) -> Int64:
-    return np.where(needed > there, 0, (there - needed) * SCORE_MAX // or_one(there))
+def _least(needed: Int64, allocatable: Int64) -> Int64:
+    return np.where(
+        needed > allocatable, 0, (allocatable - needed) * SCORE_MAX // or_one(allocatable)
+    )
 
 
-def _most(needed: Int64, there: Int64) -> Int64:
-    return np.minimum(needed, there) * SCORE_MAX // or_one(there)
+def _most(needed: Int64, allocatable: Int64) -> Int64:
+    return np.minimum(needed, allocatable) * SCORE_MAX // or_one(allocatable)
 
 
 _BY_TYPE: Final[Mapping[str, Callable[[Int64, Int64], Int64]]] = {
@@ -68,7 +69,7 @@ _BY_TYPE: Final[Mapping[str, Callable[[Int64, Int64], Int64]]] = {
 def _average(
     of_each: Callable[[Int64, Int64], Int64], amounts: Sequence[ScoredResource], rows: int
 ) -> Int64:
-    """Return the weighed average over the resources that a row has at all."""
+    """Return the weighted mean over the resources that a row has."""
     sums: Int64 = np.zeros(rows, np.int64)
     weights: Int64 = np.zeros(rows, np.int64)
     for each in amounts:
@@ -79,7 +80,7 @@ def _average(
 
 
 def _by_line(line: PiecewiseLinear, amounts: Sequence[ScoredResource], rows: int) -> Int64:
-    """Return the weighed average over the resources that score anything on a row."""
+    """Return the weighted mean over the resources with a non-zero score."""
     sums: Int64 = np.zeros(rows, np.int64)
     weights: Int64 = np.zeros(rows, np.int64)
     for each in amounts:

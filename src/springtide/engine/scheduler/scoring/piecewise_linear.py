@@ -1,4 +1,4 @@
-"""A line through given points, from a utilization in percent to a score, in whole numbers."""
+"""An integer piecewise linear function from utilization in percent to a score."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -14,16 +14,16 @@ POINT_SCORE_MAX: Final = 10
 
 
 class PiecewiseLinear:
-    """The points joined in order; level before the first and after the last."""
+    """Interpolates between points, and is constant outside them."""
 
     def __init__(self, shape: Sequence[ShapePoint]) -> None:
         utilizations = np.arange(UTILIZATION_MAX + 1)
         self._scores: Int64 = np.array([_at(each, shape) for each in utilizations.tolist()])
 
     def at(self, used: Int64, there: Int64) -> Int64:
-        """Return the score where so much of what is there is used; of nothing, all is used."""
+        """Return the score for `used` out of `there`. Zero capacity counts as full."""
         full = (used > there) | (there == 0)
-        # In the order of the original, so that huge amounts overflow alike.
+        # Keep upstream's order of operations, so that huge amounts overflow identically.
         part = used * UTILIZATION_MAX // np.maximum(there, 1)
         utilization = np.where(full, UTILIZATION_MAX, part)
         return self._scores.take(np.clip(utilization, 0, UTILIZATION_MAX))
@@ -38,13 +38,13 @@ def _at(utilization: int, shape: Sequence[ShapePoint]) -> int:
             before = shape[index - 1]
             rise = (point.score - before.score) * scale
             run = point.utilization - before.utilization
-            # Towards zero, also where the line falls.
+            # Truncate towards zero, even on a negative slope.
             part = abs(rise) * (utilization - before.utilization) // run
             return before.score * scale + (part if rise > 0 else -part)
     return shape[-1].score * scale
 
 
 def round_half_up(values: Float64) -> Int64:
-    """Return the nearest whole numbers, halves away from zero; none is negative."""
+    """Round non-negative values to the nearest integer, with halves rounded up."""
     whole = np.floor(values)
     return (whole + (values - whole >= 0.5)).astype(np.int64)  # noqa: PLR2004 - a half

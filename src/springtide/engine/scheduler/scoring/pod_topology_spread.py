@@ -1,8 +1,7 @@
-"""PodTopologySpread: the fewer equal pods in a node's domains, the better.
+"""PodTopologySpread: prefers domains with fewer matching pods (ScheduleAnyway).
 
-Soft constraints only. A constraint with many domains weighs more, because its counts are lower.
-Rows that lack a label of a constraint get nothing, and are left out of the comparison, unless the
-constraints are those that Kubernetes has for everybody.
+Constraints with more domains weigh more, because their counts are lower. Rows without a topology
+label score 0 and are excluded from normalization, except under the system defaults.
 """
 
 import math
@@ -39,9 +38,10 @@ MALFORMED: Final = "calculating preScoreState: obtaining pod's soft topology spr
 
 
 class PodTopologySpreadScore:
-    """The scores of the PodTopologySpread plugin of kube-scheduler.
+    """The PodTopologySpread score plugin.
 
-    `defaults` are for pods without constraints; `is_lenient` about nodes without their labels.
+    `defaults` apply to pods without constraints. With `is_lenient`, they also score nodes that lack
+    a topology label.
     """
 
     name = "PodTopologySpread"
@@ -52,13 +52,12 @@ class PodTopologySpreadScore:
         self._included = HardSpread().included
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Count the pods of each domain, and compare the rows by them."""
         pod = ask.framework
         own = pod.spec.neighbours.spread
         try:
             soft = _own(own, dict(pod.labels)) if own else self._by_default(pod)
-        except MalformedSelectorError as fault:
-            return PluginFailure(f"{MALFORMED}: {fault.reason}")
+        except MalformedSelectorError as error:
+            return PluginFailure(f"{MALFORMED}: {error.reason}")
         if not soft or not ledger.count:
             return UNSCORED
         is_lenient = self._is_lenient and not own
@@ -113,8 +112,8 @@ class _SpreadDomains:
             found, number = pods[self._cells], int(np.count_nonzero(~self.ignored))
         else:
             found, number = _sums(codes, counted, size)[here], _distinct(here[~self.ignored], size)
-        marks = found * math.log(number + 2) + (constraint.max_skew - 1)
-        return np.where(here == 0, 0.0, marks)
+        scores = found * math.log(number + 2) + (constraint.max_skew - 1)
+        return np.where(here == 0, 0.0, scores)
 
 
 def _sums(codes: Codes, counts: Int64, size: int) -> Int64:
@@ -122,12 +121,12 @@ def _sums(codes: Codes, counts: Int64, size: int) -> Int64:
 
 
 def _distinct(codes: Codes, size: int) -> int:
-    """Return how many domains there are; having no label is one, if it is let through."""
+    """Count the domains. Unlabelled rows, if included, form one."""
     return int(np.count_nonzero(np.bincount(codes, minlength=size)))
 
 
 def _normalize(raw: Int64, ignored: Bool) -> RowScores:
-    """Return the rows with few pods as the better ones."""
+    """Normalize so that rows with fewer pods score higher."""
     compared = raw[~ignored]
     highest, lowest = int(compared.max(initial=0)), int(compared.min(initial=2**62))
     if highest == 0:

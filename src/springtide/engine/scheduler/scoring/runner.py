@@ -1,8 +1,7 @@
-"""All score plugins of a profile together: what each says of every row, and the best row.
+"""Runs the score plugins of a profile on feasible rows.
 
-Scores are for rows that the pod fits on; among other rows they mean nothing. A plugin that has
-nothing to say does not count. kube-scheduler breaks ties by chance; here it is the first row,
-unless a source of chance is given.
+kube-scheduler breaks ties randomly. Here the first row wins, unless a random number generator is
+given.
 """
 
 from collections.abc import Callable, Mapping
@@ -37,11 +36,11 @@ from springtide.model.storage import StorageObjects
 EXTENDER_SCALE: Final = 10
 """Extenders score from 0 to 10."""
 NEEDS_PRE_SCORE: Final = frozenset({"TaintToleration", "PodTopologySpread", "InterPodAffinity"})
-"""Plugins that fail where their PreScore did not run."""
+"""Plugins that fail if their PreScore did not run."""
 
 
 class PluginScores(msgspec.Struct, frozen=True, kw_only=True):
-    """What one plugin says of the rows, in their order."""
+    """One plugin's scores, in row order."""
 
     name: str
     weight: int
@@ -50,9 +49,9 @@ class PluginScores(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeScores(msgspec.Struct, frozen=True, kw_only=True):
-    """What all plugins say; `totals` adds up the normalised scores by weight.
+    """All plugins' scores; `totals` is the weighted sum of the normalized ones.
 
-    With an `error` nothing was scored, totals are empty, and kube-scheduler gives up the attempt.
+    With an `error`, `totals` is empty and kube-scheduler would abort the attempt.
     """
 
     rows: Rows
@@ -62,22 +61,21 @@ class NodeScores(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
     def best(self, rng: Rng | None = None) -> int:
-        """Return the row with the highest total, of several the first or one by chance."""
+        """Return the row with the highest total, breaking ties with `rng` if given."""
         assert not self.error, "nothing was scored"
         assert len(self.rows), "there is nothing to choose from"
         best = np.flatnonzero(self.totals == self.totals.max())
         return int(self.rows[best[0 if rng is None else rng.choice_index(len(best))]])
 
     def with_extender(self, given: Int64, *, weight: int) -> "NodeScores":
-        """Return the scores with what an extender gives each row, from 0 to 10."""
+        """Add an extender's scores, which range from 0 to 10."""
         return msgspec.structs.replace(self, totals=self.totals + given * weight * EXTENDER_SCALE)
 
 
 class ScoreRunner:
-    """The score plugins of one scheduler profile, for asks about one ledger after the other.
+    """The score plugins of one scheduler profile, reusable across ledgers.
 
-    Without `storage` nothing is known of claims. `others` are scorers that take the place of the
-    plugins of these names.
+    Volume claims are ignored without `storage`. `others` overrides plugins by name.
     """
 
     def __init__(
@@ -97,13 +95,13 @@ class ScoreRunner:
         ]
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, rows: Rows) -> NodeScores:
-        """Return how well the pod would do on each of these rows, all of which it fits."""
+        """Score the rows, which must be feasible."""
         selected = select_rows(rows)
         found: list[PluginScores] = []
         skipped: list[str] = []
         totals: Int64 = np.zeros(len(rows), np.int64)
         for scorer in self._scorers:
-            # A plugin without a weight is prepared all the same, and can fail.
+            # A plugin without a weight still runs PreScore, which can fail.
             weight = self._weights.get(scorer.name)
             match self._answer(scorer, ask, ledger, selected):
                 case RowScores(raw=raw, normalised=normalised) if weight is not None:
@@ -129,14 +127,14 @@ class ScoreRunner:
         if not is_prepared and name in NEEDS_PRE_SCORE:
             reason = f'reading "PreScore{name}" from cycleState: not found'
             return PluginFailure(f'running Score plugin "{name}": {reason}')
-        answer = scorer.score(ask, ledger, selected)
-        if isinstance(answer, PluginFailure):
-            return PluginFailure(f'running PreScore plugin "{name}": {answer.message}')
-        return answer
+        result = scorer.score(ask, ledger, selected)
+        if isinstance(result, PluginFailure):
+            return PluginFailure(f'running PreScore plugin "{name}": {result.message}')
+        return result
 
 
 class _ZeroScore:
-    """A plugin that finds all rows alike."""
+    """A plugin that scores every row 0."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -157,7 +155,7 @@ _SCORERS: Final[Mapping[str, Callable[[ScoringConfig, StorageObjects | None], Sc
         required_weight=config.required_affinity_weight,
         ignores_others=config.ignores_preferences_of_others,
     ),
-    # Pods with resource claims are scored by whoever evaluates claims, see `others`.
+    # Callers that evaluate ResourceClaims supply the real plugin through `others`.
     "DynamicResources": lambda _config, _storage: _ZeroScore("DynamicResources"),
     "NodeResourcesBalancedAllocation": lambda config, _storage: BalancedAllocation(config.balanced),
     "ImageLocality": lambda _config, _storage: ImageLocality(),

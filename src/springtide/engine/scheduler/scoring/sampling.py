@@ -1,4 +1,4 @@
-"""How many nodes that fit kube-scheduler looks for before it scores those that it has found."""
+"""kube-scheduler's percentageOfNodesToScore."""
 
 from typing import Final
 
@@ -10,7 +10,7 @@ ALL: Final = 100
 
 
 def nodes_to_find(count: int, *, percentage: int = 0) -> int:
-    """Return how many nodes of so many are enough; 0 percent is a share that falls with them."""
+    """Return how many feasible nodes to find; 0 selects the adaptive percentage."""
     if count < NODES_MIN:
         return count
     share = percentage or max(PERCENT_START - count // NODES_PER_PERCENT, PERCENT_MIN)

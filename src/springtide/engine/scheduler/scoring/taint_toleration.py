@@ -1,4 +1,4 @@
-"""TaintToleration: the fewer PreferNoSchedule taints the pod does not tolerate, the better."""
+"""TaintToleration: prefers nodes with fewer untolerated PreferNoSchedule taints."""
 
 from collections.abc import Sequence
 
@@ -33,7 +33,7 @@ class TaintTolerationScore:
 
 
 class _IntolerableCounts:
-    """How many taints of each set would rather not have the pod."""
+    """The number of untolerated PreferNoSchedule taints in each taint set."""
 
     def __init__(self, tolerations: Sequence[Toleration], taintsets: TaintSets) -> None:
         self._tolerations = tolerations

@@ -1,7 +1,7 @@
-"""VolumeBinding: waiting claims are met without wasting room, or with much room to spare.
+"""VolumeBinding: scores storage utilization for WaitForFirstConsumer claims.
 
-Where volumes that are there serve claims, what counts is how much of each is asked for; elsewhere,
-how much of the room that drivers report is. Storage classes count alike.
+Requests are compared with the size of matched volumes or, without any, with the capacity that
+drivers report. Storage classes have equal weight.
 """
 
 from collections.abc import Sequence
@@ -30,7 +30,7 @@ from springtide.model.storage import StorageObjects
 
 
 class VolumeBindingScore:
-    """The scores of the VolumeBinding plugin of kube-scheduler; without storage, all alike."""
+    """The VolumeBinding score plugin. Without `storage`, all nodes score 0."""
 
     name = "VolumeBinding"
 
@@ -40,23 +40,23 @@ class VolumeBindingScore:
         self._rule = Rule(storage)
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        """Add up by storage class what is asked for and what there is."""
-        nothing: Int64 = np.zeros(len(selected.rows), np.int64)
+        """Score requested against available storage, by storage class."""
+        zeros: Int64 = np.zeros(len(selected.rows), np.int64)
         prepared = self._rule.prepare(ask.framework, ledger)
         if not isinstance(prepared, PreFilterSuccess) or not isinstance(
             prepared.check, VolumeBindingCheck
         ):
-            return unnormalized(nothing)
+            return unnormalized(zeros)
         waiting = prepared.check.waiting
         if waiting is None:
-            return unnormalized(nothing)
+            return unnormalized(zeros)
         served = waiting.served(ledger, selected)
-        has_volume: Bool = np.zeros(len(nothing), np.bool_)
+        has_volume: Bool = np.zeros(len(zeros), np.bool_)
         for each in served:
             has_volume |= each.chosen != NONE
-        by_volume = self._average(_of_volumes(served, len(nothing)), len(nothing))
-        by_room = self._average(self._of_room(waiting, ledger, selected), len(nothing))
-        return unnormalized(np.where(has_volume, by_volume, by_room))
+        by_volume = self._average(_of_volumes(served, len(zeros)), len(zeros))
+        by_capacity = self._average(self._of_room(waiting, ledger, selected), len(zeros))
+        return unnormalized(np.where(has_volume, by_volume, by_capacity))
 
     def _average(self, uses: dict[str, "_StorageUsage"], rows: int) -> Int64:
         """Return the average over the storage classes of each row."""
@@ -80,7 +80,7 @@ class VolumeBindingScore:
             for each in found:
                 assert each.nodes is not None
                 here = left & selected_by([each.nodes], columns).where(ledger, selected)
-                # Claims of one class share the room, which therefore is not added up.
+                # Claims of one class share the capacity, so it is not summed.
                 use.there[here] = _value(each.capacity)
                 use.asked[here] += _value(claim.requested)
                 use.counts |= here
@@ -89,7 +89,7 @@ class VolumeBindingScore:
 
 
 class _StorageUsage:
-    """Of one storage class, what is asked for and what there is, on the rows where that counts."""
+    """Requested and available storage of one class, valid on the rows in `counts`."""
 
     def __init__(self, rows: int) -> None:
         self.asked: Int64 = np.zeros(rows, np.int64)
@@ -101,7 +101,7 @@ def _of_volumes(served: Sequence[ClaimMatch], rows: int) -> dict[str, _StorageUs
     uses: dict[str, _StorageUsage] = {}
     for each in served:
         use = uses.setdefault(each.claim.class_name, _StorageUsage(rows))
-        # The last one stands for no volume.
+        # The trailing 0 is selected by `NONE` (-1).
         sizes = np.array([*(_value(volume.capacity) for volume in each.volumes), 0], np.int64)
         is_served = each.chosen != NONE
         use.there += sizes[each.chosen]

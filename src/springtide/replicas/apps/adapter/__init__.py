@@ -1,10 +1,8 @@
-"""The metrics adapter: what the cluster's autoscalers ask for, from what Prometheus has.
+"""Metrics adapter: an aggregated API server that serves Prometheus data to HPAs.
 
-An aggregated API server. `process` composes it, `surface` answers by the table of `endpoints`. `identity` and
-`permission` say who asks and whether they may, by asking the API server and keeping its answers a while
-(`memo`). `tables` keeps the samples of all workloads, by one query for each metric and not for each request;
-`workloads` holds an index against the pods that there are, `upstream` passes other metrics through. What is
-decided is in `engine.metrics`.
+Authentication and authorization are delegated to the API server. `sample_cache` runs one query per
+metric, not per request; `workload_cache` supplies the pod counts that validate an index; `upstream`
+proxies all other metrics. The evaluation itself is in `replicas.engine.metrics`.
 """
 
 from springtide.replicas.apps.adapter.server import AdapterClocks, AdapterServer

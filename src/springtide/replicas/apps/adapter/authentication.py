@@ -1,7 +1,7 @@
-"""Who asks: the front proxy says so of others, and everybody else has a token.
+"""Authentication by front-proxy headers or bearer token.
 
-Headers that name a user count only beside a certificate of the front proxy. Which certificates those are is
-read from the cluster again and again, and a change counts from the next handshake on.
+User headers are trusted only with a front-proxy client certificate. The front-proxy CA is reloaded
+from the cluster periodically and applies from the next handshake.
 """
 
 import asyncio
@@ -35,8 +35,6 @@ _BEARER: Final = "bearer"
 
 
 class Authenticator:
-    """Tells who asks."""
-
     def __init__(self, api: ApiTransport, *, clock: Clock, log: Log) -> None:
         self._api = api
         self._log = log
@@ -46,7 +44,10 @@ class Authenticator:
         self.front: FrontProxy | None = None
 
     async def of(self, asked: HttpRequest) -> UserInfo | None:
-        """Return who asks, None for a stranger; raises ClusterFault or MalformedObject if nobody can tell."""
+        """Return the user, or None if unauthenticated.
+
+        Raises `ClusterFault` or `MalformedObjectError` if the TokenReview fails.
+        """
         front = self.front
         if front is not None and asked.peer and front.allows(asked.peer):
             return _authenticated(user_from_headers(front, asked.headers))
@@ -57,11 +58,11 @@ class Authenticator:
         return await self._tokens.get(token)
 
     async def read_front_proxy(self, certificates: ServerCertificates | None) -> None:
-        """Learn whom the front proxy may be; raises ClusterFault, MalformedObject or UnusableCertificate."""
-        answer = await self._api.send(ApiRequest(method="GET", path=CONFIG_MAP_PATH))
-        if answer.status not in _SUCCESS:
-            raise object_error(answer, "ConfigMap kube-system/extension-apiserver-authentication")
-        front = read_front_proxy(answer.body)
+        """Load the front-proxy CA and allowed names; raise if they are missing or invalid."""
+        response = await self._api.send(ApiRequest(method="GET", path=CONFIG_MAP_PATH))
+        if response.status not in _SUCCESS:
+            raise object_error(response, "ConfigMap kube-system/extension-apiserver-authentication")
+        front = read_front_proxy(response.body)
         if front is None:
             raise NotFoundError(
                 "The API server has no front proxy: start it with --requestheader-client-ca-file, or "
@@ -73,20 +74,20 @@ class Authenticator:
         self.front = front
 
     async def follow_front_proxy(self, certificates: ServerCertificates | None) -> Never:
-        """Learn it again from time to time; what was known before stays in force where that fails."""
+        """Reload the front-proxy configuration periodically, keeping the old one on errors."""
         while True:
             await asyncio.sleep(REREAD_S)
             try:
                 await self.read_front_proxy(certificates)
-            except (ClusterError, MalformedObjectError, CertificateError) as fault:
-                self._log("front_proxy_unread", is_fault=True, message=str(fault))
+            except (ClusterError, MalformedObjectError, CertificateError) as error:
+                self._log("front_proxy_unread", is_fault=True, message=str(error))
 
     async def _reviewed(self, token: str) -> UserInfo | None:
         request = ApiRequest(method="POST", path=TOKEN_REVIEWS_PATH, body=token_review(token))
-        answer = await self._api.send(request)
-        if answer.status not in _SUCCESS:
-            raise object_error(answer, "a TokenReview")
-        return _authenticated(read_token_review(answer.body))
+        response = await self._api.send(request)
+        if response.status not in _SUCCESS:
+            raise object_error(response, "a TokenReview")
+        return _authenticated(read_token_review(response.body))
 
 
 def _authenticated(user: UserInfo | None) -> UserInfo | None:

@@ -1,4 +1,4 @@
-"""Whether somebody may ask: the API server decides, and what it decided counts for a short while."""
+"""Authorization by SubjectAccessReview, with a short-lived cache."""
 
 from typing import Final
 
@@ -23,8 +23,6 @@ _ALLOWED: Final = AccessDecision(is_allowed=True)
 
 
 class Authorizer:
-    """Tells what users may do."""
-
     def __init__(self, api: ApiTransport, *, clock: Clock) -> None:
         self._api = api
         self._verdicts = TtlCache(
@@ -32,14 +30,14 @@ class Authorizer:
         )
 
     async def verdict(self, user: UserInfo, attributes: AccessAttributes) -> AccessDecision:
-        """Return whether it may be done; raises ClusterFault or MalformedObject if nobody can tell."""
+        """Return the decision; raise `ClusterFault` or `MalformedObject` if the review fails."""
         if MASTERS in user.groups:
             return _ALLOWED
         return await self._verdicts.get((user, attributes))
 
     async def _reviewed(self, key: tuple[UserInfo, AccessAttributes]) -> AccessDecision:
         request = ApiRequest(method="POST", path=ACCESS_REVIEWS_PATH, body=access_review(*key))
-        answer = await self._api.send(request)
-        if answer.status not in _SUCCESS:
-            raise object_error(answer, "a SubjectAccessReview")
-        return read_access_review(answer.body)
+        response = await self._api.send(request)
+        if response.status not in _SUCCESS:
+            raise object_error(response, "a SubjectAccessReview")
+        return read_access_review(response.body)

@@ -1,4 +1,4 @@
-"""The API of the adapter: every endpoint, what it takes and what it answers; `surface` puts answers behind them."""
+"""Endpoint definitions and OpenAPI documents of the adapter."""
 
 import hashlib
 from typing import Any, Final
@@ -92,7 +92,7 @@ CUSTOM_OPENAPI: Final = _discovery_endpoint(
 
 
 class Version(msgspec.Struct, frozen=True):
-    """The version of the program."""
+    """The Springtide version."""
 
     version: str
 
@@ -142,25 +142,22 @@ CUSTOM_ENDPOINTS: Final = (CUSTOM_GROUP, CUSTOM_RESOURCES, CUSTOM_METRIC, CUSTOM
 
 
 def external_openapi() -> bytes:
-    """Return the document of external metrics."""
     return msgspec.json.encode(
         build_openapi(ABOUT, (EXTERNAL_GROUP, EXTERNAL_RESOURCES, EXTERNAL_METRIC))
     )
 
 
 def custom_openapi() -> bytes:
-    """Return the document of custom metrics."""
     return msgspec.json.encode(
         build_openapi(ABOUT, (CUSTOM_GROUP, CUSTOM_RESOURCES, CUSTOM_METRIC))
     )
 
 
 def openapi() -> dict[str, Any]:
-    """Return the document of everything."""
     pages = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
     return build_openapi(ABOUT, (*EXTERNAL_ENDPOINTS, *CUSTOM_ENDPOINTS, *pages))
 
 
 def digest_of(*documents: bytes) -> str:
-    """Return what changes with what documents say."""
+    """Return a content hash for the OpenAPI v3 index."""
     return hashlib.sha256(b"".join(documents)).hexdigest()[:32].upper()

@@ -1,7 +1,7 @@
-"""What is behind each path: who asks, whether they may, and the bytes of the answer.
+"""HTTP handlers of the adapter.
 
-Discovery is made once and depends on nobody: a server that is slow to tell what it has slows the whole
-cluster down. Values are errors wherever there is doubt, and errors name no queries and no addresses.
+Discovery responses are precomputed, because slow discovery slows down the whole cluster. An
+uncertain value is returned as an error. Errors never reveal queries or addresses.
 """
 
 from collections.abc import Awaitable, Callable
@@ -49,8 +49,6 @@ AttributesGetter = Callable[[HttpRequest], AccessAttributes]
 
 
 class AdapterHandlers:
-    """Answers the calls of one process."""
-
     def __init__(
         self,
         settings: AdapterSettings,
@@ -81,7 +79,7 @@ class AdapterHandlers:
         self.readiness = ReadinessChecks()
 
     def calls(self) -> tuple[Route, ...]:
-        """Return the routes of the API server, beside the probes."""
+        """Return the routes of the API listener."""
         groups = [self._external, *([self._custom] if self._serves_custom else [])]
         documents = {f"apis/{self._external.group_version}": endpoints.external_openapi()}
         if self._serves_custom:
@@ -106,7 +104,7 @@ class AdapterHandlers:
         )
 
     def pages(self) -> tuple[Route, ...]:
-        """Return the routes of probes and metrics."""
+        """Return the routes of the metrics listener."""
         return (
             *self._probes(),
             Route(endpoint=endpoints.VERSION, answer=_version),
@@ -137,124 +135,125 @@ class AdapterHandlers:
         return Route(endpoint=endpoint, answer=guarded, refuse=status_response)
 
     async def _guarded(
-        self, answer: RequestHandler, attributes: AttributesGetter, asked: HttpRequest
+        self, answer: RequestHandler, attributes: AttributesGetter, request: HttpRequest
     ) -> HttpResponse:
-        """Answer whoever is known and may ask."""
+        """Authenticate and authorize the request, then call the handler."""
         try:
-            user = await self._identity.of(asked)
+            user = await self._identity.of(request)
             if user is None:
                 return status_response(UNAUTHENTICATED, 401)
-            wanted = attributes(asked)
+            wanted = attributes(request)
             verdict = await self._permission.verdict(user, wanted)
-        except (ClusterError, MalformedObjectError) as fault:
-            self._log("access_undecided", is_fault=True, path=asked.path, message=str(fault))
+        except (ClusterError, MalformedObjectError) as error:
+            self._log("access_undecided", is_fault=True, path=request.path, message=str(error))
             return status_response(AUTH_UNAVAILABLE, 503)
         if not verdict.is_allowed:
             return status_response(_forbidden(user.name, wanted, verdict.why), 403)
-        return await answer(asked)
+        return await answer(request)
 
-    async def _external_value(self, asked: HttpRequest) -> HttpResponse:
-        name = asked.values["metric"]
+    async def _external_value(self, request: HttpRequest) -> HttpResponse:
+        name = request.values["metric"]
         served = self._served.get(name)
         if served is None and self._upstream is not None:
-            return await self._passed(self._upstream, asked)
-        return await self._timed(served, partial(self._external_reply, served, asked))
+            return await self._passed(self._upstream, request)
+        return await self._timed(served, partial(self._external_reply, served, request))
 
     async def _external_reply(
-        self, served: ServedMetric | None, asked: HttpRequest
+        self, served: ServedMetric | None, request: HttpRequest
     ) -> HttpResponse:
         if served is None:
-            return _rejection_response(_unknown_metric(asked.values["metric"]))
-        question = parse_metric_request(
-            served.metric, asked.values["namespace"], _query_parameter(asked, _SELECTOR)
+            return _rejection_response(_unknown_metric(request.values["metric"]))
+        metric_request = parse_metric_request(
+            served.metric, request.values["namespace"], _query_parameter(request, _SELECTOR)
         )
-        found = await self._found(served, question)
-        if isinstance(found, MetricRejection) or isinstance(question, MetricRejection):
-            assert isinstance(found, MetricRejection)
-            return _no_value_response(served, found)
-        labels = dict(question.labels)
+        result = await self._found(served, metric_request)
+        if isinstance(result, MetricRejection) or isinstance(metric_request, MetricRejection):
+            assert isinstance(result, MetricRejection)
+            return _no_value_response(served, result)
+        labels = dict(metric_request.labels)
         body = metrics_api.external_list(
-            served.metric.name, found.value, labels=labels, unix_s=found.unix_s
+            served.metric.name, result.value, labels=labels, unix_s=result.unix_s
         )
         return HttpResponse(body=body)
 
-    async def _custom_value(self, asked: HttpRequest) -> HttpResponse:
-        served = self._served.get(asked.values["metric"])
-        return await self._timed(served, partial(self._custom_reply, served, asked))
+    async def _custom_value(self, request: HttpRequest) -> HttpResponse:
+        served = self._served.get(request.values["metric"])
+        return await self._timed(served, partial(self._custom_reply, served, request))
 
-    async def _custom_reply(self, served: ServedMetric | None, asked: HttpRequest) -> HttpResponse:
-        if served is None or asked.values["resource"] not in _resources(served):
-            return _rejection_response(_unknown_metric(asked.values["metric"]))
+    async def _custom_reply(
+        self, served: ServedMetric | None, request: HttpRequest
+    ) -> HttpResponse:
+        if served is None or request.values["resource"] not in _resources(served):
+            return _rejection_response(_unknown_metric(request.values["metric"]))
         text = ",".join(
             filter(
                 None,
                 (
-                    f"{served.name_label}={asked.values['name']}",
-                    _query_parameter(asked, _SERIES_SELECTOR),
+                    f"{served.name_label}={request.values['name']}",
+                    _query_parameter(request, _SERIES_SELECTOR),
                 ),
             )
         )
-        question = parse_metric_request(served.metric, asked.values["namespace"], text)
-        found = await self._found(served, question)
-        if isinstance(found, MetricRejection):
-            return _rejection_response(found)
+        metric_request = parse_metric_request(served.metric, request.values["namespace"], text)
+        result = await self._found(served, metric_request)
+        if isinstance(result, MetricRejection):
+            return _rejection_response(result)
         subject = Subject(
             kind=served.kind,
-            namespace=asked.values["namespace"],
-            name=asked.values["name"],
+            namespace=request.values["namespace"],
+            name=request.values["name"],
             api_version="apps/v1",
         )
         body = metrics_api.custom_list(
-            served.metric.name, found.value, subject=subject, unix_s=found.unix_s
+            served.metric.name, result.value, subject=subject, unix_s=result.unix_s
         )
         return HttpResponse(body=body)
 
     async def _found(
-        self, served: ServedMetric, question: Question | MetricRejection
+        self, served: ServedMetric, metric_request: Question | MetricRejection
     ) -> MetricResult | MetricRejection:
-        found = (
-            question
-            if isinstance(question, MetricRejection)
-            else await self._values.of(served, question)
+        result = (
+            metric_request
+            if isinstance(metric_request, MetricRejection)
+            else await self._values.of(served, metric_request)
         )
-        if isinstance(found, MetricRejection):
-            self._figures.refused(served.metric.name, found.reason)
+        if isinstance(result, MetricRejection):
+            self._figures.refused(served.metric.name, result.reason)
         else:
-            self._figures.answered(served.metric.name, self._calendar.unix_s() - found.unix_s)
-        return found
+            self._figures.answered(served.metric.name, self._calendar.unix_s() - result.unix_s)
+        return result
 
     async def _timed(
         self, served: ServedMetric | None, reply: Callable[[], Awaitable[HttpResponse]]
     ) -> HttpResponse:
-        begun_s = self._clock.monotonic_s()
-        answered = await reply()
+        started_s = self._clock.monotonic_s()
+        response = await reply()
         name = OTHER if served is None else served.metric.name
-        self._figures.asked(name, answered.status, self._clock.monotonic_s() - begun_s)
-        return answered
+        self._figures.asked(name, response.status, self._clock.monotonic_s() - started_s)
+        return response
 
-    async def _passed(self, upstream: UpstreamClient, asked: HttpRequest) -> HttpResponse:
-        query = [(name, value) for name, values in asked.query.items() for value in values]
+    async def _passed(self, upstream: UpstreamClient, request: HttpRequest) -> HttpResponse:
+        query = [(name, value) for name, values in request.query.items() for value in values]
         try:
-            return await upstream.ask(asked.values["namespace"], asked.values["metric"], query)
-        except UpstreamError as fault:
-            self._log("upstream_failed", is_fault=True, message=str(fault))
+            return await upstream.ask(request.values["namespace"], request.values["metric"], query)
+        except UpstreamError as error:
+            self._log("upstream_failed", is_fault=True, message=str(error))
             return status_response("The server of this metric gave no answer. Try again.", 503)
 
 
-def _no_value_response(served: ServedMetric, found: MetricRejection) -> HttpResponse:
-    """Return an empty list where a plain metric has no samples for a question: nobody scales by it alone."""
-    if not served.metric.is_whole and found.reason is MetricReason.NO_SAMPLES:
+def _no_value_response(served: ServedMetric, result: MetricRejection) -> HttpResponse:
+    """Return an empty list for a plain metric without samples, and otherwise an error."""
+    if not served.metric.is_whole and result.reason is MetricReason.NO_SAMPLES:
         return HttpResponse(body=metrics_api.empty_external_list())
-    return _rejection_response(found)
+    return _rejection_response(result)
 
 
 def status_response(text: str, code: int) -> HttpResponse:
-    """Return a refusal as an API server words it."""
+    """Return an error response with a `metav1.Status` body."""
     return HttpResponse(body=metrics_api.status(text, code), status=code)
 
 
 def external_group(settings: AdapterSettings) -> MetricsApiGroup:
-    """Return what is told of external metrics."""
     listed = [
         MetricResource(name=each.metric.name, kind="ExternalMetricValueList")
         for each in settings.served
@@ -263,7 +262,6 @@ def external_group(settings: AdapterSettings) -> MetricsApiGroup:
 
 
 def custom_group(settings: AdapterSettings) -> MetricsApiGroup:
-    """Return what is told of custom metrics."""
     listed = [
         MetricResource(name=each.metric.name, kind="MetricValueList", of=f"{each.resource}.apps")
         for each in settings.served
@@ -271,43 +269,43 @@ def custom_group(settings: AdapterSettings) -> MetricsApiGroup:
     return MetricsApiGroup(name=CUSTOM_GROUP, version="v1beta2", resources=tuple(listed))
 
 
-async def _static_response(body: bytes, _asked: HttpRequest) -> HttpResponse:
+async def _static_response(body: bytes, _request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=body)
 
 
-async def _groups(plain: bytes, aggregated: bytes, asked: HttpRequest) -> HttpResponse:
-    if metrics_api.wants_aggregated(asked.header("accept")):
+async def _groups(plain: bytes, aggregated: bytes, request: HttpRequest) -> HttpResponse:
+    if metrics_api.wants_aggregated(request.header("accept")):
         return HttpResponse(body=aggregated, content_type=metrics_api.AGGREGATED_TYPE)
     return HttpResponse(body=plain)
 
 
-async def _version(_asked: HttpRequest) -> HttpResponse:
+async def _version(_request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(endpoints.Version(__version__)))
 
 
-def _non_resource_attributes(asked: HttpRequest) -> AccessAttributes:
-    return AccessAttributes(verb="get", path=asked.path)
+def _non_resource_attributes(request: HttpRequest) -> AccessAttributes:
+    return AccessAttributes(verb="get", path=request.path)
 
 
-def _external_attributes(asked: HttpRequest) -> AccessAttributes:
+def _external_attributes(request: HttpRequest) -> AccessAttributes:
     return AccessAttributes(
         verb="get",
         group=EXTERNAL_GROUP,
         version="v1beta1",
-        resource=asked.values["metric"],
-        namespace=asked.values["namespace"],
+        resource=request.values["metric"],
+        namespace=request.values["namespace"],
     )
 
 
-def _custom_attributes(asked: HttpRequest) -> AccessAttributes:
+def _custom_attributes(request: HttpRequest) -> AccessAttributes:
     return AccessAttributes(
         verb="get",
         group=CUSTOM_GROUP,
         version="v1beta2",
-        resource=asked.values["resource"],
-        subresource=asked.values["metric"],
-        namespace=asked.values["namespace"],
-        name=asked.values["name"],
+        resource=request.values["resource"],
+        subresource=request.values["metric"],
+        namespace=request.values["namespace"],
+        name=request.values["name"],
     )
 
 
@@ -315,8 +313,8 @@ def _resources(served: ServedMetric) -> tuple[str, str]:
     return served.resource, f"{served.resource}.apps"
 
 
-def _query_parameter(asked: HttpRequest, name: str) -> str:
-    return ",".join(filter(None, asked.query.get(name, ())))
+def _query_parameter(request: HttpRequest, name: str) -> str:
+    return ",".join(filter(None, request.query.get(name, ())))
 
 
 def _unknown_metric(name: str) -> MetricRejection:
@@ -326,8 +324,8 @@ def _unknown_metric(name: str) -> MetricRejection:
     )
 
 
-def _rejection_response(refused: MetricRejection) -> HttpResponse:
-    return status_response(f"{refused.reason}: {refused.message}", refused.code)
+def _rejection_response(rejection: MetricRejection) -> HttpResponse:
+    return status_response(f"{rejection.reason}: {rejection.message}", rejection.code)
 
 
 def _forbidden(user: str, wanted: AccessAttributes, why: str) -> str:

@@ -1,4 +1,4 @@
-"""The adapter's own metrics: how long answers take, what they come to, and how queries go."""
+"""Prometheus metrics of the adapter."""
 
 from typing import Final
 
@@ -11,7 +11,7 @@ _LATENCY_BUCKETS_S: Final = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.02, 0.05, 0.1
 
 
 class AdapterMetrics:
-    """Counted and timed while the process runs; only configured metrics are labels."""
+    """Request and query metrics. Only configured metric names are used as labels."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self.answer_s = Histogram(
@@ -43,26 +43,26 @@ class AdapterMetrics:
         )
 
     def asked(self, metric: str, code: int, took_s: float) -> None:
-        """Count one question."""
+        """Record the latency of a request."""
         self.answer_s.labels(metric, str(code)).observe(took_s)
 
     def answered(self, metric: str, age_s: float) -> None:
-        """Count one value."""
+        """Count a served value and record the age of its oldest sample."""
         self._answers.labels(metric, ANSWERED).inc()
         self._age.labels(metric).set(max(age_s, 0.0))
 
     def refused(self, metric: str, reason: str) -> None:
-        """Count one refusal."""
+        """Count a rejected request."""
         self._answers.labels(metric, reason).inc()
 
     def renewed(self, metric: str) -> None:
-        """Count a query that was answered."""
+        """Count a successful Prometheus query."""
         self._queries.labels(metric, ANSWERED).inc()
 
     def checked(self, metric: str, *, is_clear: bool) -> None:
-        """Say whether a metric is there by one name only."""
+        """Record whether the metric resolves to at most one series name."""
         self._selfcheck.labels(metric).set(is_clear)
 
     def failed(self, metric: str, fault: str) -> None:
-        """Count a query that was not."""
+        """Count a failed Prometheus query."""
         self._queries.labels(metric, fault).inc()

@@ -1,4 +1,4 @@
-"""What one question comes to: the table of its metric, the workload it is about, and a decision about both."""
+"""Resolves a metric request from cached samples and workload state."""
 
 from typing import Final
 
@@ -20,12 +20,10 @@ from springtide.replicas.engine.metrics import (
 from springtide.replicas.engine.metrics.evaluation import SURGE_MAX
 
 KIND_LABEL: Final = "hpa_target_kind"
-"""By it a question says of which kind its workload is; otherwise the configuration does."""
+"""Selector label that overrides the configured workload kind."""
 
 
 class MetricProvider:
-    """Answers questions about the metrics that are served."""
-
     def __init__(self, tables: SampleCache, workloads: WorkloadCache, *, clock: Clock) -> None:
         self._tables = tables
         self._workloads = workloads
@@ -34,7 +32,7 @@ class MetricProvider:
     async def of(
         self, served: ServedMetric, asked: MetricRequest
     ) -> MetricResult | MetricRejection:
-        """Return the value, or why there is none."""
+        """Return the metric's value, or the reason why there is none."""
         table = await self._tables.table(served.metric, asked.place)
         if table is None:
             return MetricRejection(
@@ -47,43 +45,45 @@ class MetricProvider:
         return await self._checked(served, asked, table)
 
     async def _checked(
-        self, served: ServedMetric, asked: MetricRequest, table: SampleTable
+        self, served: ServedMetric, request: MetricRequest, table: SampleTable
     ) -> MetricResult | MetricRejection:
-        """Return an answer that agrees with the pods of its workload, or why there is none."""
-        place = _workload_key(served, asked)
+        """Evaluate the metric and validate it against the workload's pods."""
+        place = _workload_key(served, request)
         scale = await self._workloads.scale(place)
         workload = None if scale is None else scale.workload
         if workload is not None and served.metric.counts_records:
             workload = replace(workload, recorded=await self._workloads.recorded(place))
-        found = self._decided(served, asked, table, workload)
-        if _lacks_members(found) and scale is not None and workload is not None:
+        result = self._decided(served, request, table, workload)
+        if _lacks_members(result) and scale is not None and workload is not None:
             members = await self._workloads.members(place, scale)
             workload = None if members is None else replace(workload, members=members)
-            found = self._decided(served, asked, table, workload)
-        if isinstance(found, MetricRejection) or workload is None:
-            return found
-        is_beyond = found.value > workload.replicas + SURGE_MAX
+            result = self._decided(served, request, table, workload)
+        if isinstance(result, MetricRejection) or workload is None:
+            return result
+        is_beyond = result.value > workload.replicas + SURGE_MAX
         beyond_s = self._workloads.beyond(place, is_beyond=is_beyond)
-        return self._decided(served, asked, table, replace(workload, beyond_s=beyond_s))
+        return self._decided(served, request, table, replace(workload, beyond_s=beyond_s))
 
     def _decided(
         self,
         served: ServedMetric,
-        asked: MetricRequest,
+        request: MetricRequest,
         table: SampleTable,
         workload: WorkloadCounts | None,
     ) -> MetricResult | MetricRejection:
         now_s = self._clock.monotonic_s()
-        return evaluate_metric(served.metric, asked, table, now_s=now_s, workload=workload)
+        return evaluate_metric(served.metric, request, table, now_s=now_s, workload=workload)
 
 
-def _workload_key(served: ServedMetric, asked: MetricRequest) -> WorkloadKey:
+def _workload_key(served: ServedMetric, request: MetricRequest) -> WorkloadKey:
     required = served.metric.required
-    bound = dict(zip(required, asked.place[-len(required) :], strict=True))
-    kind = dict(asked.labels).get(KIND_LABEL, "")
+    bound = dict(zip(required, request.place[-len(required) :], strict=True))
+    kind = dict(request.labels).get(KIND_LABEL, "")
     resource = RESOURCES.get(kind, served.resource)
-    return WorkloadKey(namespace=asked.namespace, resource=resource, name=bound[served.name_label])
+    return WorkloadKey(
+        namespace=request.namespace, resource=resource, name=bound[served.name_label]
+    )
 
 
-def _lacks_members(found: MetricResult | MetricRejection) -> bool:
-    return isinstance(found, MetricRejection) and found.reason is MetricReason.MEMBERS_MISSING
+def _lacks_members(result: MetricResult | MetricRejection) -> bool:
+    return isinstance(result, MetricRejection) and result.reason is MetricReason.MEMBERS_MISSING

@@ -1,7 +1,7 @@
-"""The query of a metric for all of its workloads, or for one, and what its answer comes to.
+"""PromQL for the adapter's metrics, and conversion of the results to sample tables.
 
-An answer tells when it was evaluated, and not when a sample was taken. So the query has two parts for each
-name: the samples, and their times under a label of our own; both are of the same moment.
+An instant query returns the evaluation time, not the sample time. Each query therefore also selects
+`timestamp()` of its series, marked by an extra label.
 """
 
 from collections.abc import Generator, Iterable, Sequence
@@ -26,35 +26,34 @@ _Key = frozenset[tuple[str, str]]
 
 
 def metric_query(metric: MetricDefinition, place: SampleKey | None = None) -> str:
-    """Return the query, for one place where one is given."""
+    """Return the query for all workloads, or only for the one at `place`."""
     return series_query(metric.series, _matchers(metric, place))
 
 
 def series_query(series: Iterable[str], matchers: Sequence[LabelMatcher]) -> str:
-    """Return the query of the samples that match, by whichever of these names."""
+    """Return a query for the matching samples under any of the series names."""
     return " or ".join(_with_timestamps(name, selector(name, matchers)) for name in series)
 
 
 def _with_timestamps(name: str, chosen: str) -> str:
-    """Return what asks for the samples that a selector chooses, and for their times."""
     return f'{chosen} or label_replace(timestamp({chosen}), "{TIMESTAMP_LABEL}", "{name}", "", "")'
 
 
 def build_table_from_vector(
     metric: MetricDefinition, vector: InstantVector, *, unix_s: float, seen_s: float
 ) -> Generator[None, None, SampleTable]:
-    """Make the table of an answer, and yield now and then; `unix_s` counts where it has no time."""
+    """Build a table, yielding between batches. `unix_s` is used if the vector is empty."""
     marked = [each for each in vector.elements if TIMESTAMP_LABEL in each.metric]
     plain = [each for each in vector.elements if TIMESTAMP_LABEL not in each.metric]
     names = tuple(sorted({each.metric[TIMESTAMP_LABEL] for each in marked}))
     evaluated_s = vector.elements[0].value[0] if vector.elements else unix_s
     times: dict[_Key, float] = {}
-    for begun in range(0, len(marked), STEP_ELEMENTS):
-        times.update(_timestamps(marked[begun : begun + STEP_ELEMENTS]))
+    for start in range(0, len(marked), STEP_ELEMENTS):
+        times.update(_timestamps(marked[start : start + STEP_ELEMENTS]))
         yield
     samples: list[LabeledSample] = []
-    for begun in range(0, len(plain), STEP_ELEMENTS):
-        samples += _samples(plain[begun : begun + STEP_ELEMENTS], times)
+    for start in range(0, len(plain), STEP_ELEMENTS):
+        samples += _samples(plain[start : start + STEP_ELEMENTS], times)
         yield
     return (
         yield from build_table(
@@ -90,6 +89,6 @@ def _samples(
     for each in elements:
         each.metric.pop(_NAME, None)
         taken_s = times.get(frozenset(each.metric.items()))
-        # Without a time of its own it may be of any age.
+        # A sample without a timestamp could be of any age.
         if taken_s is not None:
             yield LabeledSample(labels=each.metric, text=each.value[1], unix_s=taken_s)

@@ -1,9 +1,8 @@
-"""The samples of each metric, asked for when they are wanted and not more often than they change.
+"""Stale-while-revalidate cache of the samples of each metric.
 
-One answer serves all requests: while it is new nobody asks again, for a while after that it is still given
-and renewed behind the back. Whoever comes later, after nobody has asked for long or because asking for all is
-too much, asks for one workload alone; more than a few at once wait for all. Where that fails, the last answer counts
-as long as the metric allows.
+One query for all workloads serves every request. If that table has expired, or the full query is
+too expensive, a request runs a narrow query for its own workload. When too many do so at once, they
+wait for the full query. After a failure the last table is used for the metric's `hold` time.
 """
 
 import asyncio
@@ -24,24 +23,22 @@ from springtide.replicas.prometheus import (
 )
 
 RETRY_S: Final = 1.0
-"""No sooner is asked again after a fault."""
+"""Minimum delay after a failed query."""
 IDLE_REFRESH_S: Final = 60.0
-"""So often a metric is looked at about which nobody asks."""
+"""Refresh interval of a metric that gets no requests."""
 NARROW_MAX: Final = 4
-"""So many ask for one workload alone at once."""
+"""Maximum number of concurrent single-workload queries."""
 QUEUE_TIMEOUT_S: Final = 2.0
-"""So long is waited for a turn to do so."""
+"""Maximum wait for one of those slots."""
 OVERLOAD_BACKOFF_S: Final = 30.0
-"""No sooner are all asked for again when they were too much twice; each is asked for alone meanwhile."""
+"""Pause of full queries after a repeated overload error; narrow queries continue."""
 OVERLOAD_ERRORS: Final = (QueryTimeoutError, QueryResultTooLargeError, QueryRejectedError)
-"""Faults of a query for all after which one for a single workload may still be answered."""
+"""Errors of a full query after which a narrow one may still succeed."""
 STALE_FACTOR: Final = 2
-"""So many times as long as an answer is new, it is given without waiting."""
+"""A table is served without waiting for up to this many refresh intervals."""
 
 
 class SampleCache:
-    """The tables of all metrics."""
-
     def __init__(
         self,
         prometheus: PrometheusClient,
@@ -60,35 +57,35 @@ class SampleCache:
         self._keepers = {each.name: _CacheEntry(each) for each in metrics}
 
     async def table(self, metric: MetricDefinition, place: SampleKey) -> SampleTable | None:
-        """Return what is known of a place, and maybe of all others, None if nothing ever was."""
-        keeper = self._keepers[metric.name]
-        table, now_s = keeper.table, self._clock.monotonic_s()
+        """Return a table that covers `place`, or None if no query has succeeded yet."""
+        entry = self._keepers[metric.name]
+        table, now_s = entry.table, self._clock.monotonic_s()
         age_s = None if table is None else now_s - table.seen_s
         if age_s is not None and age_s < metric.refresh_s:
             return table
-        if keeper.task is None and now_s >= keeper.retry_s:
-            keeper.task = asyncio.create_task(self._renew(keeper))
+        if entry.task is None and now_s >= entry.retry_s:
+            entry.task = asyncio.create_task(self._renew(entry))
         if age_s is not None and age_s < STALE_FACTOR * metric.refresh_s:
             return table
-        if keeper.may_be_narrow(now_s):
-            narrow = await self._narrow(keeper, place)
+        if entry.may_be_narrow(now_s):
+            narrow = await self._narrow(entry, place)
             if narrow is not None:
                 return narrow
-        if keeper.task is not None:
-            await asyncio.shield(keeper.task)
-        return keeper.table
+        if entry.task is not None:
+            await asyncio.shield(entry.task)
+        return entry.table
 
     async def look(self) -> Never:
-        """Look at every metric at the start and each minute, so that its names are checked unasked."""
+        """Refresh every metric at start and each minute, to detect ambiguous series names."""
         while True:
-            for keeper in self._keepers.values():
-                if keeper.task is None:
-                    keeper.task = asyncio.create_task(self._renew(keeper))
-                await asyncio.shield(keeper.task)
+            for entry in self._keepers.values():
+                if entry.task is None:
+                    entry.task = asyncio.create_task(self._renew(entry))
+                await asyncio.shield(entry.task)
             await asyncio.sleep(IDLE_REFRESH_S)
 
     async def close(self) -> None:
-        """Give up what is under way."""
+        """Cancel the queries in flight."""
         tasks: list[asyncio.Task[None] | asyncio.Task[SampleTable | None]] = []
         for each in self._keepers.values():
             tasks += each.narrow.values()
@@ -97,58 +94,58 @@ class SampleCache:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _renew(self, keeper: "_CacheEntry") -> None:
-        metric = keeper.metric
+    async def _renew(self, entry: "_CacheEntry") -> None:
+        metric = entry.metric
         try:
-            keeper.table = await self._asked(metric, None)
-            self._figures.checked(metric.name, is_clear=keeper.table.is_clear)
-            self._tell(keeper, "")
-        except PrometheusError as fault:
+            entry.table = await self._asked(metric, None)
+            self._figures.checked(metric.name, is_clear=entry.table.is_clear)
+            self._tell(entry, "")
+        except PrometheusError as error:
             now_s = self._clock.monotonic_s()
-            if isinstance(fault, OVERLOAD_ERRORS):
-                keeper.retry_s = now_s + (OVERLOAD_BACKOFF_S if keeper.fault else RETRY_S)
+            if isinstance(error, OVERLOAD_ERRORS):
+                entry.retry_s = now_s + (OVERLOAD_BACKOFF_S if entry.fault else RETRY_S)
             else:
-                keeper.retry_s = keeper.narrow_retry_s = now_s + RETRY_S
-            self._tell(keeper, str(fault))
-            self._figures.failed(metric.name, type(fault).__name__)
+                entry.retry_s = entry.narrow_retry_s = now_s + RETRY_S
+            self._tell(entry, str(error))
+            self._figures.failed(metric.name, type(error).__name__)
         finally:
-            keeper.task, keeper.was_asked = None, True
+            entry.task, entry.was_asked = None, True
 
-    async def _narrow(self, keeper: "_CacheEntry", place: SampleKey) -> SampleTable | None:
-        """Return what is known of one workload, None if that cannot be had; who asks the same shares it."""
-        task = keeper.narrow.get(place)
+    async def _narrow(self, entry: "_CacheEntry", place: SampleKey) -> SampleTable | None:
+        """Query one workload, or return None on failure. Concurrent callers share the query."""
+        task = entry.narrow.get(place)
         if task is None:
-            task = keeper.narrow[place] = asyncio.create_task(self._narrowed(keeper, place))
-            task.add_done_callback(lambda _: keeper.narrow.pop(place, None))
+            task = entry.narrow[place] = asyncio.create_task(self._narrowed(entry, place))
+            task.add_done_callback(lambda _: entry.narrow.pop(place, None))
         return await asyncio.shield(task)
 
-    async def _narrowed(self, keeper: "_CacheEntry", place: SampleKey) -> SampleTable | None:
+    async def _narrowed(self, entry: "_CacheEntry", place: SampleKey) -> SampleTable | None:
         try:
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
-                await keeper.turns.acquire()
+                await entry.turns.acquire()
         except TimeoutError:
             return None
         try:
             now_s = self._clock.monotonic_s()
-            if keeper.table is not None and now_s - keeper.table.seen_s < keeper.metric.refresh_s:
-                return keeper.table
-            if now_s < keeper.narrow_retry_s:
+            if entry.table is not None and now_s - entry.table.seen_s < entry.metric.refresh_s:
+                return entry.table
+            if now_s < entry.narrow_retry_s:
                 return None
-            found = await self._asked(keeper.metric, place)
-            keeper.narrow_fault = ""
-        except PrometheusError as fault:
-            keeper.retry_s = keeper.narrow_retry_s = self._clock.monotonic_s() + RETRY_S
-            self._figures.failed(keeper.metric.name, type(fault).__name__)
-            if str(fault) not in (keeper.fault, keeper.narrow_fault):
+            found = await self._asked(entry.metric, place)
+            entry.narrow_fault = ""
+        except PrometheusError as error:
+            entry.retry_s = entry.narrow_retry_s = self._clock.monotonic_s() + RETRY_S
+            self._figures.failed(entry.metric.name, type(error).__name__)
+            if str(error) not in (entry.fault, entry.narrow_fault):
                 self._log(
-                    "query_failed", is_fault=True, metric=keeper.metric.name, message=str(fault)
+                    "query_failed", is_fault=True, metric=entry.metric.name, message=str(error)
                 )
-            keeper.narrow_fault = str(fault)
+            entry.narrow_fault = str(error)
             return None
         else:
             return found
         finally:
-            keeper.turns.release()
+            entry.turns.release()
 
     async def _asked(self, metric: MetricDefinition, place: SampleKey | None) -> SampleTable:
         seen_s, unix_s = self._clock.monotonic_s(), self._calendar.unix_s()
@@ -165,18 +162,16 @@ class SampleCache:
                 return table
             await asyncio.sleep(0)
 
-    def _tell(self, keeper: "_CacheEntry", fault: str) -> None:
-        """Tell a fault once, and that it is over."""
-        if fault and fault != keeper.fault:
-            self._log("query_failed", is_fault=True, metric=keeper.metric.name, message=fault)
-        elif keeper.fault and not fault:
-            self._log("query_answered", metric=keeper.metric.name)
-        keeper.fault = fault
+    def _tell(self, entry: "_CacheEntry", error: str) -> None:
+        """Log each distinct error once, and the recovery from it."""
+        if error and error != entry.fault:
+            self._log("query_failed", is_fault=True, metric=entry.metric.name, message=error)
+        elif entry.fault and not error:
+            self._log("query_answered", metric=entry.metric.name)
+        entry.fault = error
 
 
 class _CacheEntry:
-    """What is kept of one metric."""
-
     def __init__(self, metric: MetricDefinition) -> None:
         self.metric = metric
         self.table: SampleTable | None = None
@@ -190,9 +185,10 @@ class _CacheEntry:
         self.fault = ""
 
     def may_be_narrow(self, now_s: float) -> bool:
-        """Return whether one workload alone may be asked for: all have been, and by one name.
+        """Return whether a narrow query is allowed.
 
-        Where all are too much, everybody has to wait for a turn; otherwise all will be there sooner.
+        A full query must have been tried, and the series name must be unambiguous. Queuing for a
+        slot pays off only while the full query is failing.
         """
         is_clear = self.table is None or self.table.is_clear
         is_open = self.was_asked and (bool(self.fault) or not self.turns.locked())

@@ -1,7 +1,7 @@
-"""The process: who may call is known before anybody is let in, and the end lets answers finish.
+"""The adapter server.
 
-It is ready without Prometheus: a server that is up and refuses single metrics does less harm to a cluster
-than one that is not there.
+Readiness does not depend on Prometheus: an unavailable APIService harms the cluster more than one
+that returns errors for some metrics.
 """
 
 import asyncio
@@ -27,15 +27,11 @@ from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
 
 
 class AdapterClocks(msgspec.Struct, frozen=True):
-    """What tells the time."""
-
     clock: Clock
     calendar: WallClock
 
 
 class AdapterServer:
-    """One adapter."""
-
     def __init__(
         self,
         api: ApiTransport,
@@ -49,14 +45,14 @@ class AdapterServer:
         self._settings = settings
         self._log = log
         self.registry = CollectorRegistry()
-        figures = AdapterMetrics(self.registry)
+        metrics = AdapterMetrics(self.registry)
         clock, calendar = times.clock, times.calendar
         self.tables = SampleCache(
             prometheus,
             [each.metric for each in settings.served],
             clock=clock,
             calendar=calendar,
-            figures=figures,
+            figures=metrics,
             log=log,
         )
         self.identity = Authenticator(api, clock=clock, log=log)
@@ -68,7 +64,7 @@ class AdapterServer:
                 self.tables, WorkloadCache(api, clock=clock, log=log), clock=clock
             ),
             upstream=upstream,
-            figures=figures,
+            figures=metrics,
             registry=self.registry,
             clock=clock,
             calendar=calendar,
@@ -76,7 +72,7 @@ class AdapterServer:
         )
 
     async def run(self, endpoints: Listeners, stop: asyncio.Event) -> None:
-        """Serve until told to stop; raises ClusterFault if it cannot be known who may call."""
+        """Serve until `stop` is set. Fails if the front-proxy configuration is unreadable."""
         certificates = endpoints.certificates
         tasks: list[AsyncCallback] = [self.tables.look]
         if self._settings.knows_front_proxy:

@@ -1,4 +1,4 @@
-"""What may be set of the process, and what is made of a configuration document."""
+"""Adapter settings and their conversion from the configuration file."""
 
 from typing import Final
 
@@ -19,11 +19,11 @@ RESOURCES: Final = {
     "Deployment": "deployments",
     "ReplicaSet": "replicasets",
 }
-"""Kinds of workloads and what they are called in the API group `apps`."""
+"""Resource name of each workload kind in the `apps` API group."""
 
 
 class ServedMetric(msgspec.Struct, frozen=True, kw_only=True):
-    """A metric, and the kind of workload it is about with the label that names one."""
+    """A metric, the kind of workload it describes, and the label that names the workload."""
 
     metric: MetricDefinition
     kind: str = "StatefulSet"
@@ -31,12 +31,11 @@ class ServedMetric(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def resource(self) -> str:
-        """Return the resource of the workload."""
         return RESOURCES[self.kind]
 
 
 class AdapterTimeouts(msgspec.Struct, frozen=True, kw_only=True):
-    """How long things may take, in seconds; at the end everybody is answered for `leave_s` more."""
+    """Timeouts in seconds. `leave_s` is how long serving continues after SIGTERM."""
 
     request_s: float = 10.0
     leave_s: float = 0.0
@@ -44,7 +43,7 @@ class AdapterTimeouts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AdapterSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings of one process; `knows_front_proxy` says that it is looked up in the cluster."""
+    """If `knows_front_proxy`, the front-proxy configuration is read from the cluster."""
 
     served: tuple[ServedMetric, ...]
     knows_front_proxy: bool = True
@@ -53,7 +52,6 @@ class AdapterSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def adapter_settings(document: AdapterDocument, *, origin: Origin) -> AdapterSettings:
-    """Return the settings that a document stands for."""
     return AdapterSettings(
         served=tuple(
             served_metric(each, ("metrics", index), origin=origin)
@@ -69,7 +67,6 @@ def adapter_settings(document: AdapterDocument, *, origin: Origin) -> AdapterSet
 
 
 def served_metric(entry: MetricEntry, path: FieldPath, *, origin: Origin) -> ServedMetric:
-    """Return the metric that an entry stands for."""
     metric = MetricDefinition(
         name=entry.name,
         series=entry.names,

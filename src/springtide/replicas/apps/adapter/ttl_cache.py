@@ -1,7 +1,4 @@
-"""Answers that are kept a while, so many at the most; who asks the same at the same time waits for one.
-
-Faults are not kept: whoever waits for the answer gets them, and the next one asks again.
-"""
+"""A bounded TTL cache."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
@@ -14,7 +11,7 @@ V = TypeVar("V")
 
 
 class TtlCache(Generic[K, V]):
-    """What one kind of question was answered."""
+    """Concurrent lookups of one key share a single request. Errors are not cached."""
 
     def __init__(
         self,
@@ -32,20 +29,19 @@ class TtlCache(Generic[K, V]):
         self._asking: dict[K, asyncio.Task[V]] = {}
 
     def __len__(self) -> int:
-        """Return how many answers are kept."""
         return len(self._kept)
 
     async def get(self, key: K) -> V:
-        """Return the answer, or raise what came of asking."""
-        kept = self._kept.get(key)
-        if kept is not None and self._clock.monotonic_s() < kept[0]:
-            return kept[1]
+        """Return the cached value, loading it if it is missing or expired."""
+        cached = self._kept.get(key)
+        if cached is not None and self._clock.monotonic_s() < cached[0]:
+            return cached[1]
         task = self._asking.get(key)
         if task is None:
             task = asyncio.ensure_future(self._asked(key))
             self._asking[key] = task
             task.add_done_callback(lambda done: self._done(key, done))
-        # Whoever goes away does not take the answer from the others.
+        # A cancelled caller must not cancel the request for the others.
         return await asyncio.shield(task)
 
     async def _asked(self, key: K) -> V:
@@ -59,5 +55,5 @@ class TtlCache(Generic[K, V]):
     def _done(self, key: K, task: asyncio.Task[V]) -> None:
         del self._asking[key]
         if not task.cancelled():
-            # It is known by now, even if nobody waits any more.
+            # Mark the exception as retrieved, in case no caller is left.
             task.exception()

@@ -1,7 +1,7 @@
-"""Passes other metrics through to another server of external metrics.
+"""Proxy for metrics that another external metrics server provides.
 
-Only one server of a cluster can be registered for external metrics; metrics that are none of ours are asked
-for there. We ask with our own token: whether the caller may has been decided before.
+A cluster can register only one such server. Requests use the adapter's own token, because the
+caller has already been authorized.
 """
 
 import asyncio
@@ -24,12 +24,10 @@ _PATH: Final = "/apis/external.metrics.k8s.io/v1beta1/namespaces"
 
 
 class UpstreamError(SpringtideError):
-    """The other server gave no answer."""
+    """The upstream server did not return a usable response."""
 
 
 class UpstreamConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the other server is, and how it knows us."""
-
     url: str
     timeout_s: float = 3.0
     token_file: str = ""
@@ -38,8 +36,6 @@ class UpstreamConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UpstreamClient(HttpClientOwner):
-    """The other server, to be closed by leaving its block."""
-
     def __init__(self, other: UpstreamConfig) -> None:
         self._other = other
         limits = httpx2.Limits(
@@ -57,19 +53,19 @@ class UpstreamClient(HttpClientOwner):
     async def ask(
         self, namespace: str, metric: str, query: Sequence[tuple[str, str]]
     ) -> HttpResponse:
-        """Return what the other server answers, or raise Apart."""
+        """Return the upstream response, or raise UpstreamError."""
         path = f"{_PATH}/{quote(namespace, safe='')}/{quote(metric, safe='')}"
         try:
             async with asyncio.timeout(self._other.timeout_s):
                 return await self._asked(self._other.url.rstrip("/") + path, query)
-        except HttpError as fault:
-            raise UpstreamError(str(fault)) from fault
-        except TimeoutError as fault:
+        except HttpError as error:
+            raise UpstreamError(str(error)) from error
+        except TimeoutError as error:
             raise UpstreamError(
                 f"It gave no whole answer within {self._other.timeout_s:g} s."
-            ) from fault
-        except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
-            raise UpstreamError(f"It cannot be reached: {describe_error(fault)}.") from fault
+            ) from error
+        except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
+            raise UpstreamError(f"It cannot be reached: {describe_error(error)}.") from error
 
     async def _asked(self, url: str, query: Sequence[tuple[str, str]]) -> HttpResponse:
         headers = dict(bearer(self._other.token_file))

@@ -1,7 +1,7 @@
-"""What the cluster says of workloads, to hold an index against: replicas, pods, records, and how long they differ.
+"""Cached workload state for validating a stateful index.
 
-Their scale is read when somebody asks for them and kept a short while; pods are listed only where fewer
-members have spoken than there are. What members have written down is read where that is wanted.
+The scale subresource is read on demand. Pods are listed only when some members have not reported,
+and protection records only for metrics that use them.
 """
 
 from typing import Final
@@ -31,15 +31,13 @@ _NOT_FOUND: Final = 404
 
 
 class WorkloadKey(msgspec.Struct, frozen=True, kw_only=True):
-    """Which workload it is."""
-
     namespace: str
     resource: str
     name: str
 
     @property
     def path(self) -> str:
-        """Return where its scale is."""
+        """The API path of the scale subresource."""
         space, name = quote(self.namespace, safe=""), quote(self.name, safe="")
         return f"/apis/apps/v1/namespaces/{space}/{self.resource}/{name}/scale"
 
@@ -54,14 +52,12 @@ class _ScaleStatus(msgspec.Struct, frozen=True):
 
 
 class ScaleSubresource(msgspec.Struct, frozen=True):
-    """The scale of a workload."""
-
     spec: _ScaleSpec = _ScaleSpec()
     status: _ScaleStatus = _ScaleStatus()
 
     @property
     def workload(self) -> WorkloadCounts:
-        """Return the workload as if each of its pods had been ready."""
+        """The counts, assuming that every pod has been ready."""
         return WorkloadCounts(members=self.status.replicas, replicas=self.spec.replicas)
 
 
@@ -97,8 +93,6 @@ _PODS: Final = msgspec.json.Decoder(_Pods)
 
 
 class WorkloadCache:
-    """Tells of workloads."""
-
     def __init__(self, api: ApiTransport, *, clock: Clock, log: Log) -> None:
         self._api = api
         self._clock = clock
@@ -116,34 +110,34 @@ class WorkloadCache:
         self._beyond_s: dict[WorkloadKey, float] = {}
 
     async def scale(self, place: WorkloadKey) -> ScaleSubresource | None:
-        """Return the scale of a workload, None if it cannot be read."""
+        """Return the workload's scale, or None if it cannot be read."""
         try:
             return await self._scales.get(place)
-        except ClusterError as fault:
-            self._log("scale_unread", is_fault=True, workload=place.name, message=str(fault))
+        except ClusterError as error:
+            self._log("scale_unread", is_fault=True, workload=place.name, message=str(error))
             return None
 
     async def members(self, place: WorkloadKey, scale: ScaleSubresource) -> int | None:
-        """Return how many of its pods have been ready once, None if they cannot be listed."""
+        """Return the number of pods that have ever been ready, or None if listing fails."""
         try:
             return await self._members.get((place.namespace, scale.status.selector))
-        except ClusterError as fault:
-            self._log("pods_unread", is_fault=True, workload=place.name, message=str(fault))
+        except ClusterError as error:
+            self._log("pods_unread", is_fault=True, workload=place.name, message=str(error))
             return None
 
     async def recorded(self, place: WorkloadKey) -> int | None:
-        """Return the highest number that is written down to hold state, None if there is no such list."""
+        """Return the highest index with a protection record, or None if that is unknown."""
         if place.resource != STATEFUL_SETS:
-            # Numbers of others say nothing about how many must stay.
+            # Only a StatefulSet deletes pods in index order.
             return None
         try:
             return await self._recorded.get(place)
-        except ClusterError as fault:
-            self._log("records_unread", is_fault=True, workload=place.name, message=str(fault))
+        except ClusterError as error:
+            self._log("records_unread", is_fault=True, workload=place.name, message=str(error))
             return None
 
     def beyond(self, place: WorkloadKey, *, is_beyond: bool) -> float:
-        """Return for how long an index has stood beyond its workload, 0 if it does not."""
+        """Return for how many seconds the index has exceeded the replica count."""
         if not is_beyond:
             self._beyond_s.pop(place, None)
             return 0.0
@@ -153,17 +147,17 @@ class WorkloadCache:
         return now_s - self._beyond_s.setdefault(place, now_s)
 
     async def _read_scale(self, place: WorkloadKey) -> ScaleSubresource | None:
-        answer = await self._api.send(ApiRequest(method="GET", path=place.path))
-        if answer.status == _NOT_FOUND:
+        response = await self._api.send(ApiRequest(method="GET", path=place.path))
+        if response.status == _NOT_FOUND:
             return None
-        if answer.status != _OK:
-            raise object_error(answer, f"the scale of {place.resource} {place.name}")
+        if response.status != _OK:
+            raise object_error(response, f"the scale of {place.resource} {place.name}")
         try:
-            return _SCALE.decode(answer.body)
-        except msgspec.DecodeError as fault:
+            return _SCALE.decode(response.body)
+        except msgspec.DecodeError as error:
             raise MalformedApiResponseError(
-                f"The scale of {place.name} cannot be read: {fault}."
-            ) from fault
+                f"The scale of {place.name} cannot be read: {error}."
+            ) from error
 
     async def _read_records(self, place: WorkloadKey) -> int | None:
         space, name = (
@@ -171,40 +165,40 @@ class WorkloadCache:
             quote(store_object_names(place.name).records, safe=""),
         )
         path = f"/api/v1/namespaces/{space}/configmaps/{name}"
-        answer = await self._api.send(ApiRequest(method="GET", path=path))
-        if answer.status == _NOT_FOUND:
+        response = await self._api.send(ApiRequest(method="GET", path=path))
+        if response.status == _NOT_FOUND:
             return None
-        if answer.status == _FORBIDDEN:
-            # Whoever has not the right does not get it in between.
-            fault = object_error(answer, f"the records of {place.name}")
-            self._log("records_unread", is_fault=True, workload=place.name, message=str(fault))
+        if response.status == _FORBIDDEN:
+            # Cache this result: a missing permission is not transient.
+            error = object_error(response, f"the records of {place.name}")
+            self._log("records_unread", is_fault=True, workload=place.name, message=str(error))
             return None
-        if answer.status != _OK:
-            raise object_error(answer, f"the records of {place.name}")
+        if response.status != _OK:
+            raise object_error(response, f"the records of {place.name}")
         try:
-            return max(read_records(decode_config_map(answer.body)), default=0)
-        except MalformedObjectError as fault:
+            return max(read_records(decode_config_map(response.body)), default=0)
+        except MalformedObjectError as error:
             raise MalformedApiResponseError(
-                f"The records of {place.name} cannot be read: {fault}"
-            ) from fault
+                f"The records of {place.name} cannot be read: {error}"
+            ) from error
 
     async def _counted(self, key: tuple[str, str]) -> int:
         namespace, selector = key
         path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods"
         query = (("labelSelector", selector),)
-        answer = await self._api.send(ApiRequest(method="GET", path=path, query=query))
-        if answer.status != _OK:
-            raise object_error(answer, f"the pods of {namespace}")
+        response = await self._api.send(ApiRequest(method="GET", path=path, query=query))
+        if response.status != _OK:
+            raise object_error(response, f"the pods of {namespace}")
         try:
-            pods = _PODS.decode(answer.body).items
-        except msgspec.DecodeError as fault:
+            pods = _PODS.decode(response.body).items
+        except msgspec.DecodeError as error:
             raise MalformedApiResponseError(
-                f"The pods of {namespace} cannot be read: {fault}."
-            ) from fault
+                f"The pods of {namespace} cannot be read: {error}."
+            ) from error
         return sum(self._has_been_ready(each) for each in pods)
 
     def _has_been_ready(self, pod: _Pod) -> bool:
-        """Return whether a pod may hold state; one that restarts has been ready, as far as we know."""
+        """Return whether a pod may hold state. A restarted pod is assumed to have been ready."""
         uid, status = pod.metadata.uid, pod.status
         if any(each.type == "Ready" and each.status == "True" for each in status.conditions):
             while len(self._ready) >= READY_PODS_MAX and uid not in self._ready:

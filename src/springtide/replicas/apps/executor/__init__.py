@@ -1,6 +1,5 @@
-"""The executor: brings the members of a workload outside Kubernetes to the number that is wanted.
+"""Executor service: scales a workload without a HorizontalPodAutoscaler.
 
-`process` composes it. `driver` feeds the machine of `engine.replicas.executing` with what `wishes` say (here
-`prometheus`), with what the executor sees and with what came of its orders. `applied` keeps the generation
-over restarts. `surface` shows the last decision in words.
+`driver` runs the state machine of `replicas.engine.executor` with the desired state from Prometheus
+or the store, and performs its actions through one of `replicas.executors`.
 """

@@ -1,7 +1,7 @@
-"""Feeds the machine: what is wanted, what there is, what came of orders; and performs what it asks.
+"""Control loop of the executor.
 
-One thing after the other, so that an order is never given on what was seen before the last one. Told to
-stop, it finishes the order under way and gives no other; members are left as they are.
+Events are processed one at a time, so an action is never based on an observation older than the
+previous action. On shutdown the current action finishes and members are left running.
 """
 
 import asyncio
@@ -53,12 +53,12 @@ from springtide.replicas.executors import (
 )
 
 MARGIN_S: Final = 2.0
-"""So much longer than an executor takes by itself is it waited for it."""
+"""Added to the executor's own timeout."""
 _MS: Final = 1000
 TIMED_OUT: Final = "It did not come back in time."
 
 EVENTS_MAX: Final = 1000
-"""No wish leads to more events before the next one."""
+"""Guard against an endless chain of events."""
 HISTORY_MAX: Final = 20
 _LOG_EVENTS: Final = {
     "Start": "start", "StopGracefully": "stop", "Kill": "forced_kill", "ScaleTo": "scale",
@@ -66,15 +66,13 @@ _LOG_EVENTS: Final = {
 
 
 class DesiredStateSource(Protocol):
-    """A source of wishes, such as a monitoring system or the store of statuses."""
-
     async def wish(self) -> DesiredState:
-        """Return what is wanted now; what is in doubt is unknown, and its words say why. Raises nothing."""
+        """Return the desired state. Never raises: uncertain fields are None, with a reason."""
         ...
 
 
 class ActionRunner:
-    """Performs commands of one executor."""
+    """Calls an executor with a timeout and returns each result as an event."""
 
     def __init__(self, executor: Executor, *, clock: Clock, timeout_s: float) -> None:
         self._executor = executor
@@ -82,34 +80,32 @@ class ActionRunner:
         self._timeout_s = timeout_s + MARGIN_S
 
     def now_ms(self) -> int:
-        """Return the time by which events are told."""
         return int(self._clock.monotonic_s() * _MS)
 
     async def observe(self) -> MembersObserved | ObservationFailed:
-        """Look which members there are."""
         asked_ms = self.now_ms()
         try:
             async with asyncio.timeout(self._timeout_s):
-                found = await self._executor.observe()
+                result = await self._executor.observe()
         except TimeoutError:
             return ObservationFailed(words=TIMED_OUT, now_ms=self.now_ms(), cause="look")
-        except ObservationError as fault:
-            return ObservationFailed(words=str(fault), now_ms=self.now_ms(), cause="look")
+        except ObservationError as error:
+            return ObservationFailed(words=str(error), now_ms=self.now_ms(), cause="look")
         return MembersObserved(
-            observation=found, asked_ms=asked_ms, now_ms=self.now_ms(), cause="look"
+            observation=result, asked_ms=asked_ms, now_ms=self.now_ms(), cause="look"
         )
 
     async def order(self, order: ExecutorAction) -> Event:
-        """Give one order."""
+        """Perform an action. After a timeout its outcome is unknown."""
         index = order.order.desired if isinstance(order, ScaleTo) else order.index
         try:
             async with asyncio.timeout(self._timeout_s):
                 await self._given(order)
-        except ActionFailedError as fault:
-            return ActionFailed(index=index, words=str(fault), now_ms=self.now_ms(), cause="order")
-        except (OutcomeUnknownError, TimeoutError) as fault:
-            words = str(fault) or TIMED_OUT
-            return ActionTimedOut(index=index, words=words, now_ms=self.now_ms(), cause="order")
+        except ActionFailedError as error:
+            return ActionFailed(index=index, words=str(error), now_ms=self.now_ms(), cause="order")
+        except (OutcomeUnknownError, TimeoutError) as error:
+            message = str(error) or TIMED_OUT
+            return ActionTimedOut(index=index, words=message, now_ms=self.now_ms(), cause="order")
         now_ms = self.now_ms()
         match order:
             case Start():
@@ -134,14 +130,14 @@ class ActionRunner:
 
 
 class DriverIntervals(msgspec.Struct, frozen=True, kw_only=True):
-    """How often it is asked what is wanted, and how often looked while something changes."""
+    """Poll intervals for the desired state and, while scaling, for members (`look_s`)."""
 
     interval_s: float = 5.0
     look_s: float = 1.0
 
 
 class ActionRecord(msgspec.Struct, frozen=True, kw_only=True):
-    """An order that was given, why, and what came of it."""
+    """A past action (`order`), with its reason and outcome."""
 
     order: str
     number: int
@@ -150,7 +146,7 @@ class ActionRecord(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExecutorDriver:
-    """Drives one executor; `state`, `orders` and `blind` are what it knows and has done."""
+    """`orders` holds recent actions; `blind` is the reason why members cannot be observed."""
 
     def __init__(
         self,
@@ -177,27 +173,26 @@ class ExecutorDriver:
         self.blind = "nothing has been observed yet"
 
     def stop(self) -> None:
-        """Give no more orders."""
+        """Stop after the current action."""
         self._stop.set()
 
     async def run(self) -> None:
-        """Drive until told to stop."""
         loop = asyncio.get_running_loop()
-        ask_at_s = loop.time()
+        next_poll_s = loop.time()
         while not self._stop.is_set():
-            if loop.time() >= ask_at_s:
-                ask_at_s = loop.time() + self._pace.interval_s
-                wish = await self._wishes.wish()
+            if loop.time() >= next_poll_s:
+                next_poll_s = loop.time() + self._pace.interval_s
+                desired = await self._wishes.wish()
                 now_ms = self._performing.now_ms()
-                await self.tell(DesiredStateRead(wish=wish, now_ms=now_ms, cause="wish"))
+                await self.tell(DesiredStateRead(wish=desired, now_ms=now_ms, cause="wish"))
             else:
                 await self.tell(Tick(now_ms=self._performing.now_ms(), cause="clock"))
-            is_calm = self.state.phase is ExecutorPhase.STEADY and not self.blind
-            wait_s = ask_at_s - loop.time()
-            await self._pause(wait_s if is_calm else min(self._pace.look_s, wait_s))
+            is_steady = self.state.phase is ExecutorPhase.STEADY and not self.blind
+            wait_s = next_poll_s - loop.time()
+            await self._pause(wait_s if is_steady else min(self._pace.look_s, wait_s))
 
     async def tell(self, event: Event) -> None:
-        """Fold an event and all that come of it."""
+        """Process an event and all events that follow from it."""
         events = deque([event])
         for _ in range(EVENTS_MAX):
             if not events or self._stop.is_set():
@@ -207,8 +202,8 @@ class ExecutorDriver:
             if self.state.why != before:
                 self._log("decision", phase=self.state.phase, message=self.state.why)
             for command in commands:
-                found = await self._performed(command)
-                events += () if found is None else (found,)
+                result = await self._performed(command)
+                events += () if result is None else (result,)
             self._show()
         raise AssertionError(f"more than {EVENTS_MAX} events came of one")
 
@@ -227,30 +222,30 @@ class ExecutorDriver:
         return None
 
     async def _observed(self) -> MembersObserved | ObservationFailed:
-        found = await self._performing.observe()
-        self.blind = found.words if isinstance(found, ObservationFailed) else ""
-        return found
+        result = await self._performing.observe()
+        self.blind = result.words if isinstance(result, ObservationFailed) else ""
+        return result
 
     async def _ordered(self, order: ExecutorAction) -> Event:
         kind = type(order).__name__
         number = order.order.desired if isinstance(order, ScaleTo) else order.index
         self._log(_LOG_EVENTS[kind], number=number, message=order.why)
-        found = await self._performing.order(order)
-        if isinstance(order, Kill) and not isinstance(found, ActionFailed):
+        result = await self._performing.order(order)
+        if isinstance(order, Kill) and not isinstance(result, ActionFailed):
             self._figures.kills.inc()
         outcome = "done"
-        if isinstance(found, ActionTimedOut | ActionFailed):
-            is_unknown = isinstance(found, ActionTimedOut)
-            outcome = ("unknown: " if is_unknown else "failed: ") + found.words
+        if isinstance(result, ActionTimedOut | ActionFailed):
+            is_unknown = isinstance(result, ActionTimedOut)
+            outcome = ("unknown: " if is_unknown else "failed: ") + result.words
             if is_unknown:
                 self._figures.unknown.inc()
             name = "outcome_unknown" if is_unknown else "order_failed"
-            self._log(name, is_fault=True, order=kind, number=number, message=found.words)
+            self._log(name, is_fault=True, order=kind, number=number, message=result.words)
         self.orders.append(ActionRecord(order=kind, number=number, why=order.why, outcome=outcome))
-        return found
+        return result
 
     def _refused(self, why: str) -> None:
-        """Count it each time, and tell it once."""
+        """Count every rejection, but log a repeated one only once."""
         self._figures.refused.inc()
         if why != self._refusal:
             self._log("refused", is_fault=True, message=why)
@@ -259,8 +254,8 @@ class ExecutorDriver:
     def _remember(self, generation: int) -> None:
         try:
             self._applied.write(generation)
-        except FileUnwritableError as fault:
-            self._log("unremembered", is_fault=True, message=str(fault))
+        except FileUnwritableError as error:
+            self._log("unremembered", is_fault=True, message=str(error))
 
     def _show(self) -> None:
         nodes = self.state.nodes

@@ -1,4 +1,4 @@
-"""The pages of the executor: probes, metrics, and the last decision in words."""
+"""Endpoint definitions of the executor."""
 
 from typing import Final
 
@@ -11,7 +11,7 @@ from springtide.wire.openapi import TEXT, Content, Endpoint, Parameter
 
 
 class DesiredStateResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What is wanted, null where it is unknown; `why` says why."""
+    """The desired state. Unknown fields are null, and `why` gives the reason."""
 
     generation: int | None
     expect: int | None
@@ -22,7 +22,7 @@ class DesiredStateResponse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExecutorStatusResponse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Where the executor stands, and the words for it."""
+    """The executor's state and the explanation of its last decision."""
 
     workload: str
     executor: str

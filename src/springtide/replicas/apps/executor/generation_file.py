@@ -1,4 +1,4 @@
-"""The generation that was applied, in a file that outlives the executor: an older one never counts again."""
+"""Persists the last applied generation, so that older ones are rejected after a restart."""
 
 from pathlib import Path
 from typing import Final
@@ -12,7 +12,7 @@ NAME: Final = "applied.json"
 
 
 class GenerationFileError(SpringtideError):
-    """The file is there and does not say what was applied."""
+    """The generation file exists but cannot be read."""
 
 
 class _Document(msgspec.Struct, frozen=True):
@@ -20,22 +20,19 @@ class _Document(msgspec.Struct, frozen=True):
 
 
 class GenerationFile:
-    """Reads and writes the file."""
-
     def __init__(self, folder: Path) -> None:
         self._path = folder / NAME
 
     def read(self) -> int:
-        """Return the generation, 0 if nothing was ever applied; or raise Unremembered."""
+        """Return the generation, or 0 if there is no file; raises GenerationFileError."""
         try:
             return msgspec.json.decode(self._path.read_bytes(), type=_Document).generation
         except FileNotFoundError:
             return 0
-        except (OSError, msgspec.DecodeError) as fault:
+        except (OSError, msgspec.DecodeError) as error:
             raise GenerationFileError(
-                f"{self._path} cannot be read: {fault}. Remove it if older generations may count."
-            ) from fault
+                f"{self._path} cannot be read: {error}. Remove it if older generations may count."
+            ) from error
 
     def write(self, generation: int) -> None:
-        """Keep the generation, or raise Unwritable."""
         files.write(str(self._path), msgspec.json.encode(_Document(generation)))

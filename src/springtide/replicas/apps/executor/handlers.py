@@ -1,4 +1,4 @@
-"""What is behind each page of the executor."""
+"""HTTP handlers of the executor."""
 
 import msgspec
 from prometheus_client import CollectorRegistry
@@ -11,8 +11,6 @@ from springtide.runtime.health import ReadinessChecks, metrics_route, probe_rout
 
 
 class ExecutorHandlers:
-    """Answers about one driver."""
-
     def __init__(
         self, driver: ExecutorDriver, *, workload: str, executor: str, registry: CollectorRegistry
     ) -> None:
@@ -23,7 +21,6 @@ class ExecutorHandlers:
         self.readiness = ReadinessChecks(lambda: [HealthCheck(name="members", why=driver.blind)])
 
     def routes(self) -> tuple[Route, ...]:
-        """Return all pages."""
         return (
             *probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.READYZ)),
             metrics_route(self._registry, endpoints.METRICS),
@@ -31,7 +28,7 @@ class ExecutorHandlers:
         )
 
     def standing(self) -> ExecutorStatusResponse:
-        """Return where the executor stands."""
+        """Return the body of `/v1/status`."""
         state = self._driver.state
         wish = state.wish
         nodes = None if self._driver.blind else state.nodes
@@ -55,5 +52,5 @@ class ExecutorHandlers:
             orders=list(self._driver.orders),
         )
 
-    async def _status(self, _asked: HttpRequest) -> HttpResponse:
+    async def _status(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=msgspec.json.encode(self.standing()))

@@ -1,4 +1,4 @@
-"""The executor's own metrics: what is wanted, what there is, and what went otherwise."""
+"""Prometheus metrics of the executor."""
 
 from math import nan
 from typing import Final
@@ -10,8 +10,6 @@ TARGET: Final = "hpa_target_name"
 
 
 class ExecutorMetrics:
-    """Counted while the process runs, for its one workload."""
-
     def __init__(self, registry: CollectorRegistry, workload: str) -> None:
         desired = Gauge(
             f"{PREFIX}_desired",
@@ -46,6 +44,6 @@ class ExecutorMetrics:
         self.show(desired=None, observed=None)
 
     def show(self, *, desired: int | None, observed: int | None) -> None:
-        """Show what is wanted and what there is."""
+        """Set the gauges; None is exported as NaN."""
         self._desired.set(nan if desired is None else desired)
         self._observed.set(nan if observed is None else observed)

@@ -1,6 +1,6 @@
-"""Wishes from Prometheus: what the members of one workload export of themselves.
+"""Reads the desired state from the metrics that members export.
 
-One query for each of three metrics, scoped to the workload. A query that fails leaves all unknown.
+If any of the three queries fails, the whole desired state is unknown.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ _METRICS: Final = ("expected", "index", "generation")
 
 
 class SeriesSelection(msgspec.Struct, frozen=True, kw_only=True):
-    """Which series say what, and which of them are of the workload."""
+    """Candidate series names of each metric, and the matchers that select the workload."""
 
     expected: tuple[str, ...]
     index: tuple[str, ...]
@@ -32,8 +32,6 @@ class SeriesSelection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PrometheusSource:
-    """Asks Prometheus."""
-
     def __init__(
         self,
         prometheus: PrometheusClient,
@@ -48,22 +46,21 @@ class PrometheusSource:
         self._calendar = calendar
 
     async def wish(self) -> DesiredState:
-        """Return what the members say."""
-        sought = self._sought
+        selection = self._sought
         try:
             expected, index, generation = await asyncio.gather(
-                *(self._table(getattr(sought, each)) for each in _METRICS)
+                *(self._table(getattr(selection, each)) for each in _METRICS)
             )
-        except PrometheusError as fault:
-            return DesiredState(why=str(fault).rstrip("."))
-        heard = WorkloadSamples(
+        except PrometheusError as error:
+            return DesiredState(why=str(error).rstrip("."))
+        samples = WorkloadSamples(
             expected=expected,
             index=index,
             generation=generation,
-            age_s_max=sought.age_s_max,
-            member_label=sought.member_label,
+            age_s_max=selection.age_s_max,
+            member_label=selection.member_label,
         )
-        return desired_from_samples(heard)
+        return desired_from_samples(samples)
 
     async def _table(self, series: tuple[str, ...]) -> SampleTable:
         seen_s, unix_s = self._clock.monotonic_s(), self._calendar.unix_s()

@@ -1,4 +1,4 @@
-"""The process: the driver and its pages, until told to stop. It ends without ending any member."""
+"""The executor server. Shutting it down stops no members."""
 
 import asyncio
 
@@ -23,7 +23,7 @@ from springtide.runtime.service import Listeners, Service, serve
 
 
 class ExecutorSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings of one process; `kind` is what its configuration calls the executor."""
+    """`kind` is the executor's key in the configuration file."""
 
     workload: str
     kind: str
@@ -33,8 +33,6 @@ class ExecutorSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExecutorServer:
-    """One executor of one workload."""
-
     def __init__(
         self,
         executor: Executor,
@@ -61,7 +59,7 @@ class ExecutorServer:
         )
 
     async def run(self, pages: Listener, stop: asyncio.Event) -> None:
-        """Execute and show it until told to stop."""
+        """Run the driver and serve HTTP until `stop` is set."""
         finished = asyncio.Event()
 
         async def run_driver() -> None:

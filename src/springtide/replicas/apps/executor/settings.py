@@ -1,4 +1,4 @@
-"""What is made of a configuration document."""
+"""Converts the executor's configuration file to settings."""
 
 from springtide.replicas.apps.executor.driver import DriverIntervals
 from springtide.replicas.apps.executor.prometheus_source import SeriesSelection
@@ -14,14 +14,13 @@ from springtide.replicas.wire.config.executor import (
 from springtide.wire.origin import Origin
 
 OBSERVE_INTERVAL_S_MAX = 1.0
-"""While something changes it is looked at least so often."""
+"""Longest interval between observations while scaling."""
 EXPIRY_INTERVALS = 12
-"""So many intervals without a wish that could be read, and what was wanted is unknown."""
+"""The desired state expires after this many intervals without an update."""
 _MS = 1000
 
 
 def executor_settings(document: ExecutorDocument, *, origin: Origin) -> ExecutorSettings:
-    """Return the settings that a document stands for."""
     (kind,) = document.executor.given
     interval_s = seconds(document.interval, ("interval",), origin=origin)
     return ExecutorSettings(
@@ -36,7 +35,6 @@ def executor_settings(document: ExecutorDocument, *, origin: Origin) -> Executor
 def series_selection(
     document: ExecutorDocument, source: PrometheusSourceEntry, *, origin: Origin
 ) -> SeriesSelection:
-    """Return what is asked of Prometheus."""
     matchers = [LabelMatcher(label=source.target_label, value=document.workload)]
     if document.namespace:
         matchers.append(LabelMatcher(label=source.namespace_label, value=document.namespace))

@@ -1,7 +1,7 @@
-"""Wishes from the store in which the members meet: the status, their labels, and the durable records.
+"""Reads the desired state from the store: status, member labels and protection records.
 
-Records outlive their members, so the floor is known also while members are gone. What the store has not
-confirmed for a while is unknown.
+Records outlive their members, so the floor is known even while members are down. Data that the
+store has not confirmed recently is treated as unknown.
 """
 
 from typing import Never
@@ -31,8 +31,6 @@ from springtide.replicas.store import (
 
 
 class StoreSource:
-    """Follows a store, and says what is wanted from what it told last."""
-
     def __init__(
         self, store: Store, workload: str, *, clock: Clock, calendar: WallClock, age_s_max: float
     ) -> None:
@@ -48,11 +46,10 @@ class StoreSource:
         self._why = "the store has told nothing yet"
 
     async def follow(self) -> Never:
-        """Follow the store until cancelled."""
+        """Watch the store until cancelled."""
         await self._store.follow(self._take)
 
     async def wish(self) -> DesiredState:
-        """Return what is wanted now."""
         age_s = self._age_s()
         if age_s is None or age_s > self._age_s_max:
             return DesiredState(why=self._why)
@@ -69,8 +66,8 @@ class StoreSource:
             why=self._why if status is None else "",
         )
 
-    def _take(self, told: StoreEvent) -> None:
-        match told:
+    def _take(self, event: StoreEvent) -> None:
+        match event:
             case StoreUnavailable(why=why):
                 self._why = f"the store is away: {why}"
                 return
@@ -91,15 +88,15 @@ class StoreSource:
             self._status, self._why = None, "there is no status"
             return
         now_ms = int(self._calendar.unix_s() * 1000)
-        wrong = status_problem(status, limits=ReplicaLimits(), now_ms=now_ms)
-        if wrong:
-            self._why = f"the stored status is not followed: {wrong}"
+        problem = status_problem(status, limits=ReplicaLimits(), now_ms=now_ms)
+        if problem:
+            self._why = f"the stored status is not followed: {problem}"
         else:
             self._status = status
 
     def _ready(self) -> frozenset[int]:
-        place = member_indexes(self._members)
-        return frozenset(place[each.name] for each in self._members if each.is_ready)
+        indexes = member_indexes(self._members)
+        return frozenset(indexes[each.name] for each in self._members if each.is_ready)
 
     def _age_s(self) -> float | None:
         if self._confirmed_s is None:

@@ -1,8 +1,7 @@
-"""The guard: a validating webhook that keeps replicas that hold state from being scaled away by hand.
+"""Guard: a validating webhook that blocks manual scale-down of replicas with state.
 
-`process` composes it and `surface` answers reviews by the table of `endpoints`. `watching` knows which
-workloads are guarded, `floors` how many replicas must stay: from the metric by which autoscalers are kept away
-from them, too, and by the code of the adapter. What is decided is in `engine.guard`.
+It reads the floor with the adapter's code, from the same metric that the HPA uses. The decision is
+in `replicas.engine.guard`.
 """
 
 from springtide.replicas.apps.guard.server import GuardServer

@@ -1,4 +1,4 @@
-"""The API of the guard: what it takes and what it answers; `surface` puts answers behind it."""
+"""Endpoint definitions of the guard."""
 
 from typing import Any, Final
 

@@ -1,4 +1,4 @@
-"""What is behind each path: bytes to questions, verdicts to bytes."""
+"""HTTP handlers and metrics of the guard."""
 
 from typing import Final
 
@@ -17,14 +17,12 @@ METRIC_PREFIX: Final = "springtide_guard"
 _LATENCY_BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 3, 10)
 
 REVIEW_BYTES_MAX: Final = 8 << 20
-"""An object has at most 1.5 MiB where it is stored, and a review holds it twice."""
+"""A stored object has at most 1.5 MiB, and a review contains two."""
 REVIEW_S_MAX: Final = 10.0
 BAD_REQUEST: Final = 400
 
 
 class GuardMetrics:
-    """Counted and timed while the process runs."""
-
     def __init__(self, registry: CollectorRegistry) -> None:
         self._review_s = Histogram(
             f"{METRIC_PREFIX}_review_seconds", "How long a review takes.",
@@ -38,14 +36,11 @@ class GuardMetrics:
         )
 
     def reviewed(self, outcome: str, took_s: float) -> None:
-        """Count one review."""
         self._reviews.labels(outcome).inc()
         self._review_s.observe(took_s)
 
 
 class GuardHandlers:
-    """Answers the calls of one process."""
-
     def __init__(
         self,
         reviewing: ScaleReviewer,
@@ -61,7 +56,7 @@ class GuardHandlers:
         self.readiness = ReadinessChecks()
 
     def calls(self) -> tuple[Route, ...]:
-        """Return the routes of API servers, beside the probes."""
+        """Return the routes of the webhook listener."""
         limits = BodyLimits(size_max=REVIEW_BYTES_MAX, time_s_max=REVIEW_S_MAX)
         return (
             Route(
@@ -74,23 +69,23 @@ class GuardHandlers:
         )
 
     def pages(self) -> tuple[Route, ...]:
-        """Return the routes of probes and metrics."""
+        """Return the routes of the metrics listener."""
         return (*probe_routes(self.readiness), metrics_route(self._registry))
 
-    async def _review(self, asked: HttpRequest) -> HttpResponse:
-        begun_s = self._clock.monotonic_s()
+    async def _review(self, request: HttpRequest) -> HttpResponse:
+        started_s = self._clock.monotonic_s()
         try:
-            question = read_scale_review(bytes(asked.body))
-        except (DocumentError, MalformedObjectError) as fault:
-            self._figures.reviewed("malformed", self._clock.monotonic_s() - begun_s)
-            return _error_response(f"This review cannot be understood: {fault}", BAD_REQUEST)
-        found = await self._reviewing.review(question)
-        self._figures.reviewed(found.outcome, self._clock.monotonic_s() - begun_s)
-        if found.message:
-            return HttpResponse(body=admission.deny_response(question.review, found.message))
-        return HttpResponse(body=admission.allow_response(question.review))
+            review = read_scale_review(bytes(request.body))
+        except (DocumentError, MalformedObjectError) as error:
+            self._figures.reviewed("malformed", self._clock.monotonic_s() - started_s)
+            return _error_response(f"This review cannot be understood: {error}", BAD_REQUEST)
+        result = await self._reviewing.review(review)
+        self._figures.reviewed(result.outcome, self._clock.monotonic_s() - started_s)
+        if result.message:
+            return HttpResponse(body=admission.deny_response(review.review, result.message))
+        return HttpResponse(body=admission.allow_response(review.review))
 
 
 def _error_response(text: str, code: int) -> HttpResponse:
-    """Return a refusal as an API server takes it: in the body of an answer that is well."""
+    """Return HTTP 200 with a denying AdmissionReview, as the API server expects."""
     return HttpResponse(body=admission.deny_response(None, text, code=code))

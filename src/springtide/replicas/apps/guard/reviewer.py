@@ -1,7 +1,6 @@
-"""What a review comes to: whom and what it is about, and whether that may be.
+"""Admission decisions for replica changes.
 
-What takes nothing away is not looked at any further, so a guard that knows nothing keeps nobody from having
-more replicas.
+Increases are allowed without any lookup, so a guard without data never blocks a scale-up.
 """
 
 import asyncio
@@ -27,27 +26,27 @@ from springtide.replicas.wire.scale_review import ScaledWorkloadRef, ScaleReview
 
 
 class FloorReader:
-    """Tells of floors."""
-
     def __init__(self, values: MetricProvider, settings: GuardSettings) -> None:
         self._values = values
         self._settings = settings
 
     async def of(self, workload: ScaledWorkloadRef) -> int | UnknownFloor:
-        """Return the floor of a workload, or why it is not known."""
+        """Return the highest index that holds state, or the reason why it is unknown."""
         index = self._settings.of_kind(workload.kind)
-        asked = parse_metric_request(
+        request = parse_metric_request(
             index.metric, workload.namespace, f"{index.name_label}={workload.name}"
         )
-        found = asked if isinstance(asked, MetricRejection) else await self._values.of(index, asked)
+        found = (
+            request
+            if isinstance(request, MetricRejection)
+            else await self._values.of(index, request)
+        )
         if isinstance(found, MetricRejection):
             return UnknownFloor(reason=GuardReason.FLOOR_UNKNOWN, why=found.message)
         return int(found.value)
 
 
 class AllowReason(StrEnum):
-    """Why a change may be; that it may not be has reasons of its own."""
-
     ELSEWHERE = "elsewhere"
     RAISED = "raised"
     UNGUARDED = "unguarded"
@@ -56,15 +55,13 @@ class AllowReason(StrEnum):
 
 
 class ScaleReviewResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer: `message` says why not, empty if it may be."""
+    """`message` is the rejection reason; it is empty if the change is allowed."""
 
     outcome: str
     message: str = ""
 
 
 class ScaleReviewer:
-    """Reviews changes of replicas."""
-
     def __init__(
         self, api: ApiTransport, floors: FloorReader, settings: GuardSettings, *, log: Log
     ) -> None:
@@ -74,12 +71,10 @@ class ScaleReviewer:
         self._log = log
 
     async def review(self, asked: ScaleReview) -> ScaleReviewResult:
-        """Return whether a change may be."""
         workload = asked.workload
         if workload is None:
             return ScaleReviewResult(outcome=AllowReason.ELSEWHERE)
         if asked.before is not None and asked.after >= asked.before:
-            # Nobody has to be asked about more.
             return ScaleReviewResult(outcome=AllowReason.RAISED)
         found = await self._seen(workload)
         change = _change(asked, workload, found)
@@ -87,33 +82,33 @@ class ScaleReviewer:
             return ScaleReviewResult(outcome=AllowReason.RAISED)
         if not self._is_guarded(workload, found):
             return ScaleReviewResult(outcome=AllowReason.UNGUARDED)
-        refused = await self._refused(change, workload, found)
-        if refused is None:
+        rejection = await self._refused(change, workload, found)
+        if rejection is None:
             return ScaleReviewResult(outcome=AllowReason.DRAINED)
-        return self._answered(asked, change, refused)
+        return self._answered(asked, change, rejection)
 
     def _answered(
-        self, asked: ScaleReview, change: ReplicaChange, refused: ScaleDownRejection
+        self, request: ScaleReview, change: ReplicaChange, rejection: ScaleDownRejection
     ) -> ScaleReviewResult:
-        """Return the refusal, unless whoever asks may do so all the same."""
-        is_exempt = self._settings.is_exempt(asked.user, asked.groups)
+        """Reject the change unless the user is exempt."""
+        is_exempt = self._settings.is_exempt(request.user, request.groups)
         self._log(
             "lowering_let_pass" if is_exempt else "lowering_refused",
-            user=asked.user,
+            user=request.user,
             workload=change.workload,
             replicas=change.after,
-            reason=refused.reason,
+            reason=rejection.reason,
         )
         if is_exempt:
             return ScaleReviewResult(outcome=AllowReason.EXEMPT)
         return ScaleReviewResult(
-            outcome=refused.reason, message=f"{refused.reason}: {refused.message}"
+            outcome=rejection.reason, message=f"{rejection.reason}: {rejection.message}"
         )
 
     def _is_guarded(
         self, workload: ScaledWorkloadRef, found: workloads.GuardedWorkload | UnknownFloor
     ) -> bool:
-        """Return whether a workload is guarded; one that cannot be read may be."""
+        """An unreadable workload is treated as guarded."""
         if workload in self._settings.listed or isinstance(found, UnknownFloor):
             return True
         return found.has(self._settings.mark)
@@ -130,12 +125,12 @@ class ScaleReviewer:
         return check_scale_down(change, await self._floor(workload))
 
     async def _seen(self, workload: ScaledWorkloadRef) -> workloads.GuardedWorkload | UnknownFloor:
-        """Return what the cluster says of a workload; of one that is not there, nothing."""
+        """Read the workload; a missing one is returned with default values."""
         try:
             async with asyncio.timeout(self._settings.deadlines.request_s):
                 return await workloads.read(self._api, workload) or workloads.GuardedWorkload()
-        except (ClusterError, TimeoutError) as fault:
-            self._log("workload_unread", is_fault=True, workload=workload.name, message=str(fault))
+        except (ClusterError, TimeoutError) as error:
+            self._log("workload_unread", is_fault=True, workload=workload.name, message=str(error))
             why = "The guard cannot read it, nor whether it is guarded: look at the guard's log."
             return UnknownFloor(reason=GuardReason.WORKLOAD_UNREAD, why=why)
 
@@ -149,18 +144,20 @@ class ScaleReviewer:
 
 
 def _change(
-    asked: ScaleReview, workload: ScaledWorkloadRef, found: workloads.GuardedWorkload | UnknownFloor
+    request: ScaleReview,
+    workload: ScaledWorkloadRef,
+    found: workloads.GuardedWorkload | UnknownFloor,
 ) -> ReplicaChange:
-    """Return the change; an autoscaler that is new to a workload lowers what that has now."""
-    before = asked.before
+    """Build the change. A new HPA is compared with the workload's current replicas."""
+    before = request.before
     if before is None:
-        # Of what cannot be read it is taken for granted that there are more.
-        before = asked.after + 1 if isinstance(found, UnknownFloor) else found.spec.replicas
+        # If the workload is unreadable, assume a scale-down.
+        before = request.after + 1 if isinstance(found, UnknownFloor) else found.spec.replicas
     return ReplicaChange(
         kind=workload.kind,
         namespace=workload.namespace,
         name=workload.name,
         before=before,
-        after=asked.after,
-        autoscaler=asked.autoscaler,
+        after=request.after,
+        autoscaler=request.autoscaler,
     )

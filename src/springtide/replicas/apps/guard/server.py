@@ -1,6 +1,6 @@
-"""The process: serves reviews until told to stop, and lets answers finish.
+"""The guard server.
 
-It is ready without Prometheus: what it does not know keeps replicas from being lowered, and nothing else.
+Readiness does not depend on Prometheus: an unknown floor blocks only scale-downs.
 """
 
 import asyncio
@@ -23,12 +23,10 @@ from springtide.replicas.prometheus import PrometheusClient
 from springtide.runtime.service import Listeners, Service, serve
 
 REVIEWS_MAX: Final = 8
-"""So many reviews of the largest size are read at once."""
+"""Body memory budget, in reviews of the maximum size."""
 
 
 class GuardServer:
-    """One guard."""
-
     def __init__(
         self,
         api: ApiTransport,
@@ -61,7 +59,7 @@ class GuardServer:
         )
 
     async def run(self, endpoints: Listeners, stop: asyncio.Event) -> None:
-        """Serve until told to stop."""
+        """Serve until `stop` is set."""
         service = Service(
             routes=self.surface.calls(),
             metrics_routes=self.surface.pages(),

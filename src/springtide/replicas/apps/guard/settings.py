@@ -1,4 +1,4 @@
-"""What may be set of the process, and what is made of a configuration document."""
+"""Guard settings and their conversion from the configuration file."""
 
 import msgspec
 from msgspec.structs import replace
@@ -11,7 +11,7 @@ from springtide.wire.origin import Origin
 
 
 class GuardTimeouts(msgspec.Struct, frozen=True, kw_only=True):
-    """How long things may take, in seconds; at the end everybody is answered for `leave_s` more."""
+    """Timeouts in seconds. `leave_s` is how long serving continues after SIGTERM."""
 
     request_s: float = 3.0
     leave_s: float = 0.0
@@ -19,10 +19,10 @@ class GuardTimeouts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GuardSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings of one process.
+    """Settings of the guard.
 
-    `index` says which replica is the highest that holds state. Workloads are guarded that are `listed`, and
-    those with a label or annotation `mark` of the value true.
+    `index` is the metric of the highest index that holds state. A workload is guarded if it is
+    `listed`, or if its label or annotation `mark` is "true".
     """
 
     index: ServedMetric
@@ -33,16 +33,14 @@ class GuardSettings(msgspec.Struct, frozen=True, kw_only=True):
     deadlines: GuardTimeouts = GuardTimeouts()
 
     def is_exempt(self, user: str, groups: tuple[str, ...]) -> bool:
-        """Return whether somebody may lower replicas whatever they hold."""
         return user in self.users or not self.groups.isdisjoint(groups)
 
     def of_kind(self, kind: str) -> ServedMetric:
-        """Return the metric for a kind of workload."""
+        """Return the index metric for a workload kind."""
         return replace(self.index, kind=kind)
 
 
 def guard_settings(document: GuardDocument, *, origin: Origin) -> GuardSettings:
-    """Return the settings that a document stands for."""
     return GuardSettings(
         index=served_metric(document.index, ("index",), origin=origin),
         mark=document.mark,

@@ -1,6 +1,6 @@
-"""Which workloads are guarded, and how many replicas they have: read whenever somebody wants fewer.
+"""Reads a workload's guard mark and replica count.
 
-Nothing is kept, because a mark that was just set counts at once; nobody lowers replicas often.
+There is no cache: a new mark must apply immediately, and scale-downs are rare.
 """
 
 from typing import Final
@@ -28,13 +28,11 @@ class _Spec(msgspec.Struct, frozen=True):
 
 
 class GuardedWorkload(msgspec.Struct, frozen=True):
-    """A workload, as far as a guard looks at it."""
-
     metadata: _Metadata = _Metadata()
     spec: _Spec = _Spec()
 
     def has(self, mark: str) -> bool:
-        """Return whether it says itself that it is guarded."""
+        """Return whether the label or annotation `mark` is "true"."""
         found = self.metadata
         given = ((found.labels or {}).get(mark), (found.annotations or {}).get(mark))
         return bool(mark) and TRUE in given
@@ -44,15 +42,15 @@ _DECODER: Final = msgspec.json.Decoder(GuardedWorkload)
 
 
 async def read(api: ApiTransport, workload: ScaledWorkloadRef) -> GuardedWorkload | None:
-    """Return a workload, None if there is none; raises ClusterFault if that cannot be told."""
+    """Return the workload, or None if it does not exist; raises `ClusterFault`."""
     space, name = quote(workload.namespace, safe=""), quote(workload.name, safe="")
     path = f"/apis/apps/v1/namespaces/{space}/{workload.resource}/{name}"
-    answer = await api.send(ApiRequest(method="GET", path=path))
-    if answer.status == _NOT_FOUND:
+    response = await api.send(ApiRequest(method="GET", path=path))
+    if response.status == _NOT_FOUND:
         return None
-    if answer.status != _OK:
-        raise object_error(answer, f"{workload.resource} {workload.name}")
+    if response.status != _OK:
+        raise object_error(response, f"{workload.resource} {workload.name}")
     try:
-        return _DECODER.decode(answer.body)
-    except msgspec.DecodeError as fault:
-        raise MalformedApiResponseError(f"{workload.name} cannot be read: {fault}.") from fault
+        return _DECODER.decode(response.body)
+    except msgspec.DecodeError as error:
+        raise MalformedApiResponseError(f"{workload.name} cannot be read: {error}.") from error

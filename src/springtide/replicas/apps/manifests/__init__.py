@@ -1,10 +1,6 @@
-"""The Kubernetes objects of a workload whose replicas are decided: composed from its configuration, and lint.
+"""Generates the Kubernetes objects for a stateful workload and lints installed ones.
 
-One module an object: `autoscaler`, `rights`, `disruption`, `monitor`, `rules` (with `alerts` as its data),
-`registration`, and `patch` for the workload itself; `compose` puts them in order. `choices` is what an operator
-may choose beside the configuration, and `demands` what must be said. `lint` holds what is installed against
-it: `lint_workload` and `lint_pods` a StatefulSet or Deployment, `lint_autoscaler` an autoscaler. Nothing here
-reads or writes anything.
+The entry points are `compose`, `patch` and `lint`. This package does no I/O.
 """
 
 from springtide.replicas.apps.manifests.compose import compose

@@ -1,8 +1,6 @@
-"""The alerts about replicas, as data: when each fires, and what it asks people to do.
+"""Prometheus alerts for replicas, as a rule file or a PrometheusRule.
 
-Every rule is about one workload where it has a scope, and about each workload by itself where it has none.
-What the cluster says of workloads and autoscalers comes from kube-state-metrics; without that, the rules that
-need it never fire.
+Rules that use workload or HPA state need kube-state-metrics, and never fire without it.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,7 +17,7 @@ from springtide.replicas.model.settings import ReplicaSettings
 RULE_GROUP: Final = "springtide-replicas"
 
 PULL_S: Final = 180
-"""How often metrics are asked for unless a configuration says otherwise."""
+"""Default of `metrics.pullInterval`."""
 PULLS: Final = 3
 STATUS_AGE_S_MAX: Final = 120
 NO_LEADER_S: Final = 60
@@ -40,10 +38,10 @@ _REPLICAS: Final = {
 
 
 class AlertScope(msgspec.Struct, frozen=True, kw_only=True):
-    """Which workloads the rules are about: one, or all of a kind if it has no name.
+    """The workload to alert on, or every workload of a kind if `name` is empty.
 
-    `replicas_max` is 0 where it is the cluster's to say. A workload that is not shrunk yet has more
-    replicas than it needs for as long as that is so.
+    With `replicas_max` 0, only the HPA's limit is used. `is_shrunk` means that scale-down is
+    enabled; without it, surplus replicas are expected.
     """
 
     namespace: str = ""
@@ -54,11 +52,11 @@ class AlertScope(msgspec.Struct, frozen=True, kw_only=True):
     is_shrunk: bool = True
 
     def of(self, metric: str) -> str:
-        """Return the selector of a metric of the members."""
+        """Return the selector for a member metric."""
         return self._matching(metric, NAMESPACE_LABEL, TARGET_NAME)
 
     def told(self, metric: str, label: str) -> str:
-        """Return what the cluster says of the workloads, under the names that members have for them."""
+        """Return a kube-state-metrics query, relabeled to join with member metrics."""
         found = self._matching(metric, "namespace", label)
         for target, source in ((NAMESPACE_LABEL, "namespace"), (TARGET_NAME, label)):
             found = f'label_replace({found}, "{target}", "$1", "{source}", "(.*)")'
@@ -72,8 +70,6 @@ class AlertScope(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Alert(msgspec.Struct, frozen=True, kw_only=True):
-    """One alert."""
-
     name: str
     expression: str
     for_s: int = 0
@@ -83,7 +79,6 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def scope_of(settings: ReplicaSettings, choices: ManifestOptions) -> AlertScope:
-    """Return the scope of one workload."""
     return AlertScope(
         namespace=choices.namespace,
         name=settings.workload.name,
@@ -95,7 +90,6 @@ def scope_of(settings: ReplicaSettings, choices: ManifestOptions) -> AlertScope:
 
 
 def alerts(scope: AlertScope) -> tuple[Alert, ...]:
-    """Return all alerts, those about decisions first."""
     return (*_decision_alerts(scope), *_scaling_alerts(scope), *_monitoring_alerts(scope))
 
 
@@ -178,7 +172,7 @@ def _count_pods(series: str) -> str:
 def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
     # `up` exists for every scrape target, and a pod may have several targets.
     targets = scope.of("up") if scope.name else f'up{{{TARGET_NAME}!=""}}'
-    pods, spoken = _count_pods(targets), _count_pods(scope.of(_INDEX))
+    pods, reporting = _count_pods(targets), _count_pods(scope.of(_INDEX))
     yield Alert(
         name="SpringtideReplicasNumberMissing",
         expression=f"{pods} unless on ({WORKLOAD_LABELS}) {scope.of(_EXPECTED)}",
@@ -190,7 +184,7 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
     )
     yield Alert(
         name="SpringtideReplicasIndexMissing",
-        expression=f"{pods} > on ({WORKLOAD_LABELS}) ({spoken} or {pods} * 0)",
+        expression=f"{pods} > on ({WORKLOAD_LABELS}) ({reporting} or {pods} * 0)",
         for_s=MISSING_S,
         summary=f"Not every one of the {{{{ $value }}}} pods of {_WORKLOAD} says whether it holds state.",
         description=f"The autoscaler may not shrink meanwhile. Look which pod is not scraped or exports no {_INDEX}.",
@@ -221,12 +215,10 @@ def _errors() -> str:
 
 
 def rule_file(scope: AlertScope) -> Document:
-    """Return the file of rules."""
     return {"groups": [_group(RULE_GROUP, alerts(scope))]}
 
 
 def build_prometheus_rule(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    """Return the object of rules of one workload."""
     name = f"{settings.workload.name}-replicas"
     labels = {"labels": dict(choices.monitor_labels)} if choices.monitor_labels else {}
     return {

@@ -1,4 +1,4 @@
-"""All objects of a workload, in the order in which they are applied."""
+"""Assembles the objects of a workload in apply order."""
 
 import base64
 from collections.abc import Container, Iterator
@@ -36,7 +36,7 @@ KINDS: Final = (
 def compose(
     settings: ReplicaSettings, choices: ManifestOptions, *, without: Container[str] = ()
 ) -> tuple[Document, ...]:
-    """Return the objects of a workload, the autoscaler last: it acts as soon as it is there."""
+    """Return the objects. The HPA is last, because it acts as soon as it exists."""
     return tuple(each for each in _all(settings, choices) if each["kind"] not in without)
 
 
@@ -50,13 +50,13 @@ def _all(settings: ReplicaSettings, choices: ManifestOptions) -> Iterator[Docume
     yield build_prometheus_rule(settings, choices)
     if choices.ca_bundle:
         yield build_api_service(choices.ca_bundle, is_custom=choices.uses_custom_metrics)
-    # Two that scale one workload would fight.
+    # An HPA and an executor would conflict.
     if choices.fallback is not ToleranceFallback.EXECUTOR:
         yield build_hpa(settings, choices)
 
 
 def build_disruption_budget(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    """Return the budget of a workload."""
+    """Allow node drains to evict one member at a time. This does not restrict the HPA."""
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
@@ -66,7 +66,10 @@ def build_disruption_budget(settings: ReplicaSettings, choices: ManifestOptions)
 
 
 def build_api_service(ca_bundle: bytes, *, is_custom: bool = False) -> Document:
-    """Return the registration, with the authority that signed the adapter's certificate as PEM."""
+    """Return the adapter's APIService; `ca_bundle` is the PEM CA of its certificate.
+
+    `deploy/replicas-adapter/apiservice.yaml` is the same object without the bundle.
+    """
     group, version = (
         ("custom.metrics.k8s.io", "v1beta2") if is_custom else (METRICS_GROUP, METRICS_VERSION)
     )

@@ -1,4 +1,4 @@
-"""What is wrong with something that is installed, where it stands, and what mends it."""
+"""Lint findings and their rules."""
 
 from enum import StrEnum
 
@@ -9,7 +9,7 @@ from springtide.wire.validation import FieldPath, format_path
 
 
 class LintRule(StrEnum):
-    """What a finding is about, as the documentation calls it."""
+    """Rule identifiers, as listed in the documentation."""
 
     LABELS = "labels"
     GRACE = "grace"
@@ -42,17 +42,16 @@ class LintRule(StrEnum):
 
 
 class ManifestOutput(StrEnum):
-    """What a command prints, and so what applying it mends."""
-
     NOTHING = ""
     OBJECTS = "objects"
     PATCH = "patch"
 
 
 class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
-    """One fault or warning.
+    """An error (`is_fault`) or a warning.
 
-    Whoever is about to apply what mends it is only warned.
+    `mended_by` is the output that fixes it. When that output is printed, an error becomes a
+    warning.
     """
 
     rule: LintRule
@@ -64,11 +63,11 @@ class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def where(self) -> str:
-        """Return the path of the field as people write it."""
+        """The formatted field path."""
         return format_path(self.path)
 
     def stops(self, printed: ManifestOutput) -> bool:
-        """Return whether nothing is to be printed because of it."""
+        """Return whether this finding blocks the given output."""
         return self.is_fault and (
             printed is ManifestOutput.NOTHING or self.mended_by is not printed
         )
@@ -85,7 +84,6 @@ def lint_error(
     *,
     mended_by: ManifestOutput = ManifestOutput.NOTHING,
 ) -> LintFinding:
-    """Return what must not stay so."""
     return LintFinding(rule=rule, origin=origin, path=path, reason=reason, mended_by=mended_by)
 
 
@@ -97,7 +95,6 @@ def lint_warning(
     *,
     mended_by: ManifestOutput = ManifestOutput.NOTHING,
 ) -> LintFinding:
-    """Return what is rarely meant."""
     return LintFinding(
         rule=rule, origin=origin, path=path, reason=reason, is_fault=False, mended_by=mended_by
     )

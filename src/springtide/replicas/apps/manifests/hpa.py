@@ -1,8 +1,8 @@
-"""The HorizontalPodAutoscaler that sets exactly the number that is wanted, or does nothing.
+"""Builds an HPA that applies the desired replica count exactly.
 
-Both metrics are absolute numbers of replicas. An average of 1 leaves them as they are, because the
-autoscaler divides by 1; a `Value` would be multiplied by the pods that are ready, and there is no way
-to ask for one here. A tolerance of 0 lets every step count.
+Both metrics are absolute replica counts. An `AverageValue` target of 1 leaves them unchanged,
+whereas a `Value` target would be multiplied by the number of ready pods. A tolerance of 0 keeps the
+HPA from ignoring small steps.
 """
 
 from typing import Final
@@ -14,11 +14,10 @@ from springtide.replicas.wire.config.adapter import EXPECTED, INDEX
 METRICS: Final = (EXPECTED.name, INDEX.name)
 TARGET: Final = {"type": "AverageValue", "averageValue": "1"}
 PERIOD_S: Final = 15
-"""How often autoscalers look, unless the cluster says otherwise."""
+"""The default HPA sync period."""
 
 
 def build_hpa(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    """Return the autoscaler of a workload."""
     workload = settings.workload
     metric = _object_metric if choices.uses_custom_metrics else _metric
     return {
@@ -53,7 +52,7 @@ def _object_metric(name: str, settings: ReplicaSettings) -> Document:
 
 
 def _metric(name: str, settings: ReplicaSettings) -> Document:
-    # The version of the API is left out: no label may hold the slash in it.
+    # The API version is omitted, because label values cannot contain a slash.
     labels = {"hpa_target_kind": settings.workload.kind, "hpa_target_name": settings.workload.name}
     metric = {"name": name, "selector": {"matchLabels": labels}}
     return {"type": "External", "external": {"metric": metric, "target": dict(TARGET)}}

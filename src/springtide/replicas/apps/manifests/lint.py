@@ -1,4 +1,4 @@
-"""Lint of what is installed for a workload, against what its configuration says and the objects will do."""
+"""Lints a workload's installed objects against its configuration."""
 
 from collections.abc import Iterator
 
@@ -20,25 +20,24 @@ from springtide.wire.origin import Origin
 
 
 class WorkloadNotFoundError(SpringtideError):
-    """The files do not hold the workload; the message names what they hold."""
+    """The input files do not contain the configured workload."""
 
 
 def find_workload(
     scaled: ScalingObjects, settings: ReplicaSettings, namespace: str
 ) -> SourcedObject[WorkloadManifest]:
-    """Return the workload of the configuration, or raise NotThere."""
     wanted = settings.workload
     for each in scaled.workloads:
         metadata = each.value.metadata
-        is_meant = (each.value.kind, metadata.name) == (wanted.kind, wanted.name)
-        if is_meant and (not namespace or metadata.namespace in ("", namespace)):
+        is_match = (each.value.kind, metadata.name) == (wanted.kind, wanted.name)
+        if is_match and (not namespace or metadata.namespace in ("", namespace)):
             return each
-    held = ", ".join(
+    present = ", ".join(
         f"{each.value.kind} {_qualified_name(each.value.metadata)}" for each in scaled.workloads
     )
     sought = f"{namespace}/{wanted.name}" if namespace else wanted.name
     raise WorkloadNotFoundError(
-        f"--workload holds no {wanted.kind} {sought}, but {held or 'no workload at all'}: name the file that "
+        f"--workload holds no {wanted.kind} {sought}, but {present or 'no workload at all'}: name the file that "
         "has it, or correct --namespace or `workload` in the configuration."
     )
 
@@ -55,7 +54,7 @@ def lint(
     target: SourcedObject[WorkloadManifest] | None,
     origin: Origin,
 ) -> tuple[LintFinding, ...]:
-    """Return all that is wrong or worth a second look, in the order of the files."""
+    """Return all findings in file order."""
     return tuple(_all(scaled, settings, choices, target, origin))
 
 

@@ -1,4 +1,4 @@
-"""Lint of the autoscalers that are installed for a workload: one only, exact, and limited where it should be."""
+"""Lints installed HPAs: one per workload, with exact metrics and safe bounds."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -24,7 +24,7 @@ from springtide.replicas.wire.workloads import SourcedObject
 from springtide.wire.validation import FieldPath, MapKey
 
 WINDOW_S_MIN: Final = 60
-"""How long a change takes from a member to the autoscaler: export, scrape and the adapter's refresh."""
+"""Propagation delay from a member to the HPA: export, scrape and adapter refresh."""
 _TARGET_NAME: Final = "hpa_target_name"
 _VERSION_LABEL: Final = "hpa_target_api_version"
 _DIRECTIONS: Final = ("scaleUp", "scaleDown")
@@ -35,7 +35,6 @@ def check_hpa(
     settings: ReplicaSettings,
     choices: ManifestOptions,
 ) -> Iterator[LintFinding]:
-    """Return what is wrong with an autoscaler of the workload."""
     named, ours = found.value.metadata.name, settings.workload.name
     if choices.fallback is ToleranceFallback.EXECUTOR:
         reason = f"an executor scales {ours}, and the two would undo each other; delete {named}."
@@ -59,17 +58,17 @@ def check_hpa(
 
 
 def _fixable(
-    found: SourcedObject[HorizontalPodAutoscaler],
+    hpa: SourcedObject[HorizontalPodAutoscaler],
     rule: LintRule,
     path: FieldPath,
     reason: str,
     *,
     is_fault: bool = True,
 ) -> LintFinding:
-    """Return a finding that is gone once the autoscaler of ours is applied."""
+    """Return a finding that applying the generated HPA fixes."""
     return LintFinding(
         rule=rule,
-        origin=found.origin,
+        origin=hpa.origin,
         path=path,
         reason=reason,
         is_fault=is_fault,
@@ -78,15 +77,15 @@ def _fixable(
 
 
 def _bounds(
-    found: SourcedObject[HorizontalPodAutoscaler],
+    hpa: SourcedObject[HorizontalPodAutoscaler],
     settings: ReplicaSettings,
     choices: ManifestOptions,
 ) -> Iterator[LintFinding]:
-    spec, most = found.value.spec, settings.limits.most
+    spec, most = hpa.value.spec, settings.limits.most
     path: FieldPath = ("spec", "maxReplicas")
     if most < spec.max_replicas and choices.floor is None:
         yield lint_error(
-            found.origin,
+            hpa.origin,
             LintRule.MAX,
             path,
             (
@@ -96,17 +95,17 @@ def _bounds(
         )
     elif spec.max_replicas < most:
         reason = f"this is below replicas.max, which is {most}, so that fewer come than are asked for; write {most}."
-        yield _fixable(found, LintRule.MAX, path, reason)
+        yield _fixable(hpa, LintRule.MAX, path, reason)
     if choices.floor is not None and spec.max_replicas < choices.floor:
         reason = f"index {choices.floor} holds state and is above this, so that it is deleted; write {choices.floor} or more."
-        yield _fixable(found, LintRule.MAX, path, reason)
+        yield _fixable(hpa, LintRule.MAX, path, reason)
     if spec.min_replicas == 0:
         reason = "with 0 replicas nobody is left to say how many are needed; write 1 or more."
-        yield _fixable(found, LintRule.ZERO, ("spec", "minReplicas"), reason)
+        yield _fixable(hpa, LintRule.ZERO, ("spec", "minReplicas"), reason)
 
 
 def _metric(
-    found: SourcedObject[HorizontalPodAutoscaler],
+    hpa: SourcedObject[HorizontalPodAutoscaler],
     metric: HpaMetricSpec,
     path: FieldPath,
     workload: str,
@@ -118,31 +117,31 @@ def _metric(
             f"{what} is no number of replicas that is wanted or needed, and the largest counts; "
             "remove it, and make it a policy of the configuration."
         )
-        yield _fixable(found, LintRule.FOREIGN, path, reason)
+        yield _fixable(hpa, LintRule.FOREIGN, path, reason)
         return
     inner: FieldPath = (*path, metric.type.lower())
-    yield from _target(found, metric.source, (*inner, "target"))
+    yield from _target(hpa, metric.source, (*inner, "target"))
     if metric.type == "External":
-        yield from _selector(found, metric.external, (*inner, "metric", "selector"), workload)
-    elif metric.object.described_object != found.value.spec.scale_target_ref:
+        yield from _selector(hpa, metric.external, (*inner, "metric", "selector"), workload)
+    elif metric.object.described_object != hpa.value.spec.scale_target_ref:
         reason = "this is not the workload being scaled; make it equal to scaleTargetRef."
-        yield _fixable(found, LintRule.SCOPE, (*inner, "describedObject"), reason)
+        yield _fixable(hpa, LintRule.SCOPE, (*inner, "describedObject"), reason)
 
 
 def _target(
-    found: SourcedObject[HorizontalPodAutoscaler], external: ExternalMetricSource, path: FieldPath
+    hpa: SourcedObject[HorizontalPodAutoscaler], external: ExternalMetricSource, path: FieldPath
 ) -> Iterator[LintFinding]:
     target = external.target
     if target.type != "AverageValue":
         reason = f"a {target.type} is multiplied by the pods that are ready; write AverageValue."
-        yield _fixable(found, LintRule.VALUE, (*path, "type"), reason)
+        yield _fixable(hpa, LintRule.VALUE, (*path, "type"), reason)
     elif not _equals(target.average_value, 1):
         reason = "the number is divided by this; write 1, which leaves it as it is."
-        yield _fixable(found, LintRule.VALUE, (*path, "averageValue"), reason)
+        yield _fixable(hpa, LintRule.VALUE, (*path, "averageValue"), reason)
 
 
 def _selector(
-    found: SourcedObject[HorizontalPodAutoscaler],
+    hpa: SourcedObject[HorizontalPodAutoscaler],
     external: ExternalMetricSource,
     path: FieldPath,
     workload: str,
@@ -151,30 +150,30 @@ def _selector(
     place: FieldPath = (*path, "matchLabels")
     if labels.get(_TARGET_NAME) != workload:
         reason = f"without it the replicas of other workloads count; write {workload}."
-        yield _fixable(found, LintRule.SCOPE, (*place, MapKey(_TARGET_NAME)), reason)
+        yield _fixable(hpa, LintRule.SCOPE, (*place, MapKey(_TARGET_NAME)), reason)
     if "/" in labels.get(_VERSION_LABEL, ""):
         reason = (
             "no value of a label has a slash, so that the adapter is never asked; remove the label."
         )
-        yield _fixable(found, LintRule.SLASH, (*place, MapKey(_VERSION_LABEL)), reason)
+        yield _fixable(hpa, LintRule.SLASH, (*place, MapKey(_VERSION_LABEL)), reason)
 
 
-def _missing(found: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
-    given = {each.source.metric.name for each in found.value.spec.metrics}
+def _missing(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
+    given = {each.source.metric.name for each in hpa.value.spec.metrics}
     for name in METRICS:
         if name not in given:
             reason = f"{name} is missing, and only both together keep what holds state; add it."
-            yield _fixable(found, LintRule.BOTH, ("spec", "metrics"), reason)
+            yield _fixable(hpa, LintRule.BOTH, ("spec", "metrics"), reason)
 
 
-def _tolerances(found: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
-    behavior = found.value.spec.behavior
+def _tolerances(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
+    behavior = hpa.value.spec.behavior
     both = zip(_DIRECTIONS, (behavior.scale_up, behavior.scale_down), strict=True)
     for direction, rules in both:
         if not _equals(rules.tolerance, 0):
             given = "is the cluster's, a tenth," if rules.tolerance is None else "is not 0"
             yield _fixable(
-                found,
+                hpa,
                 LintRule.TOLERANCE,
                 ("spec", "behavior", direction, "tolerance"),
                 f'this {given} so that small steps are swallowed; write "0".',
@@ -182,19 +181,19 @@ def _tolerances(found: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintF
 
 
 def _scale_down(
-    found: SourcedObject[HorizontalPodAutoscaler], choices: ManifestOptions
+    hpa: SourcedObject[HorizontalPodAutoscaler], choices: ManifestOptions
 ) -> Iterator[LintFinding]:
-    rules: HpaScalingRules = found.value.spec.behavior.scale_down
+    rules: HpaScalingRules = hpa.value.spec.behavior.scale_down
     path: FieldPath = ("spec", "behavior", "scaleDown")
     window_s = rules.stabilization_window_seconds
     if window_s is not None and window_s < WINDOW_S_MIN:
         reason = f"a change takes up to {WINDOW_S_MIN} s to arrive; write {WINDOW_S_MIN} or more."
         yield _fixable(
-            found, LintRule.WINDOW, (*path, "stabilizationWindowSeconds"), reason, is_fault=False
+            hpa, LintRule.WINDOW, (*path, "stabilizationWindowSeconds"), reason, is_fault=False
         )
     if rules.select_policy != "Disabled" and not choices.scale_down.is_allowed:
         yield lint_warning(
-            found.origin,
+            hpa.origin,
             LintRule.CLOSED,
             (*path, "selectPolicy"),
             "this shrinks the workload, and what is printed does not; give --allow-scale-down to keep it so.",

@@ -1,4 +1,4 @@
-"""Lint of what a workload makes its pods of: time to hand over, who they are, and whose labels are whose."""
+"""Lints a pod template: grace period, hooks, environment, ports and reserved labels."""
 
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -36,7 +36,6 @@ _POD: Final[FieldPath] = ("spec", "template", "spec")
 def lint_pods(
     target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, choices: ManifestOptions
 ) -> Iterator[LintFinding]:
-    """Return what is wrong with the pods of a workload."""
     yield from _labels(target)
     yield from _grace(target, settings, choices)
     yield from _account(target, choices)
@@ -205,14 +204,14 @@ def _environment(
             mended_by=ManifestOutput.PATCH,
         )
     start = choices.ordinals_start or 0
-    told = given.get(ORDINALS_START, "") or "0"
-    if told != str(start):
+    configured = given.get(ORDINALS_START, "") or "0"
+    if configured != str(start):
         yield lint_error(
             target.origin,
             LintRule.ORDINALS,
             path,
             (
-                f"pods are counted from {start}, and members are told {told}, so that every index is wrong; "
+                f"pods are counted from {start}, and members are told {configured}, so that every index is wrong; "
                 f'add {ORDINALS_START} with "{start}".'
             ),
             mended_by=ManifestOutput.PATCH,

@@ -1,4 +1,4 @@
-"""Lint of a workload beside its pods: how it counts, grows, shrinks and is updated."""
+"""Lints a workload spec: replicas, ordinals, pod management, volumes and updates."""
 
 from collections.abc import Iterator
 
@@ -19,7 +19,6 @@ from springtide.wire.validation import FieldPath
 def lint_workload(
     target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, choices: ManifestOptions
 ) -> Iterator[LintFinding]:
-    """Return what is wrong with a workload, and what is rarely meant."""
     yield from _replicas(target, settings, choices)
     yield from lint_pods(target, settings, choices)
     if target.value.kind == "StatefulSet":

@@ -1,4 +1,4 @@
-"""What an operator may choose about the objects of a workload, and what is taken where nothing is said."""
+"""Options of manifest generation, and their defaults."""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -17,30 +17,28 @@ Document = dict[str, Any]
 KubernetesVersion = tuple[int, int]
 
 NAMESPACE_LABEL: Final = selectors.NAMESPACE_LABEL
-"""The label by which the adapter knows the namespace of a sample."""
+"""The label from which the adapter reads a sample's namespace."""
 TOLERANCE_SINCE: Final[KubernetesVersion] = (1, 33)
 TOLERANCE_ON_SINCE: Final[KubernetesVersion] = (1, 35)
-"""Before it, the field is dropped unless the gate HPAConfigurableTolerance is on."""
+"""Earlier versions drop the field unless the HPAConfigurableTolerance gate is enabled."""
 STOP_S: Final = 30
-"""How long a process takes to end after it has drained."""
+"""Time for a process to exit after draining."""
 PORT: Final = "metrics"
 DEFAULT_ACCOUNTS: Final = ("", "default")
 
 
 class MissingOptionError(SpringtideError):
-    """Something must be chosen that nobody can choose for the operator; the message names the option."""
+    """A required option has no default; the message names it."""
 
 
 class ToleranceFallback(StrEnum):
-    """How numbers are exact where an autoscaler cannot have a tolerance of its own."""
+    """How to scale exactly on clusters without a per-HPA tolerance."""
 
     CLUSTER_FLAG = "cluster-flag"
     EXECUTOR = "executor"
 
 
 class ScaleDownBehavior(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How an autoscaler shrinks a workload; not at all until it is allowed."""
-
     is_allowed: bool = False
     window_s: int = 60
     pods: int = 1
@@ -48,16 +46,17 @@ class ScaleDownBehavior(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """All of it; what is empty is found out by `settled`.
+    """Command-line options; `resolve_options` fills in the empty ones.
 
-    `floor` is the highest index that holds state, None where nobody has said it. `grace_s_min` is the
-    grace that the configuration says pods have, `met_by` the selector by which members meet in the
-    cluster. A container that `has_hook` keeps its own preStop. Members that do not meet in the cluster
-    and are not coordinated there are not `in_cluster` and need no rights; a hook `reaches` them unless
-    their process keeps it to itself.
-
-    If the member `is_sidecar`, its `app_containers` need the preStop hook too, except for the `hooked_containers`
-    that have one. They use `prestop_number`, because the kubelet resolves port names per container.
+    - `floor`: the highest index that holds state, if known.
+    - `grace_s_min`: the configured `controller.stopGrace`.
+    - `met_by`: the pod selector of the Kubernetes store.
+    - `in_cluster`: members use the Kubernetes API and need RBAC permissions.
+    - `reaches`: the kubelet can reach the preStop endpoint.
+    - `has_hook`: the member's container has its own preStop hook, which is kept.
+    - `app_containers`: containers next to a sidecar, which need the hook too unless they are in
+      `hooked_containers`. They use `prestop_number`, because the kubelet resolves port names per
+      container.
     """
 
     namespace: str = ""
@@ -89,7 +88,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_tolerance(self) -> bool:
-        """Return whether autoscalers of this cluster have a tolerance of their own."""
+        """Whether the cluster supports a per-HPA tolerance."""
         return self.kubernetes >= TOLERANCE_SINCE
 
 
@@ -98,7 +97,7 @@ def resolve_options(
     settings: ReplicaSettings,
     target: SourcedObject[WorkloadManifest] | None,
 ) -> ManifestOptions:
-    """Return the choices with what the workload says in the place of what nobody did, or raise Unchosen."""
+    """Fill in unset options from the workload manifest, or raise MissingOptionError."""
     name = settings.workload.name
     manifest = target.value if target is not None else WorkloadManifest()
     pod = manifest.spec.template.spec
@@ -133,7 +132,7 @@ def resolve_options(
 
 
 def container_of(manifest: WorkloadManifest, name: str) -> WorkloadContainer | None:
-    """Return the container of the member: that of the name, or the first."""
+    """Return the named container, or the first one if `name` is empty."""
     every = manifest.spec.template.spec.long_running
     return next((each for each in every if not name or each.name == name), None)
 
@@ -162,7 +161,7 @@ def _selector(
     manifest: WorkloadManifest, met_by: Mapping[str, Any], name: str
 ) -> Mapping[str, Any]:
     selector = manifest.spec.selector
-    said: Document = {
+    fields: Document = {
         "matchLabels": dict(selector.match_labels),
         "matchExpressions": [
             {
@@ -173,7 +172,7 @@ def _selector(
             for each in selector.match_expressions
         ],
     }
-    found = {key: each for key, each in said.items() if each} or met_by
+    found = {key: each for key, each in fields.items() if each} or met_by
     if not found:
         raise MissingOptionError(
             f"Nobody says which pods are {name}'s: give --selector as in app={name}, or --workload."

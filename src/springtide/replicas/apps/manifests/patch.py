@@ -1,7 +1,7 @@
-"""What the pods of a workload need: who they are, a way to be told to stop, and time to hand over.
+"""Builds the workload's strategic merge patch: identity, preStop hooks and grace period.
 
-A strategic merge patch, for `kubectl patch --patch-file` and for kustomize. The two labels of a member are
-its own to write, so neither the template nor the selector has them.
+It works with `kubectl patch --patch-file` and kustomize. Members set their own Target and Ready
+labels, so neither the template nor the selector contains them.
 """
 
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ from springtide.replicas.apps.manifests.options import Document, ManifestOptions
 from springtide.replicas.model.settings import ReplicaSettings
 
 POLLING_MARGIN_MS: Final = 5_000
-"""So long, in all, it may take until a label is looked at, an application has answered and the end is seen."""
+"""Total allowance for label polling, the application's checks and detecting the drain."""
 _SECOND_MS: Final = 1000
 
 INDEX_LABEL: Final = "apps.kubernetes.io/pod-index"
@@ -24,14 +24,13 @@ PRESTOP: Final = "/hpa/prestop"
 
 
 def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    """Return the patch of a workload."""
     workload = settings.workload
     port = choices.prestop_port
     hook = _hook(settings, choices, int(port) if port.isdecimal() else port)
     container = {
         "name": choices.container,
         "env": list(environment(settings, choices)),
-        # A hook can be of one kind only, and to replace another would take something away.
+        # A container has only one preStop handler; keep an existing one.
         **({} if choices.has_hook else hook),
     }
     # The kubelet stops containers in parallel, and a hook delays only its own container.
@@ -62,7 +61,7 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
 
 
 def environment(settings: ReplicaSettings, choices: ManifestOptions) -> Iterator[Document]:
-    """Return the variables of a member; only the pods of a StatefulSet are counted."""
+    """Yield the member's environment variables. Only StatefulSet pods have ordinals."""
     yield _from_field(POD_NAME, "metadata.name")
     yield _from_field(POD_NAMESPACE, "metadata.namespace")
     yield _from_field(POD_IP, "status.podIP")
@@ -84,10 +83,7 @@ def _hook(
 
 
 def drain_s(settings: ReplicaSettings) -> int:
-    """Return how long a member that is told to stop may take to hand over, in whole seconds.
-
-    At its end it shows for as long as an export and a scrape take that it holds nothing any more.
-    """
+    """Return the time a drain needs, including one export and scrape of the final index."""
     schedule, pull = settings.schedule, settings.pull
     moving_ms = schedule.start_delay_ms + schedule.period_ms
     shown_ms = pull.export_interval_ms + pull.scrape_interval_ms
@@ -95,5 +91,5 @@ def drain_s(settings: ReplicaSettings) -> int:
 
 
 def grace_s(settings: ReplicaSettings, choices: ManifestOptions) -> int:
-    """Return the grace that pods need: to hand over, and to end after that."""
+    """Return the termination grace period: the drain plus the time to exit."""
     return max(drain_s(settings) + choices.stop_s, choices.grace_s_min)

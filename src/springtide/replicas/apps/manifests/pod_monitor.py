@@ -1,7 +1,7 @@
-"""The PodMonitor: how Prometheus finds the members, with the labels by which the adapter finds a workload.
+"""Builds the PodMonitor for a workload's members.
 
-Which workload a sample is of is said by where it was scraped, and never by the member itself: a pod that
-calls itself by another name does not move somebody else's replicas.
+Workload labels come from the scrape target, never from the member, so a pod cannot influence
+another workload's replicas by claiming its name.
 """
 
 from typing import Final
@@ -12,14 +12,13 @@ from springtide.replicas.model.settings import ReplicaSettings
 INTERVAL_S: Final = 15
 TIMEOUT_S: Final = 10
 PATH: Final = "/metrics"
-# A member says these too, and what it says would be kept under another name.
+# Members export these labels too, and Prometheus would keep them as `exported_*`.
 _DUPLICATE_LABELS: Final = (
     "exported_(k8s_namespace_name|hpa_target_kind|hpa_target_name|instance|job)"
 )
 
 
 def build_pod_monitor(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    """Return the monitor of a workload's pods."""
     return {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "PodMonitor",
@@ -44,7 +43,7 @@ def _endpoint(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
         "honorLabels": False,
         "relabelings": [
             {"sourceLabels": ["__meta_kubernetes_namespace"], "targetLabel": NAMESPACE_LABEL},
-            # A pod that comes again under its name takes the place of its former self.
+            # A recreated pod continues the series of its predecessor.
             {"sourceLabels": ["__meta_kubernetes_pod_name"], "targetLabel": "instance"},
             {"targetLabel": "hpa_target_kind", "replacement": settings.workload.kind},
             {"targetLabel": "hpa_target_name", "replacement": settings.workload.name},

@@ -1,7 +1,4 @@
-"""What the members of a workload may do in Kubernetes: label themselves, and keep what they share.
-
-Nothing here changes a workload or its scale. Only the autoscaler changes replicas.
-"""
+"""Builds the members' RBAC objects. Members get no permission to scale their workload."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -18,11 +15,10 @@ _READ: Final = {
     "StatefulSet": ("statefulsets", "statefulsets/scale"),
     "Deployment": ("deployments/scale",),
 }
-"""Where ordinals start, and how many replicas there are."""
+"""Read for the start ordinal and the replica count."""
 
 
 def build_service_account(choices: ManifestOptions) -> Document:
-    """Return the account that the members run as."""
     return {
         "apiVersion": "v1",
         "kind": "ServiceAccount",
@@ -31,7 +27,6 @@ def build_service_account(choices: ManifestOptions) -> Document:
 
 
 def build_role(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    """Return what members may do."""
     workload, is_observing = settings.workload, settings.knobs.mode is ControllerMode.OBSERVE
     names = store_object_names(workload.name, is_observing=is_observing)
     return {
@@ -39,11 +34,11 @@ def build_role(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
         "kind": "Role",
         "metadata": _metadata(settings, choices),
         "rules": [
-            # Every member sees the others, and writes the two labels of its own pod.
+            # Each member watches its peers and labels its own pod.
             _rule("", ["pods"], _PATCHED),
             _rule("", ["configmaps"], _PATCHED, names=[names.status, names.records, names.values]),
             _rule("coordination.k8s.io", ["leases"], _REPLACED, names=[names.lock]),
-            # What is not there yet has no name to be allowed by.
+            # RBAC cannot restrict `create` by resource name.
             _rule("", ["configmaps"], ["create"]),
             _rule("coordination.k8s.io", ["leases"], ["create"]),
             *(
@@ -56,7 +51,6 @@ def build_role(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
 
 
 def build_role_binding(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    """Return who may do it."""
     metadata = _metadata(settings, choices)
     subject = {
         "kind": "ServiceAccount",

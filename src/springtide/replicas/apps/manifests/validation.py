@@ -1,4 +1,4 @@
-"""What a configuration must say before an autoscaler can be made of it: the first fault is raised."""
+"""Checks that a configuration is sufficient to generate an HPA."""
 
 from typing import Final
 
@@ -13,7 +13,7 @@ DEPLOYMENT: Final = "Deployment"
 def validate_settings(
     settings: ReplicaSettings, choices: ManifestOptions, *, origin: Origin
 ) -> None:
-    """Raise InvalidDocument for a field that cannot be, or Unchosen for an option that is missing."""
+    """Raise `InvalidDocument` for an invalid field, or MissingOptionError."""
     _check_kind(settings, origin)
     _check_bounds(settings, origin)
     _check_floor(settings, choices, origin)

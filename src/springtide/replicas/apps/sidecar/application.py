@@ -1,8 +1,8 @@
-"""The application beside this process: its checks, and the news that it is told.
+"""HTTP client for the sidecar's application: checks, events and a liveness probe.
 
-A check that does not answer `true` or `false` in time protects, as in the library. News are told in their
-order and again until they are taken; of labels only the latest counts, so that an application that was away
-learns where it stands and not how it came there.
+A check that does not return `true` or `false` in time fails safe, as in the library. Events are
+delivered in order and retried until accepted. State changes are coalesced, so an application that
+was down receives only the latest state.
 """
 
 import asyncio
@@ -36,15 +36,13 @@ PROBE_PERIOD_S: Final = 3.0
 FAILURE_THRESHOLD: Final = 3
 
 EVENTS_MAX: Final = 1000
-"""So many wait at most; older ones than the latest of their kind go first."""
+"""Queue limit; the oldest event is dropped first."""
 RETRY_S_MIN: Final = 0.2
 RETRY_S_MAX: Final = 5.0
 _COALESCED: Final = (TargetChanged, ReadyChanged, LeaderChanged, MembersChanged, RoundChanged)
 
 
 class ApplicationClient:
-    """What the configuration names, asked and told."""
-
     def __init__(self, entry: ApplicationEntry, calling: CallbackClient, *, log: Log) -> None:
         self._entry = entry
         self._calling = calling
@@ -53,7 +51,7 @@ class ApplicationClient:
         self._woken = asyncio.Event()
 
     def join(self, controller: ReplicaController, *, timeout_s: float) -> None:
-        """Let the controller ask and tell this application."""
+        """Register the application's checks and event listeners with the controller."""
         if self._entry.ready:
             controller.set_ready_check(self._check(self._entry.ready), timeout_s=timeout_s)
         if self._entry.stateful:
@@ -63,7 +61,7 @@ class ApplicationClient:
                 controller.subscribe(kind, self._put)
 
     async def run(self) -> Never:
-        """Tell news until cancelled."""
+        """Deliver events until cancelled."""
         while True:
             await self._woken.wait()
             self._woken.clear()
@@ -76,67 +74,67 @@ class ApplicationClient:
             await probe_application(controller, self._is_ready)
 
     async def _is_ready(self) -> bool:
-        answer = await self._calling.yes_or_no(self._entry.ready or self._entry.stateful)
-        return answer or not self._entry.ready
+        result = await self._calling.yes_or_no(self._entry.ready or self._entry.stateful)
+        return result or not self._entry.ready
 
     def _check(self, url: str) -> Callable[[], Any]:
         return lambda: self._calling.yes_or_no(url)
 
-    def _put(self, news: MemberEvent) -> None:
-        if isinstance(news, _COALESCED):
+    def _put(self, event: MemberEvent) -> None:
+        if isinstance(event, _COALESCED):
             self._news = deque(
-                (each for each in self._news if type(each) is not type(news)), EVENTS_MAX
+                (each for each in self._news if type(each) is not type(event)), EVENTS_MAX
             )
-        self._news.append(news)
+        self._news.append(event)
         self._woken.set()
 
-    async def _tell(self, news: MemberEvent) -> None:
+    async def _tell(self, event: MemberEvent) -> None:
         delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
-        body = msgspec.json.encode(event_payload(news))
-        while not self._is_outdated(news):
+        body = msgspec.json.encode(event_payload(event))
+        while not self._is_outdated(event):
             try:
                 await self._calling.tell(self._entry.events, body)
-            except HttpError as fault:
-                self._log("news_not_taken", is_fault=True, why=str(fault))
+            except HttpError as error:
+                self._log("news_not_taken", is_fault=True, why=str(error))
             else:
                 return
             await asyncio.sleep(next(delays_s))
 
-    def _is_outdated(self, news: MemberEvent) -> bool:
-        """Return whether something newer of the same kind waits to be told."""
-        is_latest_kind = isinstance(news, _COALESCED)
-        return is_latest_kind and any(type(each) is type(news) for each in self._news)
+    def _is_outdated(self, event: MemberEvent) -> bool:
+        """Return whether a newer event of the same kind is queued."""
+        is_latest_kind = isinstance(event, _COALESCED)
+        return is_latest_kind and any(type(each) is type(event) for each in self._news)
 
 
 def event_payload(news: MemberEvent) -> dict[str, object]:
-    """Return news as they are posted: their kind, and what they say."""
-    facts: dict[str, object]
+    """Return the JSON body of an event."""
+    fields: dict[str, object]
     match news:
         case TargetChanged(is_target=is_on):
-            facts = {"isTarget": is_on}
+            fields = {"isTarget": is_on}
         case ReadyChanged(is_ready=is_on):
-            facts = {"isReady": is_on}
+            fields = {"isReady": is_on}
         case LeaderChanged(is_leader=is_on):
-            facts = {"isLeader": is_on}
+            fields = {"isLeader": is_on}
         case RoundChanged():
-            facts = _round(news)
+            fields = _round(news)
         case MembersChanged(members=members):
-            facts = {"members": [to_member_page(each) for each in members]}
+            fields = {"members": [to_member_page(each) for each in members]}
         case MemberLost(index=index, record=record):
-            facts = {"index": index, "member": record.member}
+            fields = {"index": index, "member": record.member}
         case InputUnknown(policy=policy, reason=reason, words=words):
-            facts = {"policy": policy, "reason": reason, "message": words}
+            fields = {"policy": policy, "reason": reason, "message": words}
         case Complaint(words=words):
-            facts = {"message": words}
+            fields = {"message": words}
         case _:
             assert_never(news)
-    return {"kind": kind_of(news), **facts}
+    return {"kind": kind_of(news), **fields}
 
 
-def _round(news: RoundChanged) -> dict[str, object]:
-    status = news.status
+def _round(event: RoundChanged) -> dict[str, object]:
+    status = event.status
     return {
-        "phase": news.phase,
+        "phase": event.phase,
         "generation": status.generation,
         "current": status.current,
         "expect": status.expect,

@@ -1,4 +1,4 @@
-"""What one member serves: pages for operators, orders, and the hook before a stop."""
+"""Endpoint definitions of the sidecar: status, manual overrides and the preStop hook."""
 
 from typing import Any, Final
 
@@ -30,7 +30,7 @@ ABOUT: Final = ApiInfo(
 
 
 class Version(msgspec.Struct, frozen=True):
-    """The version of the program."""
+    """The Springtide version."""
 
     version: str = __version__
 
@@ -154,5 +154,4 @@ ENDPOINTS: Final = (
 
 
 def openapi() -> dict[str, Any]:
-    """Return the document of the API."""
     return build_openapi(ABOUT, ENDPOINTS)

@@ -1,4 +1,4 @@
-"""What is behind each path of a member: pages from a snapshot, and orders for the controller."""
+"""HTTP handlers of the sidecar."""
 
 import asyncio
 import hmac
@@ -40,14 +40,12 @@ from springtide.wire.openapi import Endpoint
 BODY: Final = BodyLimits(size_max=64 << 10, time_s_max=10.0)
 SECONDS_MAX: Final = 24 * 3600.0
 STATUS_AGE_S_MAX: Final = 60.0
-"""So long after the store last confirmed anything is a member still ready to be asked."""
+"""Readiness fails when the store's last confirmation is older than this."""
 
 T = TypeVar("T")
 
 
 class SidecarHandlers:
-    """Answers the calls of one member."""
-
     def __init__(
         self,
         controller: ReplicaController,
@@ -67,7 +65,7 @@ class SidecarHandlers:
         self._log = log
 
     def calls(self) -> tuple[Route, ...]:
-        """Return what operators call."""
+        """Return the routes of the admin listener."""
         return (
             Route(endpoint=endpoints.STATUS, answer=self._status),
             Route(endpoint=endpoints.MEMBERS, answer=self._members),
@@ -83,7 +81,7 @@ class SidecarHandlers:
         )
 
     def pages(self, *, has_prestop: bool | None = None) -> tuple[Route, ...]:
-        """Return probes and metrics, and the hook before a stop where it is wanted there."""
+        """Return the routes of the metrics listener, with the preStop hook if enabled."""
         wants_prestop = self._prestop_on_metrics if has_prestop is None else has_prestop
         prestop = Route(endpoint=endpoints.PRESTOP, answer=self._prestop)
         return (
@@ -95,26 +93,26 @@ class SidecarHandlers:
         )
 
     async def guard(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
-        """Let those in who show the token, and everybody to probes."""
+        """Require the bearer token, except on public endpoints."""
         if route.endpoint.is_public or not self._token_file:
             return ""
         try:
             wanted = bearer(self._token_file)["Authorization"]
-        except HttpConfigError as fault:
-            self._log("token_unreadable", is_fault=True, why=str(fault))
+        except HttpConfigError as error:
+            self._log("token_unreadable", is_fault=True, why=str(error))
             return text_response("The token of this member cannot be read; see its log.", 503)
-        shown = asked.header("authorization")
-        if not hmac.compare_digest(shown.encode(), wanted.encode()):
+        presented = asked.header("authorization")
+        if not hmac.compare_digest(presented.encode(), wanted.encode()):
             return text_response("Show the token: Authorization: Bearer …", 401)
         return ""
 
-    async def _status(self, _asked: HttpRequest) -> HttpResponse:
+    async def _status(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=msgspec.json.encode(to_status_page(self._controller.snapshot())))
 
-    async def _members(self, asked: HttpRequest) -> HttpResponse:
+    async def _members(self, request: HttpRequest) -> HttpResponse:
         mode, service = (
-            _query_parameter(asked, "mode") or "ready",
-            _query_parameter(asked, "service"),
+            _query_parameter(request, "mode") or "ready",
+            _query_parameter(request, "service"),
         )
         if mode not in {"ready", "target", "all"}:
             return text_response(f'"{mode}" is no mode; ask for ready, target or all.', 400)
@@ -126,27 +124,27 @@ class SidecarHandlers:
         ]
         return HttpResponse(body=msgspec.json.encode(found))
 
-    async def _configuration(self, _asked: HttpRequest) -> HttpResponse:
+    async def _configuration(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=msgspec.json.encode(redact(self.configuration)))
 
-    async def _prestop(self, asked: HttpRequest) -> HttpResponse:
-        if _query_parameter(asked, "exit") == "true":
+    async def _prestop(self, request: HttpRequest) -> HttpResponse:
+        if _query_parameter(request, "exit") == "true":
             self.exit_requested.set()
-        return await handle_prestop(self._controller, asked)
+        return await handle_prestop(self._controller, request)
 
-    async def _replicas(self, asked: OrderAsked) -> str:
-        if asked.replicas is not None and not 1 <= asked.replicas <= REPLICAS_MAX:
+    async def _replicas(self, request: OrderAsked) -> str:
+        if request.replicas is not None and not 1 <= request.replicas <= REPLICAS_MAX:
             raise ValueError(
-                f"replicas: {asked.replicas} cannot be; write 1 to {REPLICAS_MAX}, or null to take "
+                f"replicas: {request.replicas} cannot be; write 1 to {REPLICAS_MAX}, or null to take "
                 "the order back."
             )
-        await self._controller.orders.replicas(asked.replicas, is_forced=asked.force)
-        if asked.replicas is None:
+        await self._controller.orders.replicas(request.replicas, is_forced=request.force)
+        if request.replicas is None:
             return "The order is taken back: the load decides again."
-        return f"{asked.replicas} replicas are ordered, within the bounds."
+        return f"{request.replicas} replicas are ordered, within the bounds."
 
-    async def _schedule(self, asked: ScheduleAsked) -> str:
-        times = (asked.start_seconds, asked.end_seconds, asked.scaling_seconds)
+    async def _schedule(self, request: ScheduleAsked) -> str:
+        times = (request.start_seconds, request.end_seconds, request.scaling_seconds)
         for name, each in zip(("startSeconds", "endSeconds", "scalingSeconds"), times, strict=True):
             _check_seconds(name, each)
         start, end, scaling = (int(each * 1000) for each in times)
@@ -154,38 +152,38 @@ class SidecarHandlers:
         await self._controller.orders.reschedule(schedule)
         return "The running round comes no earlier than that."
 
-    async def _shutdown(self, asked: ShutdownAsked) -> str:
-        _check_seconds("inSeconds", asked.in_seconds)
-        self._controller.orders.shutdown(asked.in_seconds)
-        return f"This member leaves in {asked.in_seconds:g} s."
+    async def _shutdown(self, request: ShutdownAsked) -> str:
+        _check_seconds("inSeconds", request.in_seconds)
+        self._controller.orders.shutdown(request.in_seconds)
+        return f"This member leaves in {request.in_seconds:g} s."
 
-    async def _release(self, asked: ReleaseAsked) -> str:
-        _check_operator(asked.operator)
-        return await self._controller.orders.release(asked.index, operator=asked.operator)
+    async def _release(self, request: ReleaseAsked) -> str:
+        _check_operator(request.operator)
+        return await self._controller.orders.release(request.index, operator=request.operator)
 
-    async def _thaw(self, asked: ThawAsked) -> str:
-        _check_operator(asked.operator)
+    async def _thaw(self, request: ThawAsked) -> str:
+        _check_operator(request.operator)
         self._controller.orders.thaw()
-        return f"{asked.operator} lets the workload shrink again."
+        return f"{request.operator} lets the workload shrink again."
 
-    async def _recovered(self, asked: RecoveredAsked) -> str:
-        await self._controller.declare_recovered(holds_state=asked.holds_state)
+    async def _recovered(self, request: RecoveredAsked) -> str:
+        await self._controller.declare_recovered(holds_state=request.holds_state)
         return "It is written down."
 
     def _order(
         self, endpoint: Endpoint, kind: type[T], answer: Callable[[T], Awaitable[str]]
     ) -> Route:
-        async def ordered(asked: HttpRequest) -> HttpResponse:
+        async def ordered(request: HttpRequest) -> HttpResponse:
             try:
-                said = await answer(msgspec.json.decode(bytes(asked.body or b"{}"), type=kind))
-            except (msgspec.DecodeError, ValueError) as fault:
-                return text_response(str(fault), 400)
-            except NotLeaderError as fault:
-                return text_response(str(fault), 409)
-            except StoreError as fault:
-                return text_response(f"The store did not do it: {fault}", 503)
-            self._log("ordered", path=endpoint.path, message=said)
-            return HttpResponse(body=msgspec.json.encode(Said(message=said)))
+                message = await answer(msgspec.json.decode(bytes(request.body or b"{}"), type=kind))
+            except (msgspec.DecodeError, ValueError) as error:
+                return text_response(str(error), 400)
+            except NotLeaderError as error:
+                return text_response(str(error), 409)
+            except StoreError as error:
+                return text_response(f"The store did not do it: {error}", 503)
+            self._log("ordered", path=endpoint.path, message=message)
+            return HttpResponse(body=msgspec.json.encode(Said(message=message)))
 
         return Route(endpoint=endpoint, answer=ordered, limits=BODY)
 
@@ -195,20 +193,20 @@ class SidecarHandlers:
         is_stale = age_s is None or age_s > STATUS_AGE_S_MAX
         return [HealthCheck(name="store", why="the store is not heard" if is_stale else "")]
 
-    async def _metrics(self, _asked: HttpRequest) -> HttpResponse:
+    async def _metrics(self, _request: HttpRequest) -> HttpResponse:
         return metrics_response(self.registry)
 
 
-async def _version(_asked: HttpRequest) -> HttpResponse:
+async def _version(_request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(endpoints.Version()))
 
 
-async def _openapi(_asked: HttpRequest) -> HttpResponse:
+async def _openapi(_request: HttpRequest) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(endpoints.openapi()))
 
 
-def _query_parameter(asked: HttpRequest, name: str) -> str:
-    return asked.query.get(name, [""])[0]
+def _query_parameter(request: HttpRequest, name: str) -> str:
+    return request.query.get(name, [""])[0]
 
 
 def _check_operator(name: str) -> None:

@@ -1,4 +1,4 @@
-"""The moment of a member as the page that it shows."""
+"""Converts member snapshots to API responses."""
 
 from springtide.replicas import PolicySnapshot, Snapshot
 from springtide.replicas.model.member import Member
@@ -13,7 +13,6 @@ from springtide.replicas.wire.sidecar_api import (
 
 
 def to_status_page(found: Snapshot) -> StatusPage:
-    """Return the page of a moment."""
     return StatusPage(
         name=found.name,
         at=format_timestamp(found.at_ms),
@@ -50,7 +49,6 @@ def to_status_page(found: Snapshot) -> StatusPage:
 
 
 def to_member_page(member: Member) -> MemberPage:
-    """Return what is shown of a member."""
     return MemberPage(
         name=member.name,
         index=member.index,
@@ -63,13 +61,13 @@ def to_member_page(member: Member) -> MemberPage:
     )
 
 
-def _round(found: Snapshot) -> RoundPage | None:
-    status = found.status
-    if status is None or found.phase is None:
+def _round(snapshot: Snapshot) -> RoundPage | None:
+    status = snapshot.status
+    if status is None or snapshot.phase is None:
         return None
     return RoundPage(
         generation=status.generation,
-        phase=found.phase,
+        phase=snapshot.phase,
         current=status.current,
         expect=status.expect,
         start=format_timestamp(status.start_ms),
@@ -81,17 +79,17 @@ def _round(found: Snapshot) -> RoundPage | None:
     )
 
 
-def _input(shown: PolicySnapshot) -> InputPage:
+def _input(policy: PolicySnapshot) -> InputPage:
     return InputPage(
-        policy=shown.name,
-        value=shown.value,
-        at=format_timestamp(shown.pulled_ms),
-        up_per_replica=shown.up_per_replica,
-        down_per_replica=shown.down_per_replica,
-        up_unknown=shown.up_unknown,
-        down_unknown=shown.down_unknown,
-        why=shown.words,
-        is_checked=shown.is_checked,
+        policy=policy.name,
+        value=policy.value,
+        at=format_timestamp(policy.pulled_ms),
+        up_per_replica=policy.up_per_replica,
+        down_per_replica=policy.down_per_replica,
+        up_unknown=policy.up_unknown,
+        down_unknown=policy.down_unknown,
+        why=policy.words,
+        is_checked=policy.is_checked,
     )
 
 

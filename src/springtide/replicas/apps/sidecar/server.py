@@ -1,4 +1,4 @@
-"""One member as a process beside its application: it follows, is served, and ends when it is drained."""
+"""The sidecar server. It keeps listening until the member has drained."""
 
 import asyncio
 import signal
@@ -17,8 +17,6 @@ SIGTERM_WAIT_S: Final = 10.0
 
 
 class SidecarServer:
-    """One member."""
-
     def __init__(
         self,
         controller: ReplicaController,
@@ -35,7 +33,7 @@ class SidecarServer:
         self._log = log
 
     async def run(self, endpoints: Listeners) -> bool:
-        """Serve until told to stop and drained; return whether it was drained."""
+        """Serve until SIGTERM or SIGINT, then drain; return whether the drain completed."""
         service = Service(
             routes=self._surface.calls(),
             metrics_routes=self._surface.pages(),

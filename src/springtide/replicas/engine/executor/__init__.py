@@ -1,9 +1,7 @@
-"""Brings the members outside Kubernetes to the number that is wanted, and spares those who must serve.
+"""State machine that reconciles running members with the desired count.
 
-`records` are what an executor knows, learns and does. `machine` folds events, `seeing` an observation,
-`deciding` starts what is missing and stops what is too much, one member after the other from the highest
-down. Nothing is ordered but after an observation that began when the last order had ended, so nothing is
-tried again blindly. What is unknown stops nobody.
+Every action follows an observation that started after the previous action ended, so nothing is
+retried blindly. Members stop one at a time from the highest index, and never on unknown data.
 """
 
 from springtide.replicas.engine.executor.machine import step

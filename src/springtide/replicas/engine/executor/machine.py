@@ -1,7 +1,7 @@
-"""Folds events into where an executor stands: wishes, observations, and what came of orders.
+"""Event handling of the executor state machine.
 
-A wish of an older generation than one that was taken is refused. An order whose outcome is unknown is
-followed by a look, and not given again before its effect would have shown.
+A desired state older than the applied generation is rejected. An action with an unknown outcome is
+followed by an observation, and is not retried until its effect would be visible.
 """
 
 from typing import assert_never
@@ -34,7 +34,6 @@ from springtide.replicas.model.execution import InstanceState, MemberInstance
 
 
 def step(rules: ExecutionRules, state: ExecutorState, event: Event) -> Transition:
-    """Fold one event into where an executor stands; say what it has to do."""
     match event:
         case DesiredStateRead():
             return _on_desired(state, event)
@@ -54,14 +53,14 @@ def step(rules: ExecutionRules, state: ExecutorState, event: Event) -> Transitio
 def _on_desired(state: ExecutorState, event: DesiredStateRead) -> Transition:
     generation = event.wish.generation
     if generation is not None and generation < state.generation:
-        refusal = Refuse(messages.outdated(generation, state.generation))
-        looking, commands = _observe(state, messages.OBSERVE_AGAIN)
-        return looking, (refusal, *commands)
+        rejection = Refuse(messages.outdated(generation, state.generation))
+        updated, commands = _observe(state, messages.OBSERVE_AGAIN)
+        return updated, (rejection, *commands)
     state = replace(state, wish=event.wish, wished_ms=event.now_ms)
     if generation is None or generation == state.generation:
         return _observe(state, messages.OBSERVE_FIRST)
-    looking, commands = _observe(replace(state, generation=generation), messages.OBSERVE_FIRST)
-    return looking, (Remember(generation, messages.generation_applied(generation)), *commands)
+    updated, commands = _observe(replace(state, generation=generation), messages.OBSERVE_FIRST)
+    return updated, (Remember(generation, messages.generation_applied(generation)), *commands)
 
 
 def _on_observed(rules: ExecutionRules, state: ExecutorState, event: MembersObserved) -> Transition:
@@ -73,7 +72,7 @@ def _on_observed(rules: ExecutionRules, state: ExecutorState, event: MembersObse
 
 
 def _on_result(rules: ExecutionRules, state: ExecutorState, event: ActionResult) -> Transition:
-    """Count the outcome of an order, and look when no other is under way."""
+    """Record a result, and observe once no other action is in flight."""
     index = event.desired if isinstance(event, Scaled) else event.index
     state = replace(state, awaited=state.awaited - {index}, touched_ms=event.now_ms)
     match event:
@@ -100,7 +99,6 @@ def _observe(state: ExecutorState, why: str) -> Transition:
 def _delay_retry(
     rules: ExecutionRules, state: ExecutorState, index: int, now_ms: int
 ) -> ExecutorState:
-    """Try nothing again before the effect would have shown."""
     last = state.attempts.get(index)
     again_ms = max(now_ms + rules.settle_ms, 0 if last is None else last.again_ms)
     attempt = ActionAttempt(
@@ -110,7 +108,7 @@ def _delay_retry(
 
 
 def _roll_back_stop(state: ExecutorState, index: int) -> ExecutorState:
-    """Forget that a member was asked to stop; one that was asked before is only not killed."""
+    """Undo a failed stop. After a failed kill, the earlier stop stays pending."""
     stops = tuple(
         replace(each, is_forced=False) if each.index == index else each
         for each in state.stops
@@ -122,7 +120,11 @@ def _roll_back_stop(state: ExecutorState, index: int) -> ExecutorState:
 def apply_observation(
     rules: ExecutionRules, state: ExecutorState, event: MembersObserved
 ) -> ExecutorState:
-    """Return the state with what there is now."""
+    """Update the state from an observation.
+
+    A Ready member that exits unexpectedly may have state that only it can recover. It stays desired
+    until it has been running again for `steady_ms`.
+    """
     nodes = event.observation.members
     present = {each.index: each for each in nodes}
     steady = {
@@ -153,13 +155,13 @@ def _is_steady(
 
 
 def _lost_members(state: ExecutorState, present: dict[int, MemberInstance]) -> frozenset[int]:
-    """Return who has ended unasked and had to serve."""
-    asked = {each.index for each in state.stops}
+    """Return the Ready members that exited without being stopped."""
+    stopping = {each.index for each in state.stops}
     return frozenset(
         each.index
         for each in state.nodes or ()
         if each.index not in present
-        and each.index not in asked
+        and each.index not in stopping
         and each.state is not InstanceState.STOPPING
         and each.index in (state.wish.ready or ())
     )

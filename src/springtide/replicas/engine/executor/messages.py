@@ -1,4 +1,4 @@
-"""The words that explain what an executor does or leaves: full sentences, for logs and for people who ask."""
+"""Explanations of executor decisions, for the log and `/v1/status`."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -19,7 +19,6 @@ OBSERVE_UNKNOWN: Final = (
 
 
 def outdated(generation: int, applied: int) -> str:
-    """Say that a wish is too old."""
     return (
         f"Generation {generation} is older than {applied}, which was applied, and does not count. "
         "If the store of statuses was emptied, remove the file applied.json and restart."
@@ -27,43 +26,35 @@ def outdated(generation: int, applied: int) -> str:
 
 
 def generation_applied(generation: int) -> str:
-    """Say that older wishes no longer count."""
     return f"Generation {generation} counts now, and no older one."
 
 
 def observation_failed(told: str) -> str:
-    """Say that nothing is done blindly."""
     return f"It cannot be seen which members there are, so none is started or stopped: {told}"
 
 
 def outcome_unknown(number: int, told: str) -> str:
-    """Say that an order may have had its effect."""
     return f"Nobody knows what came of the order for {number}: {told}"
 
 
 def failed(number: int, told: str) -> str:
-    """Say that an order had no effect."""
     return f"The order for {number} had no effect: {told}"
 
 
 def expired(age_ms: int) -> str:
-    """Say that a wish has expired."""
     return f"nothing has been heard for {age_ms / _SECOND_MS:g} s"
 
 
 def desired_unknown(wish: DesiredState, count: int) -> str:
-    """Say why nothing follows from a wish."""
     why = wish.why or "its source does not say"
     return f"How many members are wanted is unknown ({why}), so all {count} stay and none is added."
 
 
 def steady(wish: DesiredState, desired: int) -> str:
-    """Say that all is as it should be."""
     return f"{_members(desired)} run, as wanted: {_inputs(wish)}."
 
 
 def scaling_up(state: ExecutorState, due: Sequence[int]) -> str:
-    """Say who is started, or why nobody is yet."""
     target = f"{_members(state.desired or 0)} are wanted ({_inputs(state.wish)}{_lost(state)})"
     if due:
         return f"{target} and {_members(len(state.nodes or ()))} run: {_listed(due)} started."
@@ -71,32 +62,27 @@ def scaling_up(state: ExecutorState, due: Sequence[int]) -> str:
 
 
 def scaled(state: ExecutorState, number: int, count: int) -> str:
-    """Say why a number is ordered."""
     desired = _members(state.desired or 0)
     step = "" if number == state.desired else " One at a time is taken away."
     return f"{desired} are wanted ({_inputs(state.wish)}) and {count} run: {number} ordered.{step}"
 
 
 def awaiting_effect(number: int, count: int) -> str:
-    """Say that an order has to show its effect."""
     return f"{_members(number)} were ordered and {count} run; it is waited for the effect."
 
 
 def floor_unknown(wish: DesiredState) -> str:
-    """Say that nobody is stopped because nobody knows who serves."""
     why = wish.why or "its source does not say"
     return f"Which members must keep serving is unknown ({why}), so none is stopped."
 
 
 def reports_missing(spoken: int, staying: int) -> str:
-    """Say that nobody is stopped because some may serve that have not said so."""
     return (
         f"Only {spoken} of {staying} members have said whether they must serve, so none is stopped."
     )
 
 
 def floor_above_max(index: int, floor: int, most: int) -> str:
-    """Say that a member above the bound must stay."""
     return (
         f"Member {index} stays: members up to {floor} must keep serving, though at most {most} are "
         "allowed. Raise bounds.max, or wait until they have drained."
@@ -104,25 +90,21 @@ def floor_above_max(index: int, floor: int, most: int) -> str:
 
 
 def serving(index: int) -> str:
-    """Say that the highest member must stay."""
     return f"Member {index} is too many, but it must keep serving until it has drained."
 
 
 def stopping(state: ExecutorState, index: int) -> str:
-    """Say who is stopped and why."""
     given = _inputs(state.wish)
     return f"{_members(state.desired or 0)} are wanted ({given}): member {index} is drained and stopped."
 
 
 def stop_later(index: int) -> str:
-    """Say that a member has had an order only now."""
     return (
         f"Member {index} is too many, but had an order a moment ago; it is stopped a little later."
     )
 
 
 def leaving(index: int, *, overdue_ms: int = 0) -> str:
-    """Say that it is waited for a member to end."""
     if not overdue_ms:
         return f"Member {index} was asked to stop; it is waited until it has ended."
     waited = f"{overdue_ms / _SECOND_MS:g} s"
@@ -130,7 +112,6 @@ def leaving(index: int, *, overdue_ms: int = 0) -> str:
 
 
 def forced(index: int, since_ms: int) -> str:
-    """Say that a member is killed."""
     waited = f"{since_ms / _SECOND_MS:g} s"
     return (
         f"Member {index} has drained, was asked to stop {waited} ago and still runs: it is killed."

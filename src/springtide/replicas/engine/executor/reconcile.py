@@ -1,7 +1,6 @@
-"""What follows from what is wanted and what there is: start what is missing, then stop what is too much.
+"""Chooses the executor's next actions: start missing members, then stop surplus ones.
 
-Nobody is stopped whose number is at most the floor, or who must keep serving, or while either is unknown. From
-the highest down, one member is asked, and the next one only when it has ended.
+A member is never stopped if it is Ready or at or below the floor, or while either is unknown.
 """
 
 from collections.abc import Iterable, Sequence
@@ -30,29 +29,29 @@ from springtide.replicas.model.execution import InstanceState, MemberInstance, S
 
 
 def decide(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> Transition:
-    """Return the orders that are due, and the words for them or for doing nothing."""
+    """Return the actions that are due, and the state with an explanation."""
     state = _expire_desired(rules, state, now_ms)
-    wish, nodes = state.wish, state.nodes or ()
-    if wish.generation is None or wish.expect is None or wish.expect < 1:
-        why = messages.desired_unknown(wish, len(nodes))
+    target, nodes = state.wish, state.nodes or ()
+    if target.generation is None or target.expect is None or target.expect < 1:
+        why = messages.desired_unknown(target, len(nodes))
         return replace(state, phase=ExecutorPhase.STEADY, desired=None, why=why), ()
-    desired = _desired(rules, state, wish.expect)
+    desired = _desired(rules, state, target.expect)
     state = replace(state, desired=desired)
-    missing, is_beyond = _diff(rules, nodes, desired)
+    missing, has_surplus = _diff(rules, nodes, desired)
     if missing:
         state = replace(state, phase=ExecutorPhase.GROWING)
         if rules.by_number:
             return _scale_to(rules, state, desired, now_ms)
         return _start_missing(rules, state, missing, now_ms)
-    if is_beyond:
+    if has_surplus:
         return _scale_down(rules, replace(state, phase=ExecutorPhase.DRAINING), now_ms)
-    return replace(state, phase=ExecutorPhase.STEADY, why=messages.steady(wish, desired)), ()
+    return replace(state, phase=ExecutorPhase.STEADY, why=messages.steady(target, desired)), ()
 
 
 def _diff(
     rules: ExecutionRules, nodes: Sequence[MemberInstance], desired: int
 ) -> tuple[list[int], bool]:
-    """Return which members are missing, and whether some are too many."""
+    """Return the missing indexes, and whether there are surplus members."""
     if rules.by_number:
         return list(range(len(nodes) + 1, desired + 1)), len(nodes) > desired
     present = {each.index for each in nodes}
@@ -61,7 +60,6 @@ def _diff(
 
 
 def _expire_desired(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> ExecutorState:
-    """Take a wish that nobody has repeated for too long as unknown."""
     if now_ms - state.wished_ms <= rules.wish_ms_max or state.wish.generation is None:
         return state
     return replace(state, wish=DesiredState(why=messages.expired(rules.wish_ms_max)))
@@ -83,10 +81,10 @@ def _start_missing(
 
 
 def _scale_to(rules: ExecutionRules, state: ExecutorState, number: int, now_ms: int) -> Transition:
-    wish, count = state.wish, len(state.nodes or ())
+    target, count = state.wish, len(state.nodes or ())
     if _is_backing_off(state, number, now_ms):
         return replace(state, why=messages.awaiting_effect(number, count)), ()
-    protected = (wish.ready or frozenset()) | set(range(1, min(wish.floor or 0, count) + 1))
+    protected = (target.ready or frozenset()) | set(range(1, min(target.floor or 0, count) + 1))
     order = ScaleRequest(
         generation=state.generation, desired=number, current=count, keep=tuple(sorted(protected))
     )
@@ -97,9 +95,9 @@ def _scale_to(rules: ExecutionRules, state: ExecutorState, number: int, now_ms: 
 def _scale_down(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> Transition:
     nodes = state.nodes or ()
     node = nodes[-1]
-    spared = _reason_to_keep(rules, state, node, nodes)
-    if spared:
-        return replace(state, why=spared), ()
+    reason = _reason_to_keep(rules, state, node, nodes)
+    if reason:
+        return replace(state, why=reason), ()
     leaving = [each for each in nodes if each.state is InstanceState.STOPPING]
     if rules.by_number:
         if leaving:
@@ -110,10 +108,10 @@ def _scale_down(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> Tra
     if others or others_leaving:
         index = (others or others_leaving)[0].index
         return replace(state, why=messages.leaving(index)), ()
-    asked = next((each for each in state.stops if each.index == node.index), None)
-    if asked is None:
+    pending = next((each for each in state.stops if each.index == node.index), None)
+    if pending is None:
         return _request_stop(rules, state, node.index, now_ms)
-    return _await_stop(rules, state, node, asked, now_ms)
+    return _await_stop(rules, state, node, pending, now_ms)
 
 
 def _reason_to_keep(
@@ -122,17 +120,17 @@ def _reason_to_keep(
     node: MemberInstance,
     nodes: tuple[MemberInstance, ...],
 ) -> str:
-    """Return why the highest member may not be stopped, empty if it may."""
-    wish = state.wish
-    if wish.floor is None or wish.ready is None:
-        return messages.floor_unknown(wish)
-    if node.index <= wish.floor:
-        return messages.floor_above_max(node.index, wish.floor, rules.most)
-    if node.index in wish.ready:
+    """Return why the highest member must not be stopped, or an empty string."""
+    target = state.wish
+    if target.floor is None or target.ready is None:
+        return messages.floor_unknown(target)
+    if node.index <= target.floor:
+        return messages.floor_above_max(node.index, target.floor, rules.most)
+    if node.index in target.ready:
         return messages.serving(node.index)
     staying = sum(each.state is not InstanceState.STOPPING for each in nodes)
-    if rules.checks_members and wish.spoken is not None and wish.spoken < staying:
-        return messages.reports_missing(wish.spoken, staying)
+    if rules.checks_members and target.spoken is not None and target.spoken < staying:
+        return messages.reports_missing(target.spoken, staying)
     if state.wished_ms <= state.grown_ms:
         return messages.NEW_MEMBER
     return ""
@@ -153,14 +151,14 @@ def _await_stop(
     rules: ExecutionRules,
     state: ExecutorState,
     node: MemberInstance,
-    asked: PendingStop,
+    pending: PendingStop,
     now_ms: int,
 ) -> Transition:
-    """Wait for a member that was asked; ask again if that had no effect, and kill if that is wanted."""
-    since_ms, force_ms = now_ms - asked.since_ms, rules.force_after_ms
-    if force_ms is not None and since_ms >= force_ms and not asked.is_forced:
+    """Wait for a stopping member; repeat an ineffective stop, or kill it if configured."""
+    since_ms, force_ms = now_ms - pending.since_ms, rules.force_after_ms
+    if force_ms is not None and since_ms >= force_ms and not pending.is_forced:
         stops = tuple(
-            replace(each, is_forced=True) if each is asked else each for each in state.stops
+            replace(each, is_forced=True) if each is pending else each for each in state.stops
         )
         kill = Kill(node.index, messages.forced(node.index, since_ms))
         return _issue(rules, replace(state, stops=stops), [kill], now_ms)
@@ -179,7 +177,7 @@ def _is_backing_off(state: ExecutorState, number: int, now_ms: int) -> bool:
 def _issue(
     rules: ExecutionRules, state: ExecutorState, orders: Iterable[ExecutorAction], now_ms: int
 ) -> Transition:
-    """Give orders, and let each be given again only after a while that grows."""
+    """Issue actions and advance their exponential backoff."""
     listed = tuple(orders)
     attempts = dict(state.attempts)
     for order in listed:

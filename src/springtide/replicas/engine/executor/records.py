@@ -1,8 +1,4 @@
-"""What an executor knows, learns and does; how the one follows from the other is in `machine`.
-
-Times are milliseconds of one clock that never runs back. Every event names its cause, every command and
-every state carries the words that explain it.
-"""
+"""State, events and commands of the executor. Times are monotonic milliseconds."""
 
 from enum import StrEnum
 from typing import Final, TypeAlias
@@ -12,18 +8,21 @@ import msgspec
 from springtide.replicas.model.execution import MemberInstance, MemberObservation, ScaleRequest
 
 STARTS_MAX: Final = 16
-"""So many members are started at once, before it is looked again."""
+"""Maximum number of starts between observations."""
 DOUBLINGS_MAX: Final = 6
-"""So often the wait between two tries is doubled."""
+"""Cap on the backoff exponent."""
 
 
 class ExecutionRules(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How an executor behaves.
+    """Executor settings.
 
-    With `by_number` it is told how many members there are to be, else it starts and stops each of them. A
-    member that was asked to stop has `grace_ms`; only with `force_after_ms` it is killed, so long after it
-    was asked. What was ordered without a known outcome shows within `settle_ms`. A wish counts for
-    `wish_ms_max`; with `checks_members` a floor counts only if all members have spoken.
+    - `least`, `most`: replica bounds.
+    - `by_number`: the back end takes a count instead of individual indexes.
+    - `grace_ms`: a stop that takes longer is reported as overdue.
+    - `force_after_ms`: kill a member this long after its stop request; None never kills.
+    - `settle_ms`: time for an action with an unknown outcome to become visible.
+    - `wish_ms_max`: maximum age of the desired state.
+    - `checks_members`: trust the floor only if all members report.
     """
 
     least: int = 1
@@ -39,18 +38,15 @@ class ExecutionRules(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ExecutorPhase(StrEnum):
-    """Where an executor stands."""
-
     STEADY = "Steady"
     GROWING = "Growing"
     DRAINING = "Draining"
 
 
 class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
-    """What is wanted: `expect` and `floor` are None where they are unknown.
+    """The desired count (`expect`), the floor and the Ready indexes; None if unknown.
 
-    `ready` are the members that must keep serving, None where that is unknown, and `spoken` is how many have
-    said whether they must; None where the floor does not depend on it.
+    `spoken` is the number of reporting members, or None if the floor does not depend on it.
     """
 
     generation: int | None = None
@@ -62,7 +58,7 @@ class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ActionAttempt(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """How often something was tried without lasting success, when last, and from when on again."""
+    """Retry state: the attempt count, the last attempt and the earliest next one."""
 
     tries: int
     at_ms: int
@@ -70,18 +66,19 @@ class ActionAttempt(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class PendingStop(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A member that was asked to stop, and since when."""
-
     index: int
     since_ms: int
     is_forced: bool = False
 
 
 class ExecutorState(msgspec.Struct, frozen=True, kw_only=True):
-    """Where an executor stands.
+    """State of the executor.
 
-    `awaited` are the numbers of which an order is under way. `lost` are members that ended unasked while
-    they had to serve: each counts as wanted until it is back. At `grown_ms` somebody was seen who was new.
+    - `wish`: the desired state, read at `wished_ms`.
+    - `is_looking`: an observation is in flight.
+    - `awaited`: indexes or counts with an action in flight.
+    - `lost`: Ready members that exited unexpectedly; each stays desired until it is back.
+    - `grown_ms`: when a new member was last observed.
     """
 
     phase: ExecutorPhase = ExecutorPhase.STEADY
@@ -101,15 +98,13 @@ class ExecutorState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DesiredStateRead(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """What is wanted now."""
-
     wish: DesiredState
     now_ms: int
     cause: str
 
 
 class MembersObserved(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """What there is; it was asked for at `asked_ms`."""
+    """`asked_ms` is when the observation started."""
 
     observation: MemberObservation
     asked_ms: int
@@ -118,15 +113,13 @@ class MembersObserved(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ObservationFailed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """It could not be seen what there is."""
-
     words: str
     now_ms: int
     cause: str
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A member was started, or had been."""
+    """The member was started or was already running."""
 
     index: int
     now_ms: int
@@ -134,7 +127,7 @@ class Started(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Stopped(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A member has been asked to stop, or killed; it is gone when it is no longer observed."""
+    """A stop or kill was sent. The member is gone once it is no longer observed."""
 
     index: int
     now_ms: int
@@ -142,7 +135,7 @@ class Stopped(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Scaled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A number of members was taken."""
+    """The back end accepted the count."""
 
     desired: int
     now_ms: int
@@ -150,7 +143,7 @@ class Scaled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ActionTimedOut(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """What came of an order is unknown: it may still have its effect."""
+    """The outcome is unknown; the action may still take effect."""
 
     index: int
     words: str
@@ -159,7 +152,7 @@ class ActionTimedOut(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class ActionFailed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """An order had no effect."""
+    """The action had no effect."""
 
     index: int
     words: str
@@ -168,55 +161,47 @@ class ActionFailed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Tick(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """It is now so late."""
-
     now_ms: int
     cause: str
 
 
 class Observe(msgspec.Struct, frozen=True):
-    """Look what there is."""
+    """List the members."""
 
     why: str
 
 
 class Start(msgspec.Struct, frozen=True):
-    """Start this member; if it runs already, that is success."""
+    """Start a member. Succeeds if it is already running."""
 
     index: int
     why: str
 
 
 class StopGracefully(msgspec.Struct, frozen=True):
-    """Ask this member to stop."""
-
     index: int
     why: str
 
 
 class Kill(msgspec.Struct, frozen=True):
-    """End this member at once."""
-
     index: int
     why: str
 
 
 class ScaleTo(msgspec.Struct, frozen=True):
-    """Have so many members."""
-
     order: ScaleRequest
     why: str
 
 
 class Remember(msgspec.Struct, frozen=True):
-    """Keep the generation where a restart finds it."""
+    """Persist the applied generation."""
 
     generation: int
     why: str
 
 
 class Refuse(msgspec.Struct, frozen=True):
-    """Tell that what was wanted does not count."""
+    """Report that an outdated desired state was rejected."""
 
     why: str
 

@@ -1,8 +1,7 @@
-"""Whether a number of replicas may be lowered by somebody who is no autoscaler of ours.
+"""Decides whether a manual scale-down is safe.
 
-An autoscaler keeps away from replicas that hold state because a metric tells it to. People, programs and a
-maximum that is lowered are told by nobody; `verdicts` says what they may not, and what they can do about it.
-Whatever is not known of a workload keeps it as it is.
+The HPA respects the floor through a metric, but users, scripts and a lowered `maxReplicas` do not.
+If the floor is unknown, the scale-down is rejected.
 """
 
 from springtide.replicas.engine.guard.scale_down import (

@@ -1,4 +1,4 @@
-"""What is said to a change of replicas: nothing, or why it may not be and what helps."""
+"""Checks a replica change against the floor and explains rejections."""
 
 from enum import StrEnum
 from typing import Final
@@ -7,15 +7,13 @@ import msgspec
 
 
 class GuardReason(StrEnum):
-    """Why replicas may not be lowered."""
-
     HOLDS_STATE = "HoldsState"
     FLOOR_UNKNOWN = "FloorUnknown"
     WORKLOAD_UNREAD = "WorkloadUnread"
 
 
 class ReplicaChange(msgspec.Struct, frozen=True, kw_only=True):
-    """A workload that is to have fewer or more replicas; `autoscaler` names the one whose maximum says so."""
+    """`autoscaler` names the HPA if the change is to its `maxReplicas`."""
 
     kind: str
     namespace: str
@@ -26,25 +24,19 @@ class ReplicaChange(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def workload(self) -> str:
-        """Return what people call the workload."""
         return f"{self.kind} {self.namespace}/{self.name}"
 
     @property
     def is_lowering(self) -> bool:
-        """Return whether there are to be fewer: anything else takes nothing away."""
         return self.after < self.before
 
 
 class UnknownFloor(msgspec.Struct, frozen=True, kw_only=True):
-    """It is not known how many replicas must stay, and why."""
-
     reason: GuardReason
     why: str
 
 
 class ScaleDownRejection(msgspec.Struct, frozen=True, kw_only=True):
-    """The change may not be; `message` is for whoever asked for it."""
-
     reason: GuardReason
     message: str
 
@@ -53,7 +45,7 @@ EXEMPT: Final = "or let a user change it who is exempt in the configuration of t
 
 
 def check_scale_down(change: ReplicaChange, floor: int | UnknownFloor) -> ScaleDownRejection | None:
-    """Return why a change may not be, None if it may; `floor` is the highest replica that holds state."""
+    """Return a rejection, or None. `floor` is the highest index that holds state."""
     if not change.is_lowering:
         return None
     if isinstance(floor, UnknownFloor):

@@ -1,8 +1,7 @@
-"""What a metrics adapter answers an autoscaler, from what a monitoring system has of all workloads at once.
+"""Computes the metric values that the adapter serves.
 
-`records` are metrics, samples and workloads, `table` finds the samples of one workload among all, `answering`
-decides. A number moves pods, an error makes the autoscaler hold: where anything is in doubt, the answer is a
-refusal with its reason.
+A value can delete pods, whereas an error makes the HPA hold. Uncertain data therefore yields a
+rejection with a reason.
 """
 
 from springtide.replicas.engine.metrics.evaluation import evaluate_metric

@@ -1,7 +1,7 @@
-"""One answer from the samples of one workload.
+"""Aggregates one workload's samples into a metric value.
 
-Stale samples and those that are no numbers are left out, and never stand for a zero. What is left comes
-to one number; several sources of the same samples do no harm to a maximum.
+Stale and non-numeric samples are dropped, never treated as zero. Duplicate scrapes do not affect a
+maximum.
 """
 
 from collections.abc import Sequence
@@ -21,10 +21,10 @@ from springtide.replicas.engine.metrics.request import MetricRequest
 from springtide.replicas.engine.metrics.table import EMPTY, SampleTable
 
 VALUE_MAX: Final = Decimal(9_200_000_000_000_000)
-"""In thousandths it still fits into 64 bits, which is how autoscalers count."""
+"""The HPA represents values as milli-units in an int64."""
 BEYOND_S_MAX: Final = 120.0
 SURGE_MAX: Final = 1
-"""So far above the replicas an index may be for that long: a pod may be on its way."""
+"""Tolerated excess of the index over the replica count, for a pod in transition."""
 
 _Valued = tuple[Decimal, LabeledSample]
 
@@ -37,10 +37,10 @@ def evaluate_metric(
     now_s: float,
     workload: WorkloadCounts | None = None,
 ) -> MetricResult | MetricRejection:
-    """Return the value, or why there is none; `now_s` is of the clock by which the table was seen."""
-    refused = _check_table(metric, table, now_s)
-    if refused is not None:
-        return refused
+    """Return the value or a rejection. `now_s` uses the same clock as `table.seen_s`."""
+    rejection = _check_table(metric, table, now_s)
+    if rejection is not None:
+        return rejection
     samples = [each for each in table.samples.get(asked.place, EMPTY) if asked.matches(each.labels)]
     if not samples:
         return MetricRejection(
@@ -60,7 +60,6 @@ def evaluate_metric(
 
 
 def count_members(metric: MetricDefinition, valued: Sequence[_Valued]) -> int:
-    """Return how many members have spoken."""
     return len({each.labels.get(metric.member_label, "") for _, each in valued})
 
 
@@ -93,7 +92,7 @@ def _numbers(samples: Sequence[LabeledSample]) -> list[_Valued]:
 
 
 def _number(text: str) -> Decimal | None:
-    """Return a number that is not negative, None for anything else."""
+    """Parse a finite, non-negative number, or return None."""
     try:
         number = Decimal(text)
     except InvalidOperation:
@@ -103,25 +102,25 @@ def _number(text: str) -> Decimal | None:
 
 def _evaluate_samples(
     metric: MetricDefinition,
-    asked: MetricRequest,
+    request: MetricRequest,
     valued: Sequence[_Valued],
     workload: WorkloadCounts | None,
 ) -> MetricResult | MetricRejection:
     if not valued:
         return MetricRejection(
             reason=MetricReason.NO_VALID_SAMPLES,
-            message=f"No sample of {metric.name} for {_subject(asked)} is a number from 0 on.",
+            message=f"No sample of {metric.name} for {_subject(request)} is a number from 0 on.",
         )
     value = _aggregate(metric.aggregator, [number for number, _ in valued])
     if workload is not None and workload.recorded is not None:
         value = max(value, Decimal(workload.recorded))
     if metric.is_whole:
         value = value.to_integral_value(ROUND_CEILING)
-    refused = _check_bounds(metric, asked, value)
-    if refused is None and metric.checks_members:
-        refused = _check_against_workload(metric, asked, valued, value, workload)
-    if refused is not None:
-        return refused
+    rejection = _check_bounds(metric, request, value)
+    if rejection is None and metric.checks_members:
+        rejection = _check_against_workload(metric, request, valued, value, workload)
+    if rejection is not None:
+        return rejection
     return MetricResult(value=value, unix_s=min(each.unix_s for _, each in valued))
 
 
@@ -136,50 +135,49 @@ def _aggregate(aggregator: Aggregator, numbers: Sequence[Decimal]) -> Decimal:
 
 
 def _check_bounds(
-    metric: MetricDefinition, asked: MetricRequest, value: Decimal
+    metric: MetricDefinition, request: MetricRequest, value: Decimal
 ) -> MetricRejection | None:
     if value > VALUE_MAX:
         return MetricRejection(
             reason=MetricReason.OUT_OF_RANGE,
-            message=f"{metric.name} for {_subject(asked)} is larger than an autoscaler can count.",
+            message=f"{metric.name} for {_subject(request)} is larger than an autoscaler can count.",
         )
     if metric.role is MetricRole.EXPECTED and value < 1:
         return MetricRejection(
             reason=MetricReason.BELOW_LEAST,
-            message=f"{metric.name} for {_subject(asked)} is {value}, which is no number of replicas.",
+            message=f"{metric.name} for {_subject(request)} is {value}, which is no number of replicas.",
         )
     return None
 
 
 def _check_against_workload(
     metric: MetricDefinition,
-    asked: MetricRequest,
+    request: MetricRequest,
     valued: Sequence[_Valued],
     value: Decimal,
     workload: WorkloadCounts | None,
 ) -> MetricRejection | None:
-    """Return why the cluster speaks against a value, None if it does not."""
     if workload is None:
         return MetricRejection(
             reason=MetricReason.WORKLOAD_UNKNOWN,
-            message=f"It cannot be told how many members {_subject(asked)} has. "
+            message=f"It cannot be told how many members {_subject(request)} has. "
             "Check its name and kind, and the adapter's rights.",
         )
     found = count_members(metric, valued)
     if found < workload.members and workload.recorded is None:
         return MetricRejection(
             reason=MetricReason.MEMBERS_MISSING,
-            message=f"Only {found} of {workload.members} members of {_subject(asked)} have sent "
+            message=f"Only {found} of {workload.members} members of {_subject(request)} have sent "
             f"{metric.name}. Check that all its pods are scraped.",
         )
     if value > workload.replicas + SURGE_MAX and workload.beyond_s > BEYOND_S_MAX:
         return MetricRejection(
             reason=MetricReason.BEYOND_WORKLOAD,
-            message=f"{metric.name} for {_subject(asked)} is {value}, far beyond its "
+            message=f"{metric.name} for {_subject(request)} is {value}, far beyond its "
             f"{workload.replicas} replicas. Count from spec.ordinals.start.",
         )
     return None
 
 
-def _subject(asked: MetricRequest) -> str:
-    return "/".join((asked.namespace, *asked.place[-1:]))
+def _subject(request: MetricRequest) -> str:
+    return "/".join((request.namespace, *request.place[-1:]))

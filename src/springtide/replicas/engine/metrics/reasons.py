@@ -1,4 +1,4 @@
-"""Why there is no value; what each means is in docs/reasons.md."""
+"""Reasons why a metric has no value."""
 
 from enum import StrEnum
 
@@ -6,8 +6,6 @@ import msgspec
 
 
 class MetricReason(StrEnum):
-    """Why an autoscaler gets no number."""
-
     UNKNOWN_METRIC = "UnknownMetric"
     MALFORMED_SELECTOR = "MalformedSelector"
     UNBOUND_SELECTOR = "UnboundSelector"
@@ -36,12 +34,12 @@ _CODES = {
 
 
 class MetricRejection(msgspec.Struct, frozen=True, kw_only=True):
-    """No value, and why; `message` names neither queries nor addresses."""
+    """`message` must not reveal queries or addresses."""
 
     reason: MetricReason
     message: str
 
     @property
     def code(self) -> int:
-        """Return the status of HTTP that it means: by all of them the autoscaler holds."""
+        """The HTTP status code. The HPA holds on any of them."""
         return _CODES.get(self.reason, _UNAVAILABLE)

@@ -1,4 +1,4 @@
-"""Metrics as they are configured, samples as they come, and workloads as far as they check an answer."""
+"""Metric definitions, samples, and the table that indexes them by workload."""
 
 from decimal import Decimal
 from enum import StrEnum
@@ -7,10 +7,10 @@ import msgspec
 
 
 class MetricRole(StrEnum):
-    """What a metric is for.
+    """The meaning of a metric.
 
-    `EXPECTED` is how many replicas are wanted, of which 0 is never an answer. `INDEX` is the highest replica
-    that still holds state: it counts only if every member has spoken. `PLAIN` is any other number.
+    `EXPECTED` is the desired replica count, and never 0. `INDEX` is the highest index that holds
+    state, valid only if every member reports. `PLAIN` is any other value.
     """
 
     EXPECTED = "expected"
@@ -19,21 +19,19 @@ class MetricRole(StrEnum):
 
 
 class Aggregator(StrEnum):
-    """What several samples of a workload come to."""
-
     MAX = "max"
     MIN = "min"
     SUM = "sum"
 
 
 class MetricDefinition(msgspec.Struct, frozen=True, kw_only=True):
-    """One metric that is served.
+    """A metric that the adapter serves.
 
-    `series` are the names that it may have where it is kept, of which only one may be there. The labels of
-    `required` must each be given one value, by which a workload is found; `namespace_label` says which
-    namespace a sample belongs to, empty for any, and `member_label` which member has sent it. Only
-    if `checks_members`, an answer has to agree with the pods of the workload; with `counts_records`, what
-    its members have written down stands for those that have not spoken.
+    - `series`: candidate series names, of which only one may exist.
+    - `required`: labels that identify a workload; a selector must give one value for each.
+    - `namespace_label`: if empty, samples of any namespace match.
+    - `checks_members`: validate the value against the workload's pods.
+    - `counts_records`: protection records substitute for members that do not report.
     """
 
     name: str
@@ -51,27 +49,28 @@ class MetricDefinition(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def place_labels(self) -> tuple[str, ...]:
-        """Return the labels by which a workload is found, in the order of a place."""
+        """The labels that form a `SampleKey`, in order."""
         return (self.namespace_label, *self.required) if self.namespace_label else self.required
 
     @property
     def is_whole(self) -> bool:
-        """Return whether it counts replicas, of which there are no parts."""
+        """Whether values are rounded up to whole replicas."""
         return self.role is not MetricRole.PLAIN
 
 
 class LabeledSample(msgspec.Struct, frozen=True, kw_only=True):
-    """One value as it was written, when it was taken, and whose it is."""
-
     labels: dict[str, str]
     text: str
     unix_s: float
 
 
 class WorkloadCounts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the cluster says of a workload: `members` pods that have been ready once, how long an index
-    has stood above its replicas and the one that may be on its way, and the highest number that is written
-    down to hold state, 0 for none. None says that nobody writes it down where it could be read."""
+    """Cluster state for validating an index.
+
+    - `members`: pods that have ever been ready.
+    - `recorded`: the highest protected index; 0 without records, None if they are unavailable.
+    - `beyond_s`: how long the index has exceeded `replicas` plus the allowed surge.
+    """
 
     members: int
     replicas: int
@@ -80,7 +79,7 @@ class WorkloadCounts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MetricResult(msgspec.Struct, frozen=True, kw_only=True):
-    """A value, and when the oldest sample of those that count was taken."""
+    """A value and the timestamp of the oldest sample used."""
 
     value: Decimal
     unix_s: float

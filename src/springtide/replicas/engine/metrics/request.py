@@ -1,7 +1,7 @@
-"""What an autoscaler asks for: a metric of one workload, by a selector of labels.
+"""Parses the label selector of a metric request.
 
-Labels of Kubernetes have characters that names of labels in Prometheus have not; they become underscores.
-A label that a sample does not have is an empty one, as Prometheus has it.
+Characters that Prometheus label names cannot contain become underscores. As in PromQL, a missing
+label equals the empty string.
 """
 
 import re
@@ -24,7 +24,7 @@ _INVALID_LABEL_CHARS: Final = re.compile(r"[^A-Za-z0-9_]")
 
 
 class MetricRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """One question: `place` is where samples of the workload are found, `rest` what they must meet besides."""
+    """`place` is the workload's key in the sample table; `rest` filters its samples."""
 
     namespace: str
     place: tuple[str, ...]
@@ -32,7 +32,6 @@ class MetricRequest(msgspec.Struct, frozen=True, kw_only=True):
     labels: tuple[tuple[str, str], ...]
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Return whether a sample of the workload is one of those asked for."""
         return all(_matches(each, labels.get(each.key, "")) for each in self.rest)
 
 
@@ -40,26 +39,25 @@ class MetricRequest(msgspec.Struct, frozen=True, kw_only=True):
 def parse_metric_request(
     metric: MetricDefinition, namespace: str, text: str
 ) -> MetricRequest | MetricRejection:
-    """Return the question, or why it is none."""
     if len(text) > SELECTOR_CHARS_MAX:
         return _malformed(
             f"The selector has more than {SELECTOR_CHARS_MAX} characters. Shorten it."
         )
     try:
-        found = parse_selector(text).requirements
-    except MalformedSelectorError as fault:
-        return _malformed(f"{fault} Correct the selector of the metric.")
-    if len(found) > REQUIREMENTS_MAX:
+        requirements = parse_selector(text).requirements
+    except MalformedSelectorError as error:
+        return _malformed(f"{error} Correct the selector of the metric.")
+    if len(requirements) > REQUIREMENTS_MAX:
         return _malformed(f"The selector has more than {REQUIREMENTS_MAX} parts. Shorten it.")
-    if any(each.operator in _ORDERED for each in found):
+    if any(each.operator in _ORDERED for each in requirements):
         return _malformed("Labels are not compared by size here. Take < and > out of the selector.")
-    return _build_request(metric, namespace, found)
+    return _build_request(metric, namespace, requirements)
 
 
 def _build_request(
-    metric: MetricDefinition, namespace: str, found: tuple[Requirement, ...]
+    metric: MetricDefinition, namespace: str, requirements: tuple[Requirement, ...]
 ) -> MetricRequest | MetricRejection:
-    equal = {_name(each.key): each.values[0] for each in found if _is_equal(each)}
+    equal = {_name(each.key): each.values[0] for each in requirements if _is_equal(each)}
     missing = [key for key in metric.required if not equal.get(key)]
     if missing:
         return MetricRejection(
@@ -73,8 +71,8 @@ def _build_request(
     return MetricRequest(
         namespace=namespace,
         place=place,
-        rest=tuple(msgspec.structs.replace(each, key=_name(each.key)) for each in found),
-        labels=tuple((each.key, each.values[0]) for each in found if _is_equal(each)),
+        rest=tuple(msgspec.structs.replace(each, key=_name(each.key)) for each in requirements),
+        labels=tuple((each.key, each.values[0]) for each in requirements if _is_equal(each)),
     )
 
 

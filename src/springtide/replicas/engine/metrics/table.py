@@ -17,8 +17,10 @@ EMPTY: Final[tuple[LabeledSample, ...]] = ()
 
 
 class SampleTable(msgspec.Struct, frozen=True, kw_only=True):
-    """The samples by place, when they were looked at by the clock of whoever has them (`unix_s`) and by ours
-    (`seen_s`), and by which names; `is_partial` says that some may be missing."""
+    """Samples by workload, and the series `names` they were found under.
+
+    `unix_s` is the query time on Prometheus's clock, `seen_s` on the local monotonic clock.
+    """
 
     samples: dict[SampleKey, list[LabeledSample]]
     names: tuple[str, ...]
@@ -28,7 +30,7 @@ class SampleTable(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_clear(self) -> bool:
-        """Return whether there is one name at the most."""
+        """Whether the series name is unambiguous."""
         return len(self.names) <= 1
 
 
@@ -41,14 +43,14 @@ def build_table(
     seen_s: float,
     is_partial: bool,
 ) -> Generator[None, None, SampleTable]:
-    """Make a table, and yield after so many samples."""
+    """Build a table, yielding between batches so that other tasks can run."""
     keys = metric.place_labels
-    placed: dict[SampleKey, list[LabeledSample]] = {}
-    for begun in range(0, len(samples), STEP_SAMPLES):
-        for sample in samples[begun : begun + STEP_SAMPLES]:
+    by_key: dict[SampleKey, list[LabeledSample]] = {}
+    for start in range(0, len(samples), STEP_SAMPLES):
+        for sample in samples[start : start + STEP_SAMPLES]:
             place = tuple(sample.labels.get(key, "") for key in keys)
-            placed.setdefault(place, []).append(sample)
+            by_key.setdefault(place, []).append(sample)
         yield
     return SampleTable(
-        samples=placed, names=names, unix_s=unix_s, seen_s=seen_s, is_partial=is_partial
+        samples=by_key, names=names, unix_s=unix_s, seen_s=seen_s, is_partial=is_partial
     )

@@ -1,8 +1,7 @@
-"""A store in etcd, over the JSON gateway that every etcd since 3.4 has.
+"""Store backed by the JSON gateway of etcd 3.4 or later.
 
-`store` is the port; `following` keeps a `mirror` of the keys by reads and watches, `telling` tells what changed;
-`membership` and `lock` hang on `leases`; `gateway` calls, `refusals` sorts what etcd says; `spans` and `shapes`
-are what travels. Keys and documents are those of `wire.replica_keys` and its neighbours.
+`watcher` fills the `watch_cache`, and `notifier` emits its changes. `membership` and `lock` use
+leases. The key layout is in `replicas.wire.etcd_keys`.
 """
 
 from springtide.replicas.store.etcd.config import EtcdConfig, EtcdTiming

@@ -1,6 +1,7 @@
-"""What etcd's JSON gateway is asked and answers: keys and values in base64, large numbers as texts.
+"""Messages of etcd's JSON gateway.
 
-Fields that are zero are left out by etcd, so every one has a default.
+Keys and values are base64, and 64-bit integers are strings. etcd omits zero values, so every field
+has a default.
 """
 
 from base64 import b64encode
@@ -19,14 +20,12 @@ DELETE: Final = "DELETE"
 
 
 class ResponseHeader(msgspec.Struct, frozen=True, kw_only=True):
-    """Who answers, and as of which revision."""
-
     cluster_id: str = ""
     revision: int = 0
 
 
 class KeyValue(msgspec.Struct, frozen=True, kw_only=True):
-    """One key; one that was deleted has no value, and the revision of the deletion."""
+    """A deleted key has no value and carries the revision of its deletion."""
 
     key: bytes = b""
     value: bytes = b""
@@ -34,7 +33,7 @@ class KeyValue(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RangeResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What a range has; `count` is all of it, whatever was asked for."""
+    """`count` covers the whole range, regardless of revision filters."""
 
     kvs: tuple[KeyValue, ...] = ()
     count: int = 0
@@ -45,7 +44,7 @@ class _Response(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TxnResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What came of a transaction: one response for each operation of the branch that was taken."""
+    """Has one response per operation of the executed branch."""
 
     header: ResponseHeader = ResponseHeader()
     succeeded: bool = False
@@ -53,52 +52,46 @@ class TxnResponse(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def found(self) -> tuple[RangeResponse, ...]:
-        """Return what its reads found."""
+        """The range responses."""
         return tuple(each.response_range for each in self.responses)
 
 
 class LeaseResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """A lease that was granted or kept; one that ran out has no time left."""
+    """An expired lease has a TTL of 0."""
 
     id: int = msgspec.field(default=0, name="ID")
     ttl_s: int = msgspec.field(default=0, name="TTL")
 
 
 class AuthenticateResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """What is shown instead of a password."""
-
     token: str = ""
 
 
 class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """Why something was not done, under one of two names; streaming calls nest it in `error`."""
+    """An error, in `message` or `error`; streaming calls nest it in `error`."""
 
     message: str = ""
     error: "str | GatewayStatus" = ""
 
     @property
     def words(self) -> str:
-        """Return etcd's own words."""
+        """The error message."""
         return self.message or (self.error if isinstance(self.error, str) else self.error.words)
 
 
 class KeepAliveResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to one keepalive."""
-
     result: LeaseResponse = LeaseResponse()
     error: GatewayStatus | None = None
 
 
 class KeyEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """One change; that of a value has no type."""
+    """`type` is empty for a put."""
 
     type: str = ""
     kv: KeyValue = KeyValue()
 
 
 class WatchResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """One message of a watch."""
-
     header: ResponseHeader = ResponseHeader()
     watch_id: int = 0
     created: bool = False
@@ -109,68 +102,61 @@ class WatchResponse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WatchLine(msgspec.Struct, frozen=True, kw_only=True):
-    """One line of the stream."""
-
     result: WatchResponse | None = None
     error: GatewayStatus | None = None
 
 
 def decode_response(body: bytes, kind: type[T], what: str) -> T:
-    """Return an answer, or raise Malformed."""
+    """Decode a response, or raise StoreDataError."""
     try:
         return msgspec.json.decode(body, type=kind, strict=False)
-    except (msgspec.DecodeError, UnicodeDecodeError) as fault:
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise StoreDataError(
-            f"What came for {what} is no answer of etcd ({fault}). Correct the endpoints."
-        ) from fault
+            f"What came for {what} is no answer of etcd ({error}). Correct the endpoints."
+        ) from error
 
 
 def encode_request(fields: Fields) -> bytes:
-    """Return what is sent."""
     return msgspec.json.encode(fields)
 
 
 def to_base64(data: str | bytes) -> str:
-    """Return a key or a value as it travels."""
     return b64encode(data.encode() if isinstance(data, str) else data).decode()
 
 
 def prefix_end(prefix: str) -> bytes:
-    """Return the first key that no longer begins with this."""
+    """Return the first key after all keys with this prefix."""
     data = prefix.encode()
     return data[:-1] + bytes([data[-1] + 1])
 
 
 def key_range(key: str, *, is_prefix: bool) -> Fields:
-    """Return a range of one key, or of all that begin with it."""
     end = {"range_end": to_base64(prefix_end(key))} if is_prefix else {}
     return {"key": to_base64(key), **end}
 
 
 def get(key: str, *, is_prefix: bool = False, since: int = 0) -> Fields:
-    """Return an operation that reads what is newer than a revision."""
+    """Return a range operation for keys modified after revision `since`."""
     newer = {"min_mod_revision": str(since + 1)} if since else {}
     return {"request_range": {**key_range(key, is_prefix=is_prefix), **newer}}
 
 
 def count(key: str) -> Fields:
-    """Return an operation that counts what begins with a key."""
+    """Return an operation that counts the keys with this prefix."""
     return {"request_range": {**key_range(key, is_prefix=True), "count_only": True}}
 
 
 def put(key: str, value: str | bytes, *, lease: int = 0) -> Fields:
-    """Return an operation that writes."""
     held = {"lease": str(lease)} if lease else {}
     return {"request_put": {"key": to_base64(key), "value": to_base64(value), **held}}
 
 
 def delete(key: str) -> Fields:
-    """Return an operation that deletes."""
     return {"request_delete_range": {"key": to_base64(key)}}
 
 
 def has_revision(key: str, revision: int) -> Fields:
-    """Return a condition: nobody wrote the key since; 0 is a key that is not there."""
+    """Return a comparison of the key's mod revision; 0 matches a missing key."""
     return {
         "key": to_base64(key),
         "target": "MOD",
@@ -180,17 +166,14 @@ def has_revision(key: str, revision: int) -> Fields:
 
 
 def has_lease(key: str, lease: int) -> Fields:
-    """Return a condition: the key is there, on this lease."""
     return {"key": to_base64(key), "target": "LEASE", "lease": str(lease), "result": "EQUAL"}
 
 
 def is_absent(key: str) -> Fields:
-    """Return a condition: there is no such key."""
     return {"key": to_base64(key), "target": "CREATE", "create_revision": "0", "result": "EQUAL"}
 
 
 def txn(
     then: Sequence[Fields], *, compare: Sequence[Fields] = (), otherwise: Sequence[Fields] = ()
 ) -> Fields:
-    """Return a transaction."""
     return {"compare": list(compare), "success": list(then), "failure": list(otherwise)}

@@ -1,4 +1,4 @@
-"""Where an etcd is, how it knows us, and in which rhythm it is asked."""
+"""Connection and timing settings of the etcd store."""
 
 from typing import Final
 from urllib.parse import urlsplit
@@ -13,9 +13,9 @@ ENDPOINTS_MAX: Final = 32
 
 
 class EtcdTiming(msgspec.Struct, frozen=True, kw_only=True):
-    """How long a member lives unheard, and how often what was told is read again; in seconds.
+    """Member TTL, resync interval, event batching delay and retry backoff, in seconds.
 
-    A member asks 3 / member_ttl_s + 1 / confirm_s times a second while nothing happens.
+    An idle member makes 3 / member_ttl_s + 1 / confirm_s requests per second.
     """
 
     member_ttl_s: float = 15.0
@@ -26,10 +26,10 @@ class EtcdTiming(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EtcdConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """An etcd with the keys of a workload.
+    """Endpoints, credentials and key prefixes.
 
-    `discovery` is where members are found, and `prefix` where the status lies, both as older members
-    have them. The file of the password is read whenever one is shown. `timeout_s` is for one call.
+    Members register under `discovery` and the status is under `prefix`, as in legacy fleets.
+    `password_file` is reread for each authentication. `timeout_s` applies per request.
     """
 
     endpoints: tuple[str, ...]
@@ -45,7 +45,7 @@ class EtcdConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def validate_config(access: EtcdConfig) -> EtcdConfig:
-    """Return it if it can be tried, or raise Unusable with the field and the remedy."""
+    """Return the settings, or raise `HttpConfigError` for the first invalid field."""
     if not 0 < len(access.endpoints) <= ENDPOINTS_MAX:
         raise HttpConfigError(
             "endpoints", f"there are {len(access.endpoints)}; give 1 to {ENDPOINTS_MAX} addresses."
@@ -69,11 +69,11 @@ def validate_config(access: EtcdConfig) -> EtcdConfig:
 def _check_endpoint(field: str, endpoint: str, access: EtcdConfig) -> None:
     try:
         parts = urlsplit(endpoint)
-        is_whole = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+        is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
     except ValueError:
-        is_whole = False
+        is_valid = False
         parts = urlsplit("")
-    if not is_whole or parts.path.strip("/") or parts.query:
+    if not is_valid or parts.path.strip("/") or parts.query:
         why = f'"{endpoint}" is no address; write it like https://etcd-0:2379.'
         raise HttpConfigError(field, why)
     if access.tls is not None and parts.scheme == "http":

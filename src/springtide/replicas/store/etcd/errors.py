@@ -1,7 +1,7 @@
-"""What etcd says when it does not do something, sorted into faults.
+"""Maps etcd error responses to store errors.
 
-Its words tell more than its codes: "revision of auth store is old" and "user name is empty" are both
-arguments that it does not like, and mean that a password has to be shown.
+Messages are more specific than codes: "revision of auth store is old" and "user name is empty" are
+both InvalidArgument, but mean that the client must authenticate.
 """
 
 from typing import Final
@@ -31,15 +31,15 @@ COMPACTED: Final = "required revision has been compacted"
 
 
 class AuthTokenExpiredError(StoreDeniedError):
-    """etcd does not know us any more; a password that is shown helps."""
+    """The token is missing or no longer valid; authenticate again."""
 
 
 class LeaseExpiredError(StoreError):
-    """The lease ran out; what hung on it is gone."""
+    """The lease expired and its keys were deleted."""
 
 
 class AuthDisabledError(StoreDeniedError):
-    """It asks nobody for passwords."""
+    """A user is configured, but etcd has authentication disabled."""
 
 
 _DENIED: Final = "etcd refuses ({}). Correct the password, or give the user a role with these keys."
@@ -52,32 +52,30 @@ _KNOWN: Final = (
 
 
 def from_response(status: int, body: bytes, path: str, *, has_user: bool) -> StoreError:
-    """Return what an answer that is no success means."""
-    words = _error_message(body)
-    if words is None:
+    message = _error_message(body)
+    if message is None:
         why = f"What answers at {path} is no etcd (code {status}). Correct the endpoints."
         return StoreUnreachableError(why) if status not in _CLIENT else StoreDataError(why)
-    return _classify(status, words, has_user=has_user)
+    return _classify(status, message, has_user=has_user)
 
 
 def from_stream(words: str, *, has_user: bool) -> StoreError:
-    """Return what etcd's words in the middle of a stream mean."""
     return _classify(0, words, has_user=has_user)
 
 
-def _classify(status: int, words: str, *, has_user: bool) -> StoreError:
-    if any(each in words for each in _AUTH_REQUIRED) and has_user:
-        return AuthTokenExpiredError(f"etcd does not know us any more: {words}.")
-    if any(each in words for each in _AUTH_REQUIRED):
-        return StoreDeniedError(f"etcd asks who we are ({words}). Give user and passwordFile.")
+def _classify(status: int, message: str, *, has_user: bool) -> StoreError:
+    if any(each in message for each in _AUTH_REQUIRED) and has_user:
+        return AuthTokenExpiredError(f"etcd does not know us any more: {message}.")
+    if any(each in message for each in _AUTH_REQUIRED):
+        return StoreDeniedError(f"etcd asks who we are ({message}). Give user and passwordFile.")
     for known, kind, why in _KNOWN:
-        if known in words:
-            return kind(why.format(words))
+        if known in message:
+            return kind(why.format(message))
     if status in (_FORBIDDEN, _UNAUTHENTICATED):
-        return StoreDeniedError(_DENIED.format(words))
+        return StoreDeniedError(_DENIED.format(message))
     if status in _CLIENT and status not in (_TOO_MANY, _MISSING):
-        return StoreDataError(f"etcd does not take what was asked ({words}).")
-    return StoreUnreachableError(f"etcd cannot do it now ({words}).")
+        return StoreDataError(f"etcd does not take what was asked ({message}).")
+    return StoreUnreachableError(f"etcd cannot do it now ({message}).")
 
 
 def _error_message(body: bytes) -> str | None:

@@ -1,7 +1,7 @@
-"""Calls to etcd's JSON gateway, at whichever endpoint answers.
+"""Client for etcd's JSON gateway, with endpoint failover.
 
-One that cannot be connected to is left for the next; a write that was sent is not sent again, as nobody
-knows whether it was done. A token that is not taken is renewed once, and so are certificates that changed.
+A connection failure moves on to the next endpoint. A write that was sent is not retried, because
+its outcome is unknown. A rejected token is renewed once, and changed certificates are reloaded.
 """
 
 import asyncio
@@ -34,12 +34,12 @@ CONNECTIONS_MAX: Final = 8
 KEEPALIVE_S: Final = 60.0
 _AUTHENTICATE: Final = "/v3/auth/authenticate"
 _OK: Final = 200
-# The time for connecting is that of each try, the time for all of it that of the call.
+# The connect timeout applies per endpoint, the request timeout to the whole call.
 _NOT_SENT: Final = (httpx2.ConnectError, httpx2.ConnectTimeout)
 
 
 class EtcdCredentials:
-    """The token in use, if any, and when the files of certificates were written."""
+    """The current auth token and the modification times of the TLS files."""
 
     def __init__(self, access: EtcdConfig) -> None:
         self._access = access
@@ -48,18 +48,18 @@ class EtcdCredentials:
         self._written = self._times()
 
     def shown(self) -> Fields:
-        """Return what is shown for a token, or raise Denied."""
+        """Return the body of an Authenticate request, or raise StoreDeniedError."""
         path = self._access.password_file
         try:
             with Path(path).open("rb") as file:
                 password = file.read(PASSWORD_BYTES_MAX).decode().strip("\r\n")
-        except (OSError, UnicodeDecodeError) as fault:
-            why = f"The password in {path} cannot be read: {fault}. Mount it, or correct its name."
-            raise StoreDeniedError(why) from fault
+        except (OSError, UnicodeDecodeError) as error:
+            why = f"The password in {path} cannot be read: {error}. Mount it, or correct its name."
+            raise StoreDeniedError(why) from error
         return {"name": self._access.user, "password": password}
 
     def are_new(self) -> bool:
-        """Return whether certificates were written since this was asked."""
+        """Return whether the TLS files changed since the last call."""
         before, self._written = self._written, self._times()
         return before != self._written
 
@@ -77,8 +77,6 @@ def _mtime_ns(path: Path) -> int:
 
 
 class EtcdGateway:
-    """The gateway of one etcd, to be closed at the end."""
-
     def __init__(self, access: EtcdConfig) -> None:
         self._access = access
         self._credentials = EtcdCredentials(access)
@@ -89,11 +87,10 @@ class EtcdGateway:
         self._failed_over = asyncio.Event()
 
     async def close(self) -> None:
-        """Close all connections."""
         await self._client.aclose()
 
     async def ask(self, path: str, fields: Fields, kind: type[T]) -> T:
-        """Return what is answered, or raise StoreFault."""
+        """Send a request and decode the response, or raise StoreError."""
         token = self._credentials.token
         try:
             return await self._asked(path, fields, kind)
@@ -118,7 +115,7 @@ class EtcdGateway:
 
     @asynccontextmanager
     async def stream(self, path: str, request: bytes) -> AsyncIterator[AsyncGenerator[bytes]]:
-        """Ask for what comes bit by bit as long as the block."""
+        """Open a streaming call for the duration of the block."""
         async with self._posted(path, request) as response:
             parts = _chunks(response)
             try:
@@ -131,41 +128,41 @@ class EtcdGateway:
         at = self._at
         try:
             async with asyncio.timeout(seconds), self._posted(path, request) as response:
-                answer = decode_response(await _read_body(response), kind, path)
-        except TimeoutError as fault:
+                result = decode_response(await _read_body(response), kind, path)
+        except TimeoutError as error:
             self._turn(at)
             raise StoreUnreachableError(
                 f"etcd gave no whole answer within {seconds:g} s."
-            ) from fault
-        if isinstance(answer, KeepAliveResponse) and answer.error is not None:
-            raise errors.from_stream(answer.error.words, has_user=self.has_user)
-        return answer
+            ) from error
+        if isinstance(result, KeepAliveResponse) and result.error is not None:
+            raise errors.from_stream(result.error.words, has_user=self.has_user)
+        return result
 
     async def _show(self, before: str) -> None:
-        """Show the password, and keep what is to be shown instead of it."""
+        """Authenticate, unless a concurrent call has already replaced the token `before`."""
         async with self._credentials.renewing:
             if self._credentials.token != before:
                 return
-            shown = self._credentials.shown()
-            answer = await self._asked(_AUTHENTICATE, shown, AuthenticateResponse)
-            self._credentials.token = answer.token
+            login = self._credentials.shown()
+            result = await self._asked(_AUTHENTICATE, login, AuthenticateResponse)
+            self._credentials.token = result.token
 
     @asynccontextmanager
     async def _posted(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
-        """Post to the first endpoint that can be connected to, beginning with the last good one."""
+        """POST to the first reachable endpoint, starting with the last good one."""
         for tries_left in reversed(range(len(self._access.endpoints))):
             at = self._at
             try:
                 async with self._sent(path, request) as response:
                     yield response
                     return
-            except _NOT_SENT as fault:
+            except _NOT_SENT as error:
                 await self._missed(at)
                 if not tries_left:
-                    raise self._unreachable(fault) from fault
-            except (httpx2.RequestError, httpx2.InvalidURL, OSError) as fault:
+                    raise self._unreachable(error) from error
+            except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
                 await self._missed(at)
-                raise self._unreachable(fault) from fault
+                raise self._unreachable(error) from error
 
     @asynccontextmanager
     async def _sent(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
@@ -180,13 +177,13 @@ class EtcdGateway:
             yield response
 
     def _refused(self, status: int, body: bytes, path: str, at: int) -> StoreError:
-        fault = errors.from_response(status, body, path, has_user=self.has_user)
-        if isinstance(fault, StoreUnreachableError):
+        error = errors.from_response(status, body, path, has_user=self.has_user)
+        if isinstance(error, StoreUnreachableError):
             self._turn(at)
-        return fault
+        return error
 
     async def _missed(self, at: int) -> None:
-        """Turn to the next endpoint, with new certificates if there are any."""
+        """Fail over, and reload the certificates if they changed."""
         self._turn(at)
         if self._credentials.are_new():
             before, self._client = self._client, self._made()
@@ -198,9 +195,9 @@ class EtcdGateway:
             self._at = (failed + 1) % len(self._access.endpoints)
             self._failed_over.set()
 
-    def _unreachable(self, fault: BaseException) -> StoreUnreachableError:
+    def _unreachable(self, error: BaseException) -> StoreUnreachableError:
         where = ", ".join(self._access.endpoints)
-        return StoreUnreachableError(f"etcd cannot be reached at {where}: {describe_error(fault)}.")
+        return StoreUnreachableError(f"etcd cannot be reached at {where}: {describe_error(error)}.")
 
     def _made(self) -> httpx2.AsyncClient:
         tls = self._access.tls

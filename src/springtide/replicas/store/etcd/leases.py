@@ -1,4 +1,4 @@
-"""Leases of etcd: what hangs on one goes with it."""
+"""Lease and transaction calls."""
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -19,39 +19,36 @@ _FAILOVER_PARTS: Final = 9
 
 
 class _Revoked(msgspec.Struct, frozen=True):
-    """Nothing is said of it."""
+    """The empty response to a revocation."""
 
 
 class EtcdLeases:
-    """The leases of one etcd, and transactions on them."""
-
     def __init__(self, gateway: EtcdGateway) -> None:
         self._gateway = gateway
 
     async def ask(self, txn: Fields, kind: type[T]) -> T:
-        """Return what comes of a transaction."""
+        """Run a transaction."""
         return await self._gateway.ask(TXN, txn, kind)
 
     async def grant(self, ttl_s: float) -> int:
-        """Return a new lease; etcd counts whole seconds, and may give a longer one."""
+        """Return a new lease ID. etcd uses whole seconds and may grant a longer TTL."""
         fields = {"TTL": str(ceil(ttl_s))}
         return (await self._gateway.ask("/v3/lease/grant", fields, LeaseResponse)).id
 
     async def keep(self, lease: int) -> bool:
-        """Begin its time anew, and return whether it is still there."""
+        """Send a keepalive; return False if the lease has expired."""
         try:
-            kept = await self._gateway.ask(
+            response = await self._gateway.ask(
                 "/v3/lease/keepalive", {"ID": str(lease)}, KeepAliveResponse
             )
         except LeaseExpiredError:
             return False
-        return kept.result.ttl_s > 0
+        return response.result.ttl_s > 0
 
     async def with_failover(self, renew: Callable[[], Awaitable[T]], *, ttl_s: float) -> T:
         """Run a renewal so that one hung endpoint does not cost the lease."""
         return await self._gateway.with_failover(renew, after_s=ttl_s / _FAILOVER_PARTS)
 
     async def revoke(self, lease: int) -> None:
-        """End it now."""
         with suppress(LeaseExpiredError):
             await self._gateway.ask("/v3/lease/revoke", {"ID": str(lease)}, _Revoked)

@@ -1,4 +1,4 @@
-"""The lock: a key that only one can create, on a lease of its own, so that it goes with its holder."""
+"""Leader lock: a create-only key attached to its own lease."""
 
 from typing import Final
 
@@ -13,7 +13,7 @@ _S_MS: Final = 1000
 
 
 class EtcdLock:
-    """The lock of one workload; a token is the revision at which its key was created."""
+    """The fencing token is the revision at which the key was created."""
 
     def __init__(self, leases: EtcdLeases, key: str) -> None:
         self._leases = leases
@@ -22,44 +22,43 @@ class EtcdLock:
         self._ttl_s = 0.0
 
     def is_held(self, token: int) -> list[Fields]:
-        """Return the conditions under which a token holds the lock.
+        """Return the transaction conditions under which `token` holds the lock.
 
-        In an etcd that began anew revisions come again, but leases do not.
+        The lease is compared too, because revisions repeat after etcd is reset.
         """
         at = api.has_revision(self._key, token)
         lease = self._held.get(token)
         return [at] if lease is None else [at, api.has_lease(self._key, lease)]
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Take it if it is free."""
         self._ttl_s = ttl_ms / _S_MS
         lease = await self._leases.grant(self._ttl_s)
         put = api.put(self._key, holder, lease=lease)
-        taking = api.txn([put], compare=[api.is_absent(self._key)])
-        answer = await self._leases.ask(taking, TxnResponse)
-        if not answer.succeeded:
+        txn = api.txn([put], compare=[api.is_absent(self._key)])
+        response = await self._leases.ask(txn, TxnResponse)
+        if not response.succeeded:
             await self._leases.revoke(lease)
             return None
-        token = answer.header.revision
+        token = response.header.revision
         self._held = {token: lease}
         return LockGrant(token)
 
     async def renew(self, token: int) -> None:
-        """Begin its time anew; a lease that lives does not hold a key that somebody deleted."""
+        """Renew the lease and verify the key, which may have been deleted meanwhile."""
         await self._leases.with_failover(lambda: self._renew(token), ttl_s=self._ttl_s)
 
     async def _renew(self, token: int) -> None:
         lease = self._held.get(token)
         if lease is None or not await self._leases.keep(lease):
             raise _lock_lost_error()
-        looking = api.txn([], compare=self.is_held(token))
-        if not (await self._leases.ask(looking, TxnResponse)).succeeded:
+        txn = api.txn([], compare=self.is_held(token))
+        if not (await self._leases.ask(txn, TxnResponse)).succeeded:
             raise _lock_lost_error()
 
     async def release(self, token: int) -> None:
-        """Delete the key if it is still that of this token, and end the lease."""
-        deleting = api.txn([api.delete(self._key)], compare=self.is_held(token))
-        await self._leases.ask(deleting, TxnResponse)
+        """Delete the key if `token` still holds it, and revoke the lease."""
+        txn = api.txn([api.delete(self._key)], compare=self.is_held(token))
+        await self._leases.ask(txn, TxnResponse)
         lease = self._held.pop(token, None)
         if lease is not None:
             await self._leases.revoke(lease)

@@ -1,4 +1,4 @@
-"""This member in etcd: all its keys hang on one lease that is kept alive, and are written when they change."""
+"""Registration of this member. All its keys are attached to one lease."""
 
 import asyncio
 from contextlib import suppress
@@ -23,12 +23,11 @@ from springtide.replicas.wire.etcd_keys import member_keys, members_prefix
 from springtide.replicas.wire.members import read_environment, write_member
 
 KEEPALIVES_PER_TTL: Final = 3
-"""So many times in its life a lease is kept alive."""
 _TRIES_MAX: Final = 3
 
 
 class DiscoveryConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Where members are found, and what is said of all of this workload."""
+    """The registration prefix and the fields that all members of a workload share."""
 
     workload: WorkloadIdentity
     discovery: str
@@ -36,8 +35,6 @@ class DiscoveryConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EtcdMembership:
-    """One member, if it has joined."""
-
     def __init__(self, leases: EtcdLeases, found: DiscoveryConfig, *, ttl_s: float) -> None:
         self._leases = leases
         self._found = found
@@ -51,12 +48,12 @@ class EtcdMembership:
         self._is_lost = asyncio.Event()
 
     async def join(self, member: Member) -> None:
-        """Write what changed of a member; if it cannot be, it is written when it is kept."""
+        """Write the member's changed keys. After a failure, `keep` retries."""
         self._wanted = member
         await self._write()
 
     async def leave(self) -> None:
-        """Take this run out: its keys go with its lease, those of a later run stay."""
+        """Revoke the lease. Keys rewritten by a later boot are unaffected."""
         self._wanted = None
         async with self._writing:
             lease, self._lease, self._written = self._lease, 0, {}
@@ -64,7 +61,7 @@ class EtcdMembership:
                 await self._leases.revoke(lease)
 
     async def claim(self, key: str) -> bool:
-        """Take a key for the lease of this member, unless it is another one's."""
+        """Attach a key to this member's lease; return False if another member holds it."""
         assert self._wanted is not None, "a member joins before it claims a number"
         own = self._wanted.name
         await self._write()
@@ -72,40 +69,40 @@ class EtcdMembership:
         if not lease:
             raise StoreUnreachableError("The lease of this member ran out; it is granted anew.")
         put = api.put(key, own, lease=lease)
-        taking = api.txn([put], compare=[api.is_absent(key)], otherwise=[api.get(key)])
+        txn = api.txn([put], compare=[api.is_absent(key)], otherwise=[api.get(key)])
         try:
-            answer = await self._leases.ask(taking, TxnResponse)
-            if answer.succeeded:
+            response = await self._leases.ask(txn, TxnResponse)
+            if response.succeeded:
                 return True
-            (kept,) = answer.found[0].kvs
-            return kept.value == own.encode() and await self._is_kept(key, put, kept)
-        except LeaseExpiredError as fault:
+            (existing,) = response.found[0].kvs
+            return existing.value == own.encode() and await self._is_kept(key, put, existing)
+        except LeaseExpiredError as error:
             self._forget(lease)
             raise StoreUnreachableError(
                 "The lease of this member ran out; it is granted anew."
-            ) from fault
+            ) from error
 
-    async def _is_kept(self, key: str, put: api.Fields, kept: api.KeyValue) -> bool:
-        """Hang a key that this member has already on the lease that it has now."""
-        again = api.txn([put], compare=[api.has_revision(key, kept.mod_revision)])
+    async def _is_kept(self, key: str, put: api.Fields, existing: api.KeyValue) -> bool:
+        """Move a key that this member already holds to its current lease."""
+        again = api.txn([put], compare=[api.has_revision(key, existing.mod_revision)])
         return (await self._leases.ask(again, TxnResponse)).succeeded
 
     def lost(self) -> None:
-        """Know that etcd knows nothing of this member any more."""
+        """Register again, because etcd lost its data."""
         self._lease, self._written = 0, {}
         self._is_lost.set()
 
     def seen(self, mirror: EtcdWatchCache) -> None:
-        """Look whether somebody deleted a key of this member; if so, it is written again."""
+        """Register again if one of this member's keys was deleted."""
         if any(mirror.lacks(key, self._written_at) for key in self._written):
             self._written = {}
             self._is_lost.set()
 
     async def keep(self) -> Never:
-        """Stay a member: keep the lease, and write all again if it ran out."""
+        """Renew the lease until cancelled, and register again if it expires."""
         while True:
             self._is_lost.clear()
-            # Whoever joins was told; what others say is heard nevertheless.
+            # `join` has already raised these errors; they must not end the watch.
             with suppress(StoreDeniedError, StoreDataError):
                 await self._keep()
             with suppress(TimeoutError):
@@ -149,15 +146,15 @@ class EtcdMembership:
         ]
         gone = [api.delete(key) for key in self._written if key not in wanted]
         try:
-            answer = await self._leases.ask(api.txn([*puts, *gone], compare=compare), TxnResponse)
+            response = await self._leases.ask(api.txn([*puts, *gone], compare=compare), TxnResponse)
         except StoreError:
-            # Nobody knows what is written by now, so all is written next time.
+            # The outcome is unknown, so rewrite every key next time.
             self._written = {}
             raise
-        if not answer.succeeded:
+        if not response.succeeded:
             return False
-        # Meanwhile the lease may have been found to be gone; then this is gone as well.
-        self._written_at = answer.header.revision
+        # If the lease expired meanwhile, these keys are gone too.
+        self._written_at = response.header.revision
         self._written = wanted if lease == self._lease else {}
         return True
 

@@ -1,4 +1,4 @@
-"""Tells what changed, and nothing twice, unless the store was away meanwhile."""
+"""Turns changes in the watch cache into deduplicated store events."""
 
 import asyncio
 
@@ -17,8 +17,6 @@ _NO_VALUES = ValuesRead({})
 
 
 class EtcdNotifier:
-    """What one follower was told of a mirror; members are gathered for a while."""
-
     def __init__(
         self, mirror: EtcdWatchCache, deliver: StoreEventHandler, *, gather_s: float
     ) -> None:
@@ -30,24 +28,23 @@ class EtcdNotifier:
         self._is_away = False
 
     def close(self) -> None:
-        """Tell nothing more."""
         if self._due is not None:
             self._due.cancel()
             self._due = None
 
     def away(self, why: str) -> None:
-        """Tell once that the store is not heard; all is told again when it is."""
+        """Report an outage once. The full state is emitted again after it."""
         self.close()
         if not self._is_away:
             self._is_away, self._told = True, {CacheSection.VALUES: _NO_VALUES}
             self._deliver(StoreUnavailable(why))
 
     def lost(self) -> None:
-        """Tell that there is nothing any more, before whatever came afterwards."""
+        """Emit an absent status after etcd lost its data."""
         self._tell(CacheSection.STATUS, _NO_STATUS)
 
     def confirmed(self) -> None:
-        """Tell what differs from what was told, and that all of it is so."""
+        """Emit pending changes, followed by `Confirmed`."""
         self.close()
         self._is_away = False
         for part in CacheSection:
@@ -55,7 +52,7 @@ class EtcdNotifier:
         self._deliver(Confirmed())
 
     def changed(self, parts: set[CacheSection]) -> None:
-        """Tell what changed; members a little later, with others that change meanwhile."""
+        """Emit the changed sections. Member changes are batched."""
         if CacheSection.RECORDS in parts:
             # A record must not be compared with an older list of members.
             self._tell(CacheSection.MEMBERS, self._now(CacheSection.MEMBERS))
@@ -85,7 +82,7 @@ class EtcdNotifier:
             case CacheSection.VALUES:
                 return self._mirror.values
 
-    def _tell(self, part: CacheSection, whole: StoreEvent) -> None:
-        if self._told.get(part) != whole:
-            self._told[part] = whole
-            self._deliver(whole)
+    def _tell(self, part: CacheSection, event: StoreEvent) -> None:
+        if self._told.get(part) != event:
+            self._told[part] = event
+            self._deliver(event)

@@ -1,4 +1,4 @@
-"""The store in etcd: what one member has of its workload's keys."""
+"""The etcd implementation of `Store`."""
 
 from collections.abc import Set
 from types import TracebackType
@@ -51,35 +51,34 @@ _TRIES_MAX: Final = 3
 
 
 class EtcdValues:
-    """The values of one workload."""
+    """Application values, one key each. The last write wins."""
 
     def __init__(self, leases: EtcdLeases, place: KeyScope) -> None:
         self._leases = leases
         self._place = place
 
     def key_of(self, folder: ValueFolder) -> str:
-        """Return where the values of a folder lie."""
         return folder_key(self._place, folder)
 
     async def put(self, key: ValueKey, text: str) -> int:
-        """Write a value and return its revision; of many that come at once, a few more may find room."""
+        """Write a value and return its revision. Concurrent writes may exceed VALUES_MAX."""
         why = key_problem(key) or size_problem(key, text)
         if why:
             raise StoreLimitError(why)
         at = value_key(self._place, key)
         if text and not await self._has_room(at, key.folder):
             raise StoreLimitError(folder_full_message(key))
-        writing = api.put(at, text) if text else api.delete(at)
-        return (await self._leases.ask(api.txn([writing]), TxnResponse)).header.revision
+        txn = api.put(at, text) if text else api.delete(at)
+        return (await self._leases.ask(api.txn([txn]), TxnResponse)).header.revision
 
     async def _has_room(self, at: str, folder: ValueFolder) -> bool:
-        counting = api.txn([api.get(at), api.count(f"{self.key_of(folder)}/")])
-        own, below = (await self._leases.ask(counting, TxnResponse)).found
+        txn = api.txn([api.get(at), api.count(f"{self.key_of(folder)}/")])
+        own, below = (await self._leases.ask(txn, TxnResponse)).found
         return bool(own.kvs) or below.count < VALUES_MAX
 
 
 class EtcdStore:
-    """A store of one workload, to be closed by leaving its block; raises Unusable for a wrong setting."""
+    """Use as an async context manager. Raises `HttpConfigError` for invalid settings."""
 
     def __init__(
         self,
@@ -123,18 +122,17 @@ class EtcdStore:
 
     @property
     def asked(self) -> int:
-        """Return how many requests were made so far."""
+        """The number of requests sent so far."""
         return self._gateway.asked
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        """Tell what there is and then what changes, until cancelled."""
-        looked_at = workload_ranges(self._keys, members_prefix(self._access.discovery))
-        mirror = EtcdWatchCache(self._keys, looked_at, self._workload)
-        teller = EtcdNotifier(mirror, deliver, gather_s=self._access.pace.gather_s)
-        following = EtcdWatcher(
+        ranges = workload_ranges(self._keys, members_prefix(self._access.discovery))
+        cache = EtcdWatchCache(self._keys, ranges, self._workload)
+        notifier = EtcdNotifier(cache, deliver, gather_s=self._access.pace.gather_s)
+        watcher = EtcdWatcher(
             self._gateway,
-            mirror=mirror,
-            teller=teller,
+            mirror=cache,
+            teller=notifier,
             membership=self._membership,
             pace=self._access.pace,
             rng=self._rng,
@@ -142,111 +140,96 @@ class EtcdStore:
             key_of=self._values.key_of,
         )
         try:
-            await following.run()
+            await watcher.run()
         finally:
-            teller.close()
+            notifier.close()
 
     async def join(self, member: Member) -> None:
-        """Register this member, or change what others see of it."""
         await self._membership.join(member)
 
     async def leave(self) -> None:
-        """Take this member out."""
         await self._membership.leave()
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Take the lock if it is free."""
         return await self._lock.acquire(holder, ttl_ms=ttl_ms)
 
     async def renew(self, token: int) -> None:
-        """Hold the lock for another while."""
         await self._lock.renew(token)
 
     async def release(self, token: int) -> None:
-        """Give the lock back."""
         await self._lock.release(token)
 
     async def put_status(self, offer: StatusWrite) -> int:
-        """Write the status over what it was made from, as long as the lock is held."""
         leader, before = await self._stored()
         _check(offer, leader, before)
         has_objects = before is not None and has_object_times(before.value)
         value = write_status(offer.status, has_objects=has_objects)
         status = self._keys.status
-        writing = api.txn(
+        txn = api.txn(
             [api.put(status, value)],
             compare=[*self._lock.is_held(offer.token), api.has_revision(status, offer.revision)],
             otherwise=[api.get(self._keys.leader), api.get(status)],
         )
-        answer = await self._leases.ask(writing, TxnResponse)
-        if not answer.succeeded:
-            _check(offer, *_both(answer))
-            # The numbers are the same, so this is another lock, in an etcd that began anew.
+        response = await self._leases.ask(txn, TxnResponse)
+        if not response.succeeded:
+            _check(offer, *_both(response))
+            # Token and revision match, so etcd was reset and this is a different lock.
             raise _conflict(FenceReason.DEPOSED)
-        return answer.header.revision
+        return response.header.revision
 
     async def read_status(self) -> StatusRead | StatusDamaged:
-        """Return the status as it is now."""
         return status_of((await self._stored())[1])
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
-        """Write a record without any lease."""
+        """Write the record without a lease, so that it outlives the member."""
         put = api.put(self._keys.record(index), write_record(record))
         await self._leases.ask(api.txn([put]), TxnResponse)
 
     async def delete_record(self, index: int, boot: str) -> None:
-        """Delete the record of this run, and of no other."""
         key = self._keys.record(index)
         for _ in range(_TRIES_MAX):
-            kept = await self._at(key)
-            if kept is None or read_record(kept.value).boot != boot:
+            existing = await self._at(key)
+            if existing is None or read_record(existing.value).boot != boot:
                 return
-            deleting = api.txn(
-                [api.delete(key)], compare=[api.has_revision(key, kept.mod_revision)]
-            )
-            if (await self._leases.ask(deleting, TxnResponse)).succeeded:
+            txn = api.txn([api.delete(key)], compare=[api.has_revision(key, existing.mod_revision)])
+            if (await self._leases.ask(txn, TxnResponse)).succeeded:
                 return
         raise StoreConflictError(
             FenceReason.CHANGED, f"The record of {index} is written again and again."
         )
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        """Tell the values of these folders."""
         self._looking.at(folders)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
-        """Write a value without any lease, or delete it."""
         return await self._values.put(key, text)
 
     async def claim_index(self, index: int) -> bool:
-        """Take a number on the lease of the member that joined."""
         return await self._membership.claim(self._keys.number(index))
 
     async def set_cost(self, member: str, cost: int) -> None:
-        """Raise Denied: members in etcd are processes, and no controller of pods picks among them."""
         raise StoreDeniedError(
             f"{member} cannot cost {cost}: only pods in a cluster have a deletion cost."
         )
 
     async def replicas(self) -> int | None:
-        """Return that etcd cannot tell."""
         return None
 
     async def _stored(self) -> tuple[KeyValue | None, KeyValue | None]:
-        reading = api.txn([api.get(self._keys.leader), api.get(self._keys.status)])
-        return _both(await self._leases.ask(reading, TxnResponse))
+        txn = api.txn([api.get(self._keys.leader), api.get(self._keys.status)])
+        return _both(await self._leases.ask(txn, TxnResponse))
 
     async def _at(self, key: str) -> KeyValue | None:
-        answer = await self._leases.ask(api.txn([api.get(key)]), TxnResponse)
-        return _first(answer, 0)
+        response = await self._leases.ask(api.txn([api.get(key)]), TxnResponse)
+        return _first(response, 0)
 
 
-def _both(answer: TxnResponse) -> tuple[KeyValue | None, KeyValue | None]:
-    return _first(answer, 0), _first(answer, 1)
+def _both(response: TxnResponse) -> tuple[KeyValue | None, KeyValue | None]:
+    return _first(response, 0), _first(response, 1)
 
 
-def _first(answer: TxnResponse, place: int) -> KeyValue | None:
-    return next(iter(answer.found[place].kvs), None)
+def _first(response: TxnResponse, place: int) -> KeyValue | None:
+    return next(iter(response.found[place].kvs), None)
 
 
 def _check(offer: StatusWrite, leader: KeyValue | None, before: KeyValue | None) -> None:
@@ -271,12 +254,12 @@ def etcd_store(
     is_observing: bool = False,
     path: FieldPath = ("store", "etcd"),
 ) -> EtcdStore:
-    """Return the store of a workload, to be entered; raises InvalidDocument."""
+    """Create a store from a configuration section; raises `InvalidDocument`."""
 
     def seconds(text: str, field: str) -> float:
         return parse_ms(text, origin, (*path, field)) / 1000
 
-    is_open = all(each.startswith("http:") for each in entry.endpoints)
+    is_plaintext = all(each.startswith("http:") for each in entry.endpoints)
     access = EtcdConfig(
         endpoints=entry.endpoints,
         prefix=entry.prefix,
@@ -284,7 +267,7 @@ def etcd_store(
         type_id=entry.type_id,
         user=entry.user,
         password_file=entry.password_file,
-        tls=None if is_open else files_of(entry.tls),
+        tls=None if is_plaintext else files_of(entry.tls),
         timeout_s=seconds(entry.timeout, "timeout"),
         pace=EtcdTiming(
             member_ttl_s=seconds(entry.member_ttl, "memberTtl"),
@@ -293,5 +276,5 @@ def etcd_store(
     )
     try:
         return EtcdStore(access, workload, rng=rng, is_observing=is_observing)
-    except HttpConfigError as fault:
-        raise origin.fault((*path, fault.field), fault.why) from fault
+    except HttpConfigError as error:
+        raise origin.fault((*path, error.field), error.why) from error

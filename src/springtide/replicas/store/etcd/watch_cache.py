@@ -1,7 +1,7 @@
-"""What is known of the keys of a workload: as of one revision, from reads and from watches alike.
+"""Local cache of a workload's keys.
 
-Both go through one door, so that what a read drops no event brings in (a member that cannot be read is no
-member), and what is older than what is known changes nothing.
+Reads and watch events share one code path, so both skip undecodable members and ignore data older
+than the cache.
 """
 
 from collections.abc import Iterable, Mapping
@@ -32,7 +32,7 @@ from springtide.wire.errors import MalformedObjectError
 
 
 class CacheSection(Enum):
-    """What can have changed, in the order in which it is told."""
+    """Sections of the cache, in notification order."""
 
     STATUS = auto()
     MEMBERS = auto()
@@ -43,7 +43,7 @@ class CacheSection(Enum):
 
 
 class RangeSnapshot(msgspec.Struct, frozen=True, kw_only=True):
-    """What was read of all spans at one revision: of each what is newer than its `since`."""
+    """A read of all ranges at one revision, each limited to keys newer than its `since`."""
 
     revision: int
     found: tuple[RangeResponse, ...]
@@ -51,8 +51,6 @@ class RangeSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EtcdWatchCache:
-    """The keys, and what they mean; `seen` is up to which revision each span is known."""
-
     def __init__(
         self,
         keys: WorkloadKeys,
@@ -69,60 +67,57 @@ class EtcdWatchCache:
         self._seen = [ABSENT for _ in looked_at]
 
     def look_at(self, folders: Mapping[ValueFolder, str]) -> None:
-        """Look at the keys of these folders, too; of what was looked at before, what is known stays so."""
+        """Set the watched value folders, keeping the data of unchanged ranges."""
         known = dict(zip(self.spans, zip(self._held, self._seen, strict=True), strict=True))
         self._folders = dict(folders)
         self.spans = (*self._fixed, *folder_ranges(self._folders.values()))
         kept = [known.get(each, ({}, ABSENT)) for each in self.spans]
-        self._held, self._seen = tuple(held for held, _ in kept), [seen for _, seen in kept]
+        self._held, self._seen = tuple(cached for cached, _ in kept), [seen for _, seen in kept]
 
     @property
     def seen(self) -> tuple[int, ...]:
-        """Return up to which revision each span is known."""
+        """The revision up to which each range is current."""
         return tuple(self._seen)
 
     def forget(self) -> None:
-        """Trust nothing that is known: the next reading is one of everything."""
+        """Make the next read a full relist."""
         self._seen = [ABSENT for _ in self.spans]
 
     def take(self, reading: RangeSnapshot) -> bool:
-        """Take in what was read, and return whether all is known by that.
-
-        Something that was deleted unseen shows in the number of keys alone.
-        """
+        """Apply a read; return False if the key count reveals a missed deletion."""
         taken = [self._take(each, reading) for each in range(len(self.spans))]
         return all(taken)
 
     def see(self, events: Iterable[KeyEvent]) -> set[CacheSection]:
-        """Take in what happened, and return what may have changed by it."""
+        """Apply watch events and return the affected sections."""
         return {part for each in events if (part := self._see(each)) is not None}
 
     def lacks(self, key: str, revision: int) -> bool:
-        """Return whether a key that was written at a revision is not there any more."""
-        place = self._place(key)
-        return place is not None and revision <= self._seen[place] and key not in self._held[place]
+        """Return whether a key written at `revision` has since been deleted."""
+        position = self._place(key)
+        return (
+            position is not None
+            and revision <= self._seen[position]
+            and key not in self._held[position]
+        )
 
     @property
     def status(self) -> StatusRead | StatusDamaged:
-        """Return the status as it is to be told."""
         return status_of(self._at(self._keys.status))
 
     @property
     def lock(self) -> LockRead:
-        """Return who holds the lock."""
         return lock_of(self._at(self._keys.leader))
 
     @property
     def members(self) -> MembersRead:
-        """Return all members in their order."""
         return MembersRead(tuple(sorted(self._members.values(), key=lambda e: (e.id, e.name))))
 
     @property
     def records(self) -> RecordsRead:
-        """Return all records by number."""
         found: dict[int, ProtectionRecord] = {}
-        for held in self._held:
-            for key, kv in held.items():
+        for cached in self._held:
+            for key, kv in cached.items():
                 index = self._keys.index(key)
                 if index is not None:
                     found[index] = read_record(kv.value)
@@ -130,10 +125,10 @@ class EtcdWatchCache:
 
     @property
     def numbers(self) -> NumbersRead:
-        """Return who claimed which number."""
+        """The holder of each claimed index."""
         found: dict[int, str] = {}
-        for held in self._held:
-            for key, kv in held.items():
+        for cached in self._held:
+            for key, kv in cached.items():
                 index = self._keys.claimed(key)
                 if index is not None:
                     found[index] = kv.value.decode(errors="replace")
@@ -141,61 +136,60 @@ class EtcdWatchCache:
 
     @property
     def values(self) -> ValuesRead:
-        """Return the values of all folders."""
         return ValuesRead(
             {each: limit_values(self._in(key)) for each, key in self._folders.items()}
         )
 
     def _in(self, folder: str) -> dict[str, str]:
-        """Return what lies in a folder, by subkey."""
+        """Return a folder's values by subkey."""
         own, below = folder_ranges([folder])
         return {
             key.removeprefix(own.key).removeprefix("/"): kv.value.decode(errors="replace")
-            for span, held in zip(self.spans, self._held, strict=True)
+            for span, cached in zip(self.spans, self._held, strict=True)
             if span in (own, below)
-            for key, kv in held.items()
+            for key, kv in cached.items()
         }
 
-    def _take(self, place: int, reading: RangeSnapshot) -> bool:
-        held, found = self._held[place], reading.found[place]
-        if self._seen[place] > reading.revision:
-            # Events came meanwhile that are newer than the answer, so it brings nothing.
+    def _take(self, position: int, reading: RangeSnapshot) -> bool:
+        cached, found = self._held[position], reading.found[position]
+        if self._seen[position] > reading.revision:
+            # The watch is already ahead of this response.
             return True
-        if not reading.since[place]:
-            for key in list(held):
-                self._drop(held, key)
+        if not reading.since[position]:
+            for key in list(cached):
+                self._drop(cached, key)
         for each in found.kvs:
-            self._put(held, each)
-        is_all = len(held) == found.count
-        if is_all:
-            self._seen[place] = reading.revision
-        return is_all
+            self._put(cached, each)
+        is_complete = len(cached) == found.count
+        if is_complete:
+            self._seen[position] = reading.revision
+        return is_complete
 
     def _see(self, event: KeyEvent) -> CacheSection | None:
         key = event.kv.key.decode(errors="replace")
-        place = self._place(key)
-        if place is None or event.kv.mod_revision <= self._seen[place]:
+        position = self._place(key)
+        if position is None or event.kv.mod_revision <= self._seen[position]:
             return None
-        held = self._held[place]
+        cached = self._held[position]
         if event.type == DELETE:
-            self._drop(held, key)
+            self._drop(cached, key)
         else:
-            self._put(held, event.kv)
+            self._put(cached, event.kv)
         return self._part(key)
 
     def reach(self, watch: int, revision: int) -> None:
-        """Know that a watch told all that there is up to a revision."""
+        """Record that a watch has delivered everything up to `revision`."""
         self._seen[watch] = max(self._seen[watch], revision)
 
-    def _drop(self, held: dict[str, KeyValue], key: str) -> None:
-        held.pop(key, None)
+    def _drop(self, cached: dict[str, KeyValue], key: str) -> None:
+        cached.pop(key, None)
         self._members.pop(key, None)
 
-    def _put(self, held: dict[str, KeyValue], kv: KeyValue) -> None:
+    def _put(self, cached: dict[str, KeyValue], kv: KeyValue) -> None:
         key = kv.key.decode(errors="replace")
         is_member = self._part(key) is CacheSection.MEMBERS
-        # The values of members are kept as members alone.
-        held[key] = msgspec.structs.replace(kv, value=b"") if is_member else kv
+        # Members are cached only in decoded form.
+        cached[key] = msgspec.structs.replace(kv, value=b"") if is_member else kv
         if not is_member:
             return
         self._members.pop(key, None)
@@ -223,29 +217,27 @@ class EtcdWatchCache:
             return (
                 CacheSection.NUMBERS if key.startswith(self._keys.numbers) else CacheSection.RECORDS
             )
-        place = self._place(key)
+        position = self._place(key)
         return (
             CacheSection.VALUES
-            if place is not None and place >= len(self._fixed)
+            if position is not None and position >= len(self._fixed)
             else CacheSection.MEMBERS
         )
 
     def _at(self, key: str) -> KeyValue | None:
-        return next((held[key] for held in self._held if key in held), None)
+        return next((cached[key] for cached in self._held if key in cached), None)
 
 
 def status_of(kv: KeyValue | None) -> StatusRead | StatusDamaged:
-    """Return a status as it is to be told."""
     if kv is None:
         return StatusRead(status=None)
     try:
         return StatusRead(status=read_status(kv.value), revision=kv.mod_revision)
-    except MalformedObjectError as fault:
-        return StatusDamaged(why=str(fault), revision=kv.mod_revision)
+    except MalformedObjectError as error:
+        return StatusDamaged(why=str(error), revision=kv.mod_revision)
 
 
 def lock_of(kv: KeyValue | None) -> LockRead:
-    """Return a lock as it is to be told."""
     if kv is None:
         return LockRead(ABSENT)
     return LockRead(kv.mod_revision, kv.value.decode(errors="replace"))

@@ -1,7 +1,7 @@
-"""Follows the keys of a workload: reads what is new, watches from there, and reads again now and then.
+"""List-and-watch loop for a workload's keys, with periodic resync.
 
-A stream that breaks is begun again after what is known, so that nothing is lost and nothing comes twice. Each
-read tells also whether etcd lost what it had: then its revision is smaller than one that was seen.
+A broken watch resumes after the last known revision, so no event is lost or repeated. A read whose
+revision has gone backwards shows that etcd lost its data.
 """
 
 import asyncio
@@ -38,17 +38,17 @@ _JITTER_STEPS: Final = 1000
 
 
 class CompactedError(StoreError):
-    """What came after the revision that was wanted is forgotten: all has to be read again."""
+    """The start revision was compacted; a full relist is required."""
 
 
 class WatchClosedError(StoreError):
-    """The stream ended; nothing is lost by it."""
+    """The watch ended and can be resumed without loss."""
 
 
 async def watch_ranges(
     gateway: EtcdGateway, looked_at: tuple[KeyRange, ...], seen: tuple[int, ...]
 ) -> AsyncGenerator[WatchResponse]:
-    """Yield what is told after what is known, until the stream breaks; raises StoreFault then."""
+    """Yield watch responses after the revisions `seen`; raise StoreError when it ends."""
     async with gateway.stream(WATCH_PATH, watch_requests(looked_at, seen)) as parts:
         async for line in split_lines(parts):
             yield parse_watch_line(line, has_user=gateway.has_user)
@@ -56,7 +56,7 @@ async def watch_ranges(
 
 
 async def split_lines(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Yield whole lines, empty ones not."""
+    """Yield complete, non-empty lines."""
     kept: list[bytes] = []
     size = 0
     async for part in parts:
@@ -79,16 +79,16 @@ def _complete_lines(kept: list[bytes], ended: list[bytes]) -> Iterator[bytes]:
 
 
 def parse_watch_line(line: bytes, *, has_user: bool) -> WatchResponse:
-    """Return what a line tells, or raise what it says that ended the watch."""
-    told = decode_response(line, WatchLine, WATCH_PATH)
-    if told.error is not None:
-        raise errors.from_stream(told.error.words, has_user=has_user)
-    if told.result is None:
+    """Decode a line, or raise the error that ended the watch."""
+    event = decode_response(line, WatchLine, WATCH_PATH)
+    if event.error is not None:
+        raise errors.from_stream(event.error.words, has_user=has_user)
+    if event.result is None:
         raise StoreDataError("A line of the watch says nothing. Correct the endpoints.")
-    if told.result.compact_revision:
-        raise CompactedError(f"etcd forgot what came before {told.result.compact_revision}.")
-    if told.result.canceled:
-        why = told.result.cancel_reason
+    if event.result.compact_revision:
+        raise CompactedError(f"etcd forgot what came before {event.result.compact_revision}.")
+    if event.result.canceled:
+        why = event.result.cancel_reason
         if errors.COMPACTED in why:
             raise CompactedError(f"etcd forgot what was to be watched ({why}).")
         raise (
@@ -96,12 +96,10 @@ def parse_watch_line(line: bytes, *, has_user: bool) -> WatchResponse:
             if why
             else StoreUnreachableError("The watch was ended.")
         )
-    return told.result
+    return event.result
 
 
 class EtcdWatcher:
-    """One follower, from its first read until it is cancelled."""
-
     def __init__(
         self,
         gateway: EtcdGateway,
@@ -128,33 +126,33 @@ class EtcdWatcher:
         self._tries = 0
 
     async def run(self) -> Never:
-        """Tell what there is and what changes."""
+        """Emit the current state and then changes, until cancelled."""
         while True:
-            looked_at = self._looking.folders
-            self._mirror.look_at({each: self._key_of(each) for each in sorted(looked_at)})
+            watched = self._looking.folders
+            self._mirror.look_at({each: self._key_of(each) for each in sorted(watched)})
             try:
                 await self._catch_up()
-            except StoreError as fault:
-                self._teller.away(str(fault))
+            except StoreError as error:
+                self._teller.away(str(error))
             else:
-                await self._session_from(asyncio.get_running_loop().time(), looked_at)
+                await self._session_from(asyncio.get_running_loop().time(), watched)
             await self._wait()
 
     async def _catch_up(self) -> None:
-        """Read what is new, or all if something was deleted unseen."""
+        """Read incrementally, and relist if a deletion was missed."""
         if not await self._read():
             self._mirror.forget()
             await self._read()
         self._teller.confirmed()
 
-    async def _session_from(self, began_s: float, looked_at: frozenset[ValueFolder]) -> None:
-        await self._session(looked_at)
-        if asyncio.get_running_loop().time() - began_s > self._pace.again_s_max:
-            # It went well for long enough, so that the next try may come soon.
+    async def _session_from(self, started_s: float, watched: frozenset[ValueFolder]) -> None:
+        await self._session(watched)
+        if asyncio.get_running_loop().time() - started_s > self._pace.again_s_max:
+            # The session was stable, so reset the backoff.
             self._tries = 0
 
-    async def _session(self, looked_at: frozenset[ValueFolder]) -> None:
-        """Watch, confirm and stay a member until one of them fails, or something else is to be watched."""
+    async def _session(self, watched: frozenset[ValueFolder]) -> None:
+        """Watch, resync and renew the membership until one fails or the folders change."""
         self._owed, self._watched_to = {}, {}
         try:
             async with asyncio.TaskGroup() as group:
@@ -162,18 +160,18 @@ class EtcdWatcher:
                     *(self._watch(span) for span in range(len(self._mirror.spans))),
                     self._confirm(),
                     self._membership.keep(),
-                    self._until_other(looked_at),
+                    self._until_other(watched),
                     self._until_failover(),
                 ):
                     group.create_task(work)
         except* CompactedError:
             self._mirror.forget()
         except* StoreError:
-            # Whether it is away shows when it is asked again, in a moment.
+            # The next read shows whether the store is unavailable.
             pass
 
-    async def _until_other(self, looked_at: frozenset[ValueFolder]) -> Never:
-        await self._looking.until_other(looked_at)
+    async def _until_other(self, watched: frozenset[ValueFolder]) -> Never:
+        await self._looking.until_other(watched)
         raise WatchClosedError("Other values are to be watched.")
 
     async def _until_failover(self) -> Never:
@@ -190,16 +188,16 @@ class EtcdWatcher:
             self._gateway, (self._mirror.spans[span],), (self._mirror.seen[span],)
         )
         async with aclosing(stream):
-            async for told in stream:
-                await self._see(told, span)
+            async for event in stream:
+                await self._see(event, span)
         raise AssertionError("a watch ends with a fault")
 
-    async def _see(self, told: WatchResponse, span: int) -> None:
-        changed = self._mirror.see(told.events)
-        for each in told.events[-1:]:
+    async def _see(self, event: WatchResponse, span: int) -> None:
+        changed = self._mirror.see(event.events)
+        for each in event.events[-1:]:
             self._mirror.reach(span, each.kv.mod_revision)
-        self._watched_to[span] = max(self._watched_to.get(span, ABSENT), told.header.revision)
-        self._know(told.header)
+        self._watched_to[span] = max(self._watched_to.get(span, ABSENT), event.header.revision)
+        self._know(event.header)
         self._membership.seen(self._mirror)
         if CacheSection.RECORDS in changed and self._has_record_without_member():
             # The watch of members may lag: read both at one revision.
@@ -222,27 +220,29 @@ class EtcdWatcher:
             self._teller.confirmed()
 
     async def _read(self) -> bool:
-        """Take in what is new, and return whether all is known by that."""
+        """Apply an incremental read; return whether the cache is now complete."""
         since, known = self._mirror.seen, self._known
-        answer = await self._gateway.ask(TXN, read_request(self._mirror.spans, since), TxnResponse)
-        if _was_reset(known, answer.header):
+        response = await self._gateway.ask(
+            TXN, read_request(self._mirror.spans, since), TxnResponse
+        )
+        if _was_reset(known, response.header):
             self._known = ResponseHeader()
             self._mirror.forget()
             self._teller.lost()
             self._membership.lost()
             return False
-        self._know(answer.header)
+        self._know(response.header)
         self._owed |= {
             span: max(kv.mod_revision for kv in found.kvs)
-            for span, found in enumerate(answer.found)
+            for span, found in enumerate(response.found)
             if found.kvs
         }
-        revision = answer.header.revision
-        is_all = self._mirror.take(
-            RangeSnapshot(revision=revision, found=answer.found, since=since)
+        revision = response.header.revision
+        is_complete = self._mirror.take(
+            RangeSnapshot(revision=revision, found=response.found, since=since)
         )
         self._membership.seen(self._mirror)
-        return is_all
+        return is_complete
 
     def _know(self, header: ResponseHeader) -> None:
         if header.revision > self._known.revision:
@@ -259,6 +259,6 @@ class EtcdWatcher:
 
 
 def _was_reset(known: ResponseHeader, now: ResponseHeader) -> bool:
-    """Return whether this is not the store that was known, or one that began anew."""
+    """Return whether the cluster ID changed or the revision went backwards."""
     is_other = bool(known.cluster_id) and known.cluster_id != now.cluster_id
     return is_other or now.revision < known.revision

@@ -1,4 +1,4 @@
-"""Where the members of one workload meet in a cluster, and which pod this process is in."""
+"""Settings of the Kubernetes store."""
 
 from typing import Final
 
@@ -26,13 +26,13 @@ _NAMED: Final = ("status_name", "records_name", "lock_name", "values_name")
 
 
 class KubernetesStoreConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The objects of one workload; all are in the namespace of its pods.
+    """Identifies this pod and the workload's objects, all in one namespace.
 
-    `selector` chooses the pods. `pod_uid` keeps a process from writing on a later pod of the same name; it is
-    taken from the pod where it is empty. `container` is the one that the process runs in; where it is empty,
-    all containers of a pod count. Only a StatefulSet gives ordinals; `ordinals_start` is read from it where it
-    is None. Names that are empty are made of the workload's. A fleet that only observes has a status and a lock
-    of its own; the records are the same.
+    - `pod_uid` prevents writes to a recreated pod of the same name; read from the pod by default.
+    - `container` is the member's container; by default all containers count.
+    - `ordinals_start` is read from the StatefulSet by default.
+    - Object names default to names derived from the workload.
+    - `is_observing` selects a separate status and lock; records are shared.
     """
 
     namespace: str
@@ -52,38 +52,33 @@ class KubernetesStoreConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def names(self) -> StoreObjectNames:
-        """Return the names of the objects."""
-        made = store_object_names(self.workload, is_observing=self.is_observing)
+        defaults = store_object_names(self.workload, is_observing=self.is_observing)
         return StoreObjectNames(
-            status=self.status_name or made.status,
-            records=self.records_name or made.records,
-            lock=self.lock_name or made.lock,
-            values=self.values_name or made.values,
+            status=self.status_name or defaults.status,
+            records=self.records_name or defaults.records,
+            lock=self.lock_name or defaults.lock,
+            values=self.values_name or defaults.values,
         )
 
     @property
     def status(self) -> ObjectRef:
-        """Return the ConfigMap of the status."""
         return self._config_map(self.names.status)
 
     @property
     def records(self) -> ObjectRef:
-        """Return the ConfigMap of the records."""
         return self._config_map(self.names.records)
 
     @property
     def values(self) -> ObjectRef:
-        """Return the ConfigMap of the application's own values."""
         return self._config_map(self.names.values)
 
     @property
     def own_pod(self) -> ObjectRef:
-        """Return the pod of this process."""
         return ObjectRef(resource=PODS, namespace=self.namespace, name=self.pod, uid=self.pod_uid)
 
     @property
     def owner(self) -> ObjectRef | None:
-        """Return the workload, None if it is of a kind whose scale is not read."""
+        """The workload, or None if its kind has no supported scale subresource."""
         resource = _WORKLOADS.get(self.kind)
         if resource is None:
             return None
@@ -91,16 +86,14 @@ class KubernetesStoreConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_ordinals(self) -> bool:
-        """Return whether names of pods end in ordinals."""
         return self.kind == STATEFUL_SET
 
     @property
     def pods(self) -> WatchScope:
-        """Return which pods are members."""
         return WatchScope(namespace=self.namespace, labels=self.selector)
 
     def named(self, name: str) -> WatchScope:
-        """Return the scope of one object, as rights by name want it."""
+        """Return a scope for one object, as RBAC rules with `resourceNames` require."""
         return WatchScope(namespace=self.namespace, fields=f"metadata.name={name}")
 
     def _config_map(self, name: str) -> ObjectRef:
@@ -108,7 +101,7 @@ class KubernetesStoreConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def validate_config(access: KubernetesStoreConfig) -> KubernetesStoreConfig:
-    """Return it if it can be tried, or raise Unusable with the field and the remedy."""
+    """Return the settings, or raise `KubeconfigError` for the first invalid field."""
     for field in _REQUIRED + _NAMED:
         name = getattr(access, field)
         if not name and field in _REQUIRED:
@@ -138,8 +131,8 @@ def validate_config(access: KubernetesStoreConfig) -> KubernetesStoreConfig:
 def _check_selector(text: str) -> None:
     try:
         requirements = parse_selector(text).requirements
-    except MalformedSelectorError as fault:
-        raise _config_error("selector", f"{fault}; write it as kubectl's -l takes it.") from fault
+    except MalformedSelectorError as error:
+        raise _config_error("selector", f"{error}; write it as kubectl's -l takes it.") from error
     if not requirements:
         raise _config_error(
             "selector", "it chooses every pod; give the labels of the workload's pods."

@@ -1,4 +1,4 @@
-"""Faults of a cluster as faults of a store: what somebody who only wants to store can do about them."""
+"""Maps Kubernetes API errors to store errors."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,27 +17,25 @@ from springtide.wire.errors import DocumentError
 
 @contextmanager
 def translate_errors() -> Iterator[None]:
-    """Raise what a store raises instead of what a cluster does."""
     try:
         yield
-    except (cluster.ClusterError, DocumentError) as fault:
-        raise to_store_error(fault) from fault
+    except (cluster.ClusterError, DocumentError) as error:
+        raise to_store_error(error) from error
 
 
 def to_store_error(fault: cluster.ClusterError | DocumentError) -> StoreError:
-    """Return the fault of a store that stands for one of a cluster."""
-    words = str(fault)
+    message = str(fault)
     match fault:
         case cluster.ConflictError():
-            return StoreConflictError(FenceReason.CHANGED, words)
+            return StoreConflictError(FenceReason.CHANGED, message)
         case (
             cluster.ForbiddenError()
             | cluster.NotFoundError()
             | cluster.NotServedError()
             | cluster.KubeconfigError()
         ):
-            return StoreDeniedError(words)
+            return StoreDeniedError(message)
         case cluster.InvalidObjectError() | cluster.MalformedApiResponseError() | DocumentError():
-            return StoreDataError(words)
+            return StoreDataError(message)
         case _:
-            return StoreUnreachableError(words)
+            return StoreUnreachableError(message)

@@ -1,7 +1,7 @@
-"""The lock: a Lease that whoever leads renews, and a token that grows whenever it changes hands.
+"""Leader lock on a Lease, with a fencing token.
 
-A token is larger than that of the Lease and than the one in the status, so it grows also where somebody has
-deleted the Lease. Whoever could not renew in time holds it no longer, by its own clock, and asks nobody.
+A new token exceeds those in both the Lease and the status, so it increases even if the Lease is
+deleted. A holder that cannot renew in time gives up by its own clock.
 """
 
 import math
@@ -22,9 +22,9 @@ from springtide.replicas.store.kubernetes.timing import KubernetesStoreTiming
 from springtide.replicas.store.port import LockGrant
 
 TRIES_MAX: Final = 3
-"""So often a renewal is tried over what others have written on the Lease without taking it."""
+"""Renewal attempts after conflicting updates that kept the holder."""
 RELEASED_S: Final = 1
-"""A Lease that nobody holds is given no long life."""
+"""Duration of a released Lease."""
 
 
 class _HeldLease(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,15 +41,13 @@ class _HeldLease(msgspec.Struct, frozen=True, kw_only=True):
         return self.renewed_s + self.ttl_s
 
     def is_still(self, lease: Lease | None) -> bool:
-        """Return whether a Lease is the one that is held, whatever else was written on it."""
+        """Return whether the Lease still has this holder and token."""
         if lease is None:
             return False
         return (lease.holder, token_of(lease)) == (self.lease.holder, self.token)
 
 
 class FencedLeaseLock:
-    """One Lease, and what we hold of it."""
-
     def __init__(
         self,
         cluster: Cluster,
@@ -68,12 +66,11 @@ class FencedLeaseLock:
         self._holding: _HeldLease | None = None
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Take the lock if it is free."""
         found = await self.read()
         if not self._sighting.is_free(self._pace.now_s()):
             return None
         token = 1 + max(token_of(found), await self._fence.token(), self._token_max)
-        asked_s, now = self._pace.now_s(), self._pace.written_now()
+        sent_s, now = self._pace.now_s(), self._pace.written_now()
         wanted = replace(
             found or self._empty,
             holder=holder,
@@ -82,22 +79,21 @@ class FencedLeaseLock:
             renewed=now,
             transitions=token,
         )
-        lease = await self._taken(wanted, asked_s)
+        lease = await self._taken(wanted, sent_s)
         if lease is None:
             return None
         self._token_max = token
         if not await self._fence.claim(token):
-            # Somebody was leader and is no longer, all since the fence was read.
+            # Another leader came and went since the fence was read.
             await self._free(lease)
             return None
-        self._holding = _HeldLease(lease=lease, ttl_s=ttl_ms / 1000, renewed_s=asked_s)
+        self._holding = _HeldLease(lease=lease, ttl_s=ttl_ms / 1000, renewed_s=sent_s)
         return LockGrant(token)
 
     async def renew(self, token: int) -> None:
-        """Hold the lock for another while."""
         holding = self._held(token)
         for _ in range(TRIES_MAX):
-            asked_s = self._pace.now_s()
+            sent_s = self._pace.now_s()
             try:
                 lease = await self._cluster.replace_lease(
                     replace(holding.lease, renewed=self._pace.written_now())
@@ -105,13 +101,12 @@ class FencedLeaseLock:
             except (cluster_faults.ConflictError, NotFoundError):
                 holding = replace(holding, lease=await self._still(holding))
                 continue
-            self._sighting.see(lease, asked_s)
-            self._holding = replace(holding, lease=lease, renewed_s=asked_s)
+            self._sighting.see(lease, sent_s)
+            self._holding = replace(holding, lease=lease, renewed_s=sent_s)
             return
         raise self._deposed()
 
     async def release(self, token: int) -> None:
-        """Give the lock back, if this token still holds it."""
         holding, self._holding = self._holding, None
         if holding is None or holding.token != token:
             return
@@ -120,7 +115,7 @@ class FencedLeaseLock:
             await self._free(found)
 
     async def check(self, token: int) -> None:
-        """Raise Conflict unless this token holds the lock, or is none and nobody does."""
+        """Raise StoreConflictError unless `token` is current; ABSENT matches a free lock."""
         holding = self._holding if self._holding and self._holding.token == token else None
         if holding is not None:
             self._held(token)
@@ -137,7 +132,7 @@ class FencedLeaseLock:
         return holding
 
     async def _still(self, holding: _HeldLease) -> Lease:
-        """Return the Lease as it is, if we still hold it."""
+        """Reread the Lease, or raise if it was lost."""
         found = await self.read()
         if found is None or not holding.is_still(found):
             self._holding = None
@@ -145,7 +140,7 @@ class FencedLeaseLock:
         return found
 
     async def read(self) -> Lease | None:
-        """Return the Lease as it is now, and take notice of it."""
+        """Read the Lease and update the observed copy."""
         try:
             found = await self._cluster.read_lease(self._empty.namespace, self._empty.name)
         except NotFoundError:
@@ -153,14 +148,14 @@ class FencedLeaseLock:
         self._sighting.see(found, self._pace.now_s())
         return found
 
-    async def _taken(self, lease: Lease, asked_s: float) -> Lease | None:
-        """Write a Lease, and return it; None if somebody was faster."""
+    async def _taken(self, lease: Lease, sent_s: float) -> Lease | None:
+        """Write the Lease; return None on conflict."""
         write = self._cluster.replace_lease if lease.version else self._cluster.create_lease
         try:
             taken = await write(lease)
         except (cluster_faults.ConflictError, NotFoundError):
             return None
-        self._sighting.see(taken, asked_s)
+        self._sighting.see(taken, sent_s)
         return taken
 
     async def _free(self, lease: Lease) -> None:
@@ -168,5 +163,5 @@ class FencedLeaseLock:
         await self._taken(freed, self._pace.now_s())
 
     def _deposed(self) -> StoreConflictError:
-        words = "The lock ran out, and somebody else may hold it."
-        return StoreConflictError(FenceReason.DEPOSED, words)
+        message = "The lock ran out, and somebody else may hold it."
+        return StoreConflictError(FenceReason.DEPOSED, message)

@@ -1,4 +1,4 @@
-"""What was told last of what is known, so that nothing is told twice, and nothing while it is in doubt."""
+"""Emits deduplicated store events while the watch cache is valid."""
 
 from springtide.model.config_map import ConfigMap
 from springtide.replicas.store.events import (
@@ -21,8 +21,6 @@ _NO_VALUES = ValuesRead({})
 
 
 class KubernetesNotifier:
-    """Tells one follower."""
-
     def __init__(
         self, deliver: StoreEventHandler, hearing: KubernetesWatchCache, *, looking: WatchedFolders
     ) -> None:
@@ -43,7 +41,7 @@ class KubernetesNotifier:
         self._values_of: ConfigMap | None = None
 
     def away(self, why: str) -> None:
-        """Tell once that the store is away; everything is told again when it is back."""
+        """Report an outage once. The full state is emitted again after it."""
         self._is_sure = False
         self._status = self._members = self._records = self._lock = None
         self._values = _NO_VALUES
@@ -52,14 +50,14 @@ class KubernetesNotifier:
             self._deliver(StoreUnavailable(why))
 
     def confirm(self, now_s: float) -> None:
-        """Tell what differs, and that all of it is so: the status was just read."""
+        """Emit pending changes and `Confirmed`, after a successful read of the status."""
         if self._hearing.is_whole:
             self._is_sure, self._is_away = True, False
             self.tell(now_s)
             self._deliver(Confirmed())
 
     def tell(self, now_s: float) -> float | None:
-        """Tell what differs, and return when to look again even if nothing is heard."""
+        """Emit pending changes; return when to call again if no event arrives."""
         if not (self._is_sure and self._hearing.is_whole):
             return None
         self._tell_status()
@@ -73,7 +71,7 @@ class KubernetesNotifier:
         if self._status is not None and config is before:
             return
         if before is not None and config is not None and config.uid != before.uid:
-            # It was deleted and made anew.
+            # The ConfigMap was recreated.
             self._tell_of_status(StatusRead(status=None))
         self._tell_of_status(status_read(config))
         self._status_of = config
@@ -84,7 +82,7 @@ class KubernetesNotifier:
             self._deliver(status)
 
     def _tell_members(self, now_s: float) -> float | None:
-        """Tell who is there, not too often; return when it may be told, if it may not yet."""
+        """Emit the members, or return the time at which the rate limit allows it."""
         if self._members is not None and self._members_at == self._hearing.pod_changes:
             return None
         if self._members is not None and now_s < self._members_from_s:

@@ -1,7 +1,7 @@
-"""A Lease as it was last seen, and for how long nobody has changed it by our own clock.
+"""Tracks Lease expiry on the local clock.
 
-Times in a Lease are of other clocks and never looked at: it is free when nobody holds it, or when it was not
-seen to change for as long as it is to last. A token is how often the Lease has changed hands.
+Timestamps in the Lease come from other clocks and are ignored. It is free if it has no holder or
+has not changed for its duration. The token is `leaseTransitions`.
 """
 
 from springtide.base.resource_version import is_older
@@ -9,45 +9,41 @@ from springtide.model.lease import Lease
 from springtide.replicas.store.events import ABSENT, LockRead
 
 FIRST_TOKEN = 1
-"""The token of a holder who has not counted: none of ours."""
+"""Token of a foreign holder that does not set `leaseTransitions`."""
 
 
 class ObservedLease:
-    """One Lease."""
-
     def __init__(self) -> None:
         self.lease: Lease | None = None
         self._seen_s = 0.0
 
     def see(self, lease: Lease | None, now_s: float) -> None:
-        """Take notice of what the server has just answered."""
+        """Record an API response."""
         if lease != self.lease:
             self.lease, self._seen_s = lease, now_s
 
     def hear(self, lease: Lease | None, now_s: float) -> None:
-        """Take notice of what a watch tells, which may be behind what was answered."""
+        """Record a watch event, unless it is older than the last response."""
         known = self.lease
         if lease is None or known is None or not is_older(lease.version, known.version):
             self.see(lease, now_s)
 
     @property
     def ends_s(self) -> float | None:
-        """Return when it is free unless somebody changes it, None if it is already."""
+        """The expiry time, or None if there is no holder."""
         if self.lease is None or not self.lease.holder:
             return None
         return self._seen_s + self.lease.duration_s
 
     def is_free(self, now_s: float) -> bool:
-        """Return whether it may be taken."""
         return self.ends_s is None or now_s >= self.ends_s
 
     def read(self, now_s: float) -> LockRead:
-        """Return who holds it."""
         if self.lease is None or self.is_free(now_s):
             return LockRead(ABSENT)
         return LockRead(token_of(self.lease), self.lease.holder)
 
 
 def token_of(lease: Lease | None) -> int:
-    """Return the token of whoever holds a Lease, or held it last."""
+    """Return the token of the current or last holder."""
     return ABSENT if lease is None else max(FIRST_TOKEN, lease.transitions)

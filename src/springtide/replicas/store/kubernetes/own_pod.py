@@ -1,4 +1,4 @@
-"""The pod that this process is in: what it says of its member, and that it goes on saying it."""
+"""Publishes a member's labels and annotation on its own pod."""
 
 import asyncio
 from contextlib import suppress
@@ -16,16 +16,15 @@ from springtide.replicas.store.kubernetes.config import KubernetesStoreConfig
 from springtide.replicas.wire.pods import ReplicaPod, decode_replica_pod, metadata_changes
 
 TRIES_MAX: Final = 3
-"""So often something is written on the pod while others change it."""
+"""Attempts on write conflicts."""
 
 
 def pod_kind(access: KubernetesStoreConfig) -> TypedResource[ReplicaPod]:
-    """Return pods as members are read from them."""
     return TypedResource(PODS, partial(decode_replica_pod, container=access.container))
 
 
 class OwnPod:
-    """One pod, written on only where it says something else; `due` says that it may have to be."""
+    """Patches the pod only when it differs; `due` is set when a patch may be needed."""
 
     def __init__(self, cluster: Cluster, access: KubernetesStoreConfig) -> None:
         self.due = asyncio.Event()
@@ -37,7 +36,7 @@ class OwnPod:
         self._is_seated = False
 
     async def sit(self, member: Member) -> None:
-        """Write what the member is; it is kept so from now on."""
+        """Publish the member and keep it published."""
         assert member.name == self._target.name, "the name of a member is that of its pod"
         if self._member is None or self._member.boot != member.boot:
             self._is_seated = False
@@ -49,24 +48,24 @@ class OwnPod:
             raise
 
     async def leave(self) -> None:
-        """Write that there is nobody here any more, unless another run is."""
+        """Mark the member as having left, unless another boot has taken over."""
         async with self._turn:
             member, self._member = self._member, None
             if member is None:
                 return
-            # A pod that is gone has left, too.
+            # A deleted pod needs no update.
             with suppress(NotFoundError):
                 await self._write(member, has_left=True, is_first=False)
 
     async def publish(self) -> None:
-        """Write what the pod does not say yet, unless a later run has taken the seat."""
+        """Write pending changes, unless a later boot has taken over."""
         async with self._turn:
             if self._member is not None:
                 await self._write(self._member, has_left=False, is_first=not self._is_seated)
                 self._is_seated = True
 
     def see(self, pod: ReplicaPod) -> None:
-        """Look at a pod, whether it is this one and says something else than it should."""
+        """Set `due` if a watch event shows that this pod has drifted."""
         if self._member is not None and pod.name == self._target.name:
             is_ours = self._target.uid in ("", pod.uid)
             if is_ours and not _is_from_other_boot(pod, self._member):
@@ -75,7 +74,7 @@ class OwnPod:
                     self.due.set()
 
     async def read(self) -> ReplicaPod:
-        """Return the pod as it is now, or raise Denied if it is another one of the same name."""
+        """Read the pod, or raise StoreDeniedError if it was recreated under the same name."""
         pod = await self._cluster.read(
             self._kind, self._target.name, namespace=self._target.namespace
         )
@@ -89,7 +88,7 @@ class OwnPod:
         return pod
 
     async def _write(self, member: Member, *, has_left: bool, is_first: bool) -> None:
-        """Write what differs; only the first time over what another run has written."""
+        """Patch the differences. Only the first write may overwrite another boot's data."""
         for _ in range(TRIES_MAX):
             pod = await self.read()
             if _is_from_other_boot(pod, member) and not is_first:
@@ -102,14 +101,13 @@ class OwnPod:
                     self._target, MetadataPatch(labels=labels, annotations=annotations)
                 )
             except cluster_faults.ConflictError:
-                # It was made anew since it was read, or the server gave up among too many changes.
+                # The pod was recreated, or is under heavy contention.
                 continue
             return
-        words = f"{self._target} was changed by others {TRIES_MAX} times in a row."
-        raise StoreConflictError(FenceReason.CHANGED, words)
+        message = f"{self._target} was changed by others {TRIES_MAX} times in a row."
+        raise StoreConflictError(FenceReason.CHANGED, message)
 
 
 def _is_from_other_boot(pod: ReplicaPod, member: Member) -> bool:
-    """Return whether another run has written on a pod what counts now."""
     written = pod.written
     return written is not None and written.boot != member.boot

@@ -1,6 +1,6 @@
-"""The ConfigMap of the records: one text for each number, apart from the status, so that none waits for the other.
+"""The ConfigMap of protection records, one key per member index.
 
-It belongs to no pod, so it outlives all of them. Each number is written by itself.
+It has no owner, so it outlives all pods. It is separate from the status to avoid write conflicts.
 """
 
 from typing import Final
@@ -17,25 +17,23 @@ from springtide.replicas.store.kubernetes.config_map import StoreConfigMap
 from springtide.replicas.wire.config_maps import read_records, record_data
 
 TRIES_MAX: Final = 8
-"""So often something is written anew over what others have changed meanwhile."""
+"""Attempts on write conflicts."""
 
 
 class RecordsMap(StoreConfigMap):
-    """One ConfigMap."""
-
     async def put(self, index: int, record: ProtectionRecord) -> None:
-        """Write a record, whatever stands in its place."""
+        """Write a record unconditionally."""
         for _ in range(TRIES_MAX):
             if await self._patched(index, record) or await self._created(index, record):
                 return
         raise _conflict_error(index)
 
     async def delete(self, index: int, boot: str) -> None:
-        """Delete the record of this run, and of no other."""
+        """Delete the record only if it belongs to `boot`."""
         for _ in range(TRIES_MAX):
             config = await self.read()
-            kept = read_records(config).get(index)
-            if config is None or kept is None or kept.boot != boot:
+            existing = read_records(config).get(index)
+            if config is None or existing is None or existing.boot != boot:
                 return
             target = replace(self._target, uid=config.uid, version=config.version)
             try:
@@ -51,7 +49,7 @@ class RecordsMap(StoreConfigMap):
         try:
             await self._cluster.patch_data(self._target, record_data(index, record))
         except (cluster_faults.ConflictError, NotFoundError):
-            # A server gives up a patch when too many others come between.
+            # Even an unconditional patch can conflict under heavy contention.
             return False
         return True
 
@@ -66,5 +64,5 @@ class RecordsMap(StoreConfigMap):
 
 
 def _conflict_error(index: int) -> StoreConflictError:
-    words = f"The record of number {index} met changes by others {TRIES_MAX} times in a row."
-    return StoreConflictError(FenceReason.CHANGED, words)
+    message = f"The record of number {index} met changes by others {TRIES_MAX} times in a row."
+    return StoreConflictError(FenceReason.CHANGED, message)

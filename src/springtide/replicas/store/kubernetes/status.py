@@ -1,7 +1,7 @@
-"""The ConfigMap of the status: written only by who holds the latest token, over what it has seen.
+"""The status ConfigMap.
 
-The token of whoever won the lock is written here before anybody learns of it, so that one write of the API
-server decides both questions at once: is this the latest leader, and has it seen the latest status.
+A new leader first writes its token here. One conditional write then verifies both that the writer
+is the latest leader and that it has seen the latest status.
 """
 
 from collections.abc import Awaitable, Callable
@@ -19,21 +19,19 @@ from springtide.replicas.store.kubernetes.config_map import StoreConfigMap
 from springtide.replicas.wire.config_maps import read_status_map, status_data, token_data
 
 TokenCheck: TypeAlias = Callable[[int], Awaitable[None]]
-"""Raises Conflict unless this token may write now."""
+"""Raises StoreConflictError unless the token may write."""
 
 TRIES_MAX: Final = 8
-"""So often something is written anew over what others have changed meanwhile."""
+"""Attempts on write conflicts."""
 
 
 class StatusMap(StoreConfigMap):
-    """One ConfigMap."""
-
     async def token(self) -> int:
-        """Return the token of the latest leader that came so far."""
+        """Return the highest token claimed so far."""
         return read_status_map(await self.read()).token
 
     async def claim(self, token: int) -> bool:
-        """Keep everybody with a smaller token from writing; False if somebody has this one, or a larger one."""
+        """Fence off lower tokens; return False if an equal or higher one is stored."""
         for _ in range(TRIES_MAX):
             config = await self._present()
             if read_status_map(config).token >= token:
@@ -43,16 +41,16 @@ class StatusMap(StoreConfigMap):
         raise _conflict_error()
 
     async def put(self, offer: StatusWrite, check: TokenCheck) -> int:
-        """Write a status and return its revision, or raise Conflict, as `check` does for an old token.
+        """Write the status and return its revision, or raise StoreConflictError.
 
-        The lock is looked at after the status was read, so whoever takes it afterwards makes this write fail.
+        The lock is checked after the status is read, so a later takeover fails this write.
         """
         for _ in range(TRIES_MAX):
             config = await self._present(token=offer.token)
             await check(offer.token)
-            kept = read_status_map(config)
-            token = kept.token if offer.token != ABSENT else ABSENT
-            stored = StoredStatus(token=token, revision=kept.revision, status=kept.status)
+            current = read_status_map(config)
+            token = current.token if offer.token != ABSENT else ABSENT
+            stored = StoredStatus(token=token, revision=current.revision, status=current.status)
             reason = check_fence(stored, offer)
             if reason is not None:
                 raise StoreConflictError(reason, f"The status was not written ({reason}).")
@@ -62,7 +60,7 @@ class StatusMap(StoreConfigMap):
         raise _conflict_error()
 
     async def _present(self, *, token: int = 0) -> ConfigMap:
-        """Return it, created if it is not there."""
+        """Read the ConfigMap, creating it if necessary."""
         for _ in range(TRIES_MAX):
             found = await self.read()
             if found is not None:
@@ -77,7 +75,7 @@ class StatusMap(StoreConfigMap):
         raise _conflict_error()
 
     async def _written(self, config: ConfigMap, data: dict[str, str | None]) -> bool:
-        """Write over this state of it; False if it has another one by now."""
+        """Patch this resourceVersion; return False on conflict."""
         target = replace(self._target, uid=config.uid, version=config.version)
         try:
             await self._cluster.patch_data(target, data)
@@ -87,13 +85,12 @@ class StatusMap(StoreConfigMap):
 
 
 def status_read(config: ConfigMap | None) -> StatusRead | StatusDamaged:
-    """Return what is told of a state of the ConfigMap."""
-    kept = read_status_map(config)
-    if kept.why:
-        return StatusDamaged(why=kept.why, revision=kept.revision)
-    return StatusRead(status=kept.status, revision=kept.revision)
+    current = read_status_map(config)
+    if current.why:
+        return StatusDamaged(why=current.why, revision=current.revision)
+    return StatusRead(status=current.status, revision=current.revision)
 
 
 def _conflict_error() -> StoreConflictError:
-    words = f"The ConfigMap of the status was changed by others {TRIES_MAX} times in a row."
-    return StoreConflictError(FenceReason.CHANGED, words)
+    message = f"The ConfigMap of the status was changed by others {TRIES_MAX} times in a row."
+    return StoreConflictError(FenceReason.CHANGED, message)

@@ -1,4 +1,4 @@
-"""A store in a Kubernetes cluster, used by the process in one pod of the workload."""
+"""The Kubernetes implementation of `Store`."""
 
 from collections.abc import Set
 from typing import Never
@@ -34,12 +34,12 @@ _STARTS = TypedResource(STATEFUL_SETS, decode_ordinals_start)
 
 
 class KubernetesStore:
-    """Pods are the members, ConfigMaps hold the status, the records and values, a Lease is the lock."""
+    """Pods are the members, ConfigMaps hold the data, and a Lease is the lock."""
 
     def __init__(
         self, cluster: Cluster, access: KubernetesStoreConfig, *, pace: KubernetesStoreTiming
     ) -> None:
-        """Take where to meet, or raise the cluster's Unusable for what cannot be."""
+        """Raises an error for invalid settings."""
         self._cluster = cluster
         self._access = validate_config(access)
         self._pace = pace
@@ -64,89 +64,76 @@ class KubernetesStore:
         )
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        """Tell what there is and then what changes, until cancelled."""
-        hearing = KubernetesWatchCache(self._sighting, await self._numbering_told(deliver))
-        following = KubernetesWatcher(
+        cache = KubernetesWatchCache(self._sighting, await self._numbering_told(deliver))
+        watcher = KubernetesWatcher(
             self._cluster,
             self._access,
             shared=self._shared,
-            hearing=hearing,
-            telling=KubernetesNotifier(deliver, hearing, looking=self._looking),
+            hearing=cache,
+            telling=KubernetesNotifier(deliver, cache, looking=self._looking),
             pace=self._pace,
         )
-        await following.run()
+        await watcher.run()
 
     async def join(self, member: Member) -> None:
-        """Write on the own pod what others are to see of this member."""
         with translate_errors():
             await self._shared.seat.sit(member)
 
     async def leave(self) -> None:
-        """Take this member out; its pod stays."""
         with translate_errors():
             await self._shared.seat.leave()
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        """Take the lock if it is free."""
         with translate_errors():
             return await self._shared.lock.acquire(holder, ttl_ms=ttl_ms)
 
     async def renew(self, token: int) -> None:
-        """Hold the lock for another while."""
         with translate_errors():
             await self._shared.lock.renew(token)
 
     async def release(self, token: int) -> None:
-        """Give the lock back."""
         with translate_errors():
             await self._shared.lock.release(token)
 
     async def put_status(self, offer: StatusWrite) -> int:
-        """Write the status and return its revision."""
         with translate_errors():
             return await self._shared.status.put(offer, self._shared.lock.check)
 
     async def read_status(self) -> StatusRead | StatusDamaged:
-        """Return the status as it is now."""
         with translate_errors():
             return status_read(await self._shared.status.read())
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
-        """Write a record."""
         with translate_errors():
             await self._shared.records.put(index, record)
 
     async def delete_record(self, index: int, boot: str) -> None:
-        """Delete the record of this run."""
         with translate_errors():
             await self._shared.records.delete(index, boot)
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        """Tell the values of these folders; all must be of this workload."""
+        """Watch these folders, which must all belong to this workload."""
         for each in folders:
             check_owned(each)
         self._looking.at(folders)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
-        """Write a value, or delete it."""
         with translate_errors():
             return await self._shared.values.put(key, text)
 
     async def claim_index(self, index: int) -> bool:
-        """Raise Denied: pods have no leases."""
         raise StoreDeniedError(
             f"{self._access.pod} cannot claim number {index}: numbers hang on leases, which pods do not have. "
             "Let members meet in etcd, or use indexAllocation: sorted."
         )
 
     async def set_cost(self, member: str, cost: int) -> None:
-        """Write on a pod how cheap it is to its controller."""
         change = MetadataPatch(annotations={COST: str(cost)})
         with translate_errors():
             await self._cluster.patch(pod_ref(self._access.namespace, member), change)
 
     async def replicas(self) -> int | None:
-        """Return how many pods the workload has, None if this account may not know."""
+        """Return the workload's pod count, or None if it is missing or access is denied."""
         owner = self._access.owner
         if owner is None:
             return None
@@ -157,7 +144,7 @@ class KubernetesStore:
                 return None
 
     async def ordinals_start(self) -> int:
-        """Return the ordinal of the first pod, or raise Denied where it has to be given."""
+        """Return the first ordinal; raise StoreDeniedError if it is unset and unreadable."""
         access = self._access
         if access.ordinals_start is not None or not access.has_ordinals:
             return access.ordinals_start or 0
@@ -166,16 +153,16 @@ class KubernetesStore:
                 return await self._cluster.read(
                     _STARTS, access.workload, namespace=access.namespace
                 )
-            except (cluster_faults.ForbiddenError, cluster_faults.NotFoundError) as fault:
+            except (cluster_faults.ForbiddenError, cluster_faults.NotFoundError) as error:
                 raise StoreDeniedError(
-                    f"Nobody can tell at which ordinal {access.workload} begins: {fault} "
+                    f"Nobody can tell at which ordinal {access.workload} begins: {error} "
                     "Grant get on this StatefulSet, or give ordinals_start."
-                ) from fault
+                ) from error
 
     async def own_member(self, *, boot: str) -> Member:
-        """Return who the process in this pod is, by what its pod says; to be added to and joined with.
+        """Build this process's member record from its pod.
 
-        `boot` is nobody else's and of no other run: a restart is reported later than it happens.
+        `boot` must be unique, because the kubelet reports restarts with a delay.
         """
         with translate_errors():
             own = await self._shared.seat.read()
@@ -191,13 +178,13 @@ class KubernetesStore:
         )
 
     async def _numbering_told(self, deliver: StoreEventHandler) -> PodIndexing:
-        """Return how pods are numbered, however long it takes to know it."""
-        is_away = False
+        """Retry until the pod indexing is known, reporting the outage once."""
+        is_reported = False
         while True:
             try:
                 return await self._numbering()
-            except StoreError as fault:
-                if not is_away:
-                    is_away = True
-                    deliver(StoreUnavailable(str(fault)))
+            except StoreError as error:
+                if not is_reported:
+                    is_reported = True
+                    deliver(StoreUnavailable(str(error)))
             await self._pace.before_again()

@@ -1,4 +1,4 @@
-"""What a store in a cluster reads the time from, and how it waits."""
+"""Clocks and intervals of the Kubernetes store."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -11,14 +11,14 @@ from springtide.base.clock import Clock, Rng, WallClock
 from springtide.replicas.store.port import CONFIRM_S
 
 RETRY_S: Final = 1.0
-"""So long it is waited before something is tried again, and by chance up to as much again."""
+"""Retry delay, before up to 100% jitter is added."""
 _JITTER_STEPS: Final = 1 << 16
 
 
 class KubernetesStoreTiming(msgspec.Struct, frozen=True, kw_only=True):
-    """A clock to compare by, a calendar that others only look at, and chance, so that not all come back at once.
+    """Expiry uses the monotonic `clock`; `calendar` only supplies Lease timestamps.
 
-    What was told is confirmed every `confirm_s` at the latest.
+    Cached state is confirmed at least every `confirm_s`.
     """
 
     clock: Clock
@@ -29,23 +29,22 @@ class KubernetesStoreTiming(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def confirm_again_s(self) -> float:
-        """Return how long after one confirmation the next is asked for."""
+        """The delay between confirmation reads."""
         return self.confirm_s - self.answer_s_max
 
     @property
     def answer_s_max(self) -> float:
-        """Return how long an answer may take that nobody but the store itself waits for."""
+        """The timeout of background requests."""
         return self.confirm_s / 4
 
     def now_s(self) -> float:
-        """Return the time of our own clock."""
         return self.clock.monotonic_s()
 
     def written_now(self) -> str:
-        """Return the time of day as a Lease has it."""
+        """Return the current time as a Lease timestamp."""
         now = datetime.fromtimestamp(self.calendar.unix_s(), UTC)
         return now.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
     async def before_again(self) -> None:
-        """Wait before something is tried again."""
+        """Sleep before a retry."""
         await self.pause(RETRY_S * (1 + self.rng.choice_index(_JITTER_STEPS) / _JITTER_STEPS))

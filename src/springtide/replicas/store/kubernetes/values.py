@@ -1,7 +1,6 @@
-"""The ConfigMap of the application's own values: one text for each, and all of them within what one object holds.
+"""The ConfigMap of application values, created on the first write.
 
-It is made when the first value is written. What is written names the version that it was made from, so that
-all together stay within bounds.
+Writes are conditional on the resourceVersion, so that the total size limit holds.
 """
 
 from typing import Final
@@ -25,16 +24,14 @@ from springtide.replicas.store.kubernetes.config_map import StoreConfigMap
 from springtide.replicas.wire.config_maps import read_values, value_data, value_name, version_number
 
 TRIES_MAX: Final = 16
-"""So often something is written anew over what others have changed meanwhile."""
+"""Attempts on write conflicts."""
 MAP_BYTES_MAX: Final = 768 << 10
-"""So much do all values have together; the API server takes one MiB with all that belongs to it."""
+"""Total size of all values; the API server limits a ConfigMap to 1 MiB."""
 
 
 class ValuesMap(StoreConfigMap):
-    """One ConfigMap."""
-
     async def put(self, key: ValueKey, text: str) -> int:
-        """Write a value, or delete it, and return the revision."""
+        """Write a value, or delete it if `text` is empty; return the revision."""
         check_owned(key.folder)
         why = key_problem(key) or size_problem(key, text)
         if why:
@@ -47,11 +44,11 @@ class ValuesMap(StoreConfigMap):
             )
             if made is not None:
                 return version_number(made)
-        words = f'The value of "{key.subkey}" met changes by others {TRIES_MAX} times in a row.'
-        raise StoreConflictError(FenceReason.CHANGED, words)
+        message = f'The value of "{key.subkey}" met changes by others {TRIES_MAX} times in a row.'
+        raise StoreConflictError(FenceReason.CHANGED, message)
 
     async def _over(self, config: ConfigMap, key: ValueKey, text: str) -> ConfigMap | None:
-        """Write over this state of it; None if it has another one by now."""
+        """Patch this resourceVersion; return None on conflict."""
         if config.data.get(value_name(key), "") == text:
             return config
         target = replace(self._target, uid=config.uid, version=config.version)
@@ -70,7 +67,7 @@ class ValuesMap(StoreConfigMap):
 
 
 def check_owned(folder: ValueFolder) -> None:
-    """Raise Denied for values that several workloads would share."""
+    """Raise StoreDeniedError for a folder shared between workloads."""
     if not folder.has_target:
         raise StoreDeniedError(
             f'"{folder.name}" is to be shared by several workloads, and a ConfigMap of values belongs '

@@ -1,7 +1,4 @@
-"""What the streams of a store have shown: pods, ConfigMaps and the Lease; values only where they are wanted.
-
-Only while all of them are heard does the store know what there is. It keeps records, and decides nothing.
-"""
+"""Cache of the watched pods, ConfigMaps and Lease. It is valid only while all watches are."""
 
 from collections.abc import Iterable
 from enum import Enum, auto
@@ -30,8 +27,6 @@ T = TypeVar("T")
 
 
 class WatchedResource(Enum):
-    """What is followed."""
-
     PODS = auto()
     STATUS = auto()
     RECORDS = auto()
@@ -40,14 +35,14 @@ class WatchedResource(Enum):
 
 
 class CachedConfigMap:
-    """A ConfigMap as it is known: heard by a watch, which may be late, and read now and then."""
+    """A ConfigMap updated by both a watch, which may lag, and direct reads."""
 
     def __init__(self) -> None:
         self.config: ConfigMap | None = None
         self.changes = 0
 
     def hear(self, change: InformerEvent[ConfigMap]) -> None:
-        """Take notice of a change, unless something newer is known."""
+        """Apply a watch event unless the cache is newer."""
         known = self.config
         match change:
             case Added(record=config) | Updated(record=config) if not _is_stale(config, known):
@@ -58,15 +53,13 @@ class CachedConfigMap:
                 pass
 
     def read(self, config: ConfigMap | None, *, changes_before: int) -> None:
-        """Take notice of what was read, unless something newer was heard while it was on its way."""
+        """Apply a read unless a newer watch event arrived while it was in flight."""
         is_overtaken = self.changes != changes_before
         if not (is_overtaken and (config is None or _is_stale(config, self.config))):
             self.config = config
 
 
 class KubernetesWatchCache:
-    """What is known."""
-
     def __init__(self, sighting: ObservedLease, numbering: PodIndexing) -> None:
         self.status = CachedConfigMap()
         self.records = CachedConfigMap()
@@ -81,21 +74,20 @@ class KubernetesWatchCache:
 
     @property
     def is_whole(self) -> bool:
-        """Return whether everything has been told once, and goes on being told."""
+        """Whether all required watches have synced and are connected."""
         return self._wanted <= self._synced and not self._silent
 
     def want_values(self) -> None:
-        """Count on the values, too, from now on."""
+        """Require the values watch from now on."""
         self._wanted.add(WatchedResource.VALUES)
 
     @property
     def has_values(self) -> bool:
-        """Return whether values have been heard."""
         return WatchedResource.VALUES in self._synced
 
     def note(self, stream: WatchedResource, change: InformerEvent[T]) -> bool:
-        """Take notice of how a stream fares, and return whether that made the whole complete."""
-        was_whole = self.is_whole
+        """Track a watch's state; return whether the cache has just become valid."""
+        was_valid = self.is_whole
         match change:
             case Synced():
                 self._synced.add(stream)
@@ -105,10 +97,9 @@ class KubernetesWatchCache:
                 self._silent.discard(stream)
             case _:
                 pass
-        return self.is_whole and not was_whole
+        return self.is_whole and not was_valid
 
     def hear_pod(self, change: InformerEvent[ReplicaPod]) -> None:
-        """Take notice of a pod."""
         match change:
             case Added(key=key, record=pod) | Updated(key=key, record=pod):
                 self._put(key, member_of(pod, self._numbering))
@@ -118,7 +109,6 @@ class KubernetesWatchCache:
                 pass
 
     def hear_lock(self, change: InformerEvent[Lease], now_s: float) -> None:
-        """Take notice of the Lease."""
         match change:
             case Added(record=lease) | Updated(record=lease):
                 self.sighting.hear(lease, now_s)
@@ -128,12 +118,11 @@ class KubernetesWatchCache:
                 pass
 
     def members(self) -> MembersRead:
-        """Return who is there, in order."""
-        there = sorted(self._there.values(), key=lambda each: (each.id, each.name))
-        return MembersRead(tuple(there))
+        members = sorted(self._there.values(), key=lambda each: (each.id, each.name))
+        return MembersRead(tuple(members))
 
     def _put(self, key: str, member: Member | None) -> None:
-        """Note who is in a pod; what a kubelet reports of it mostly changes nothing about that."""
+        """Update a member. Most pod status updates leave it unchanged."""
         if self._there.get(key) != member:
             self.pod_changes += 1
             if member is None:
@@ -142,12 +131,10 @@ class KubernetesWatchCache:
                 self._there[key] = member
 
     def values_read(self, folders: Iterable[ValueFolder]) -> ValuesRead:
-        """Return the values of some folders."""
         config = self.values.config
         return ValuesRead({each: limit_values(read_values(config, each)) for each in folders})
 
 
 def _is_stale(config: ConfigMap, known: ConfigMap | None) -> bool:
-    """Return whether it comes before what is known of the same object."""
     is_same = known is not None and known.uid == config.uid
     return known is not None and is_same and is_older(config.version, known.version)

@@ -1,8 +1,8 @@
-"""Follows what the members of a workload share in a cluster, and keeps the own pod as it should be.
+"""Watches the store's objects and reconciles this member's pod.
 
-Watches that never end by themselves, that of values only where they are wanted, and a read of the status every so often, by which all that was
-told is confirmed: a watch that has gone silent would not be noticed for minutes. After a gap everything that
-can be read at once is read, so that nothing old is told while the watches catch up.
+The status is also read periodically, because a stalled watch could go unnoticed for minutes. After
+an interruption the ConfigMaps and the Lease are reread, so no stale data is emitted while the
+watches catch up.
 """
 
 import asyncio
@@ -46,12 +46,10 @@ from springtide.replicas.wire.pods import ReplicaPod
 T = TypeVar("T")
 
 WAIT_S_MIN: Final = 0.001
-"""Timers may go off a little early, and would do so again and again."""
+"""Avoids a busy loop when timers fire slightly early."""
 
 
 class StoreObjects(msgspec.Struct, frozen=True, kw_only=True):
-    """What the members of one workload share, as one of them reaches it."""
-
     seat: OwnPod
     status: StatusMap
     records: RecordsMap
@@ -61,8 +59,6 @@ class StoreObjects(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KubernetesWatcher:
-    """One follower's watches."""
-
     def __init__(
         self,
         cluster: Cluster,
@@ -83,14 +79,13 @@ class KubernetesWatcher:
         self._doubt = asyncio.Event()
 
     async def run(self) -> Never:
-        """Follow until cancelled."""
-        access, hearing = self._access, self._hearing
+        access, cache = self._access, self._hearing
         status, records = access.named(access.status.name), access.named(access.records.name)
         async with asyncio.TaskGroup() as group:
             for work in (
                 self._follow(WatchedResource.PODS, pod_kind(access), self._hear_pod, access.pods),
-                self._follow(WatchedResource.STATUS, CONFIG_MAP, hearing.status.hear, status),
-                self._follow(WatchedResource.RECORDS, CONFIG_MAP, hearing.records.hear, records),
+                self._follow(WatchedResource.STATUS, CONFIG_MAP, cache.status.hear, status),
+                self._follow(WatchedResource.RECORDS, CONFIG_MAP, cache.records.hear, records),
                 self._follow(
                     WatchedResource.LOCK, LEASE, self._hear_lock, access.named(access.names.lock)
                 ),
@@ -107,11 +102,11 @@ class KubernetesWatcher:
         self,
         stream: WatchedResource,
         kind: TypedResource[T],
-        hear: Callable[[InformerEvent[T]], None],
+        handle: Callable[[InformerEvent[T]], None],
         scope: WatchScope,
     ) -> Never:
         async def deliver(change: InformerEvent[T]) -> None:
-            hear(change)
+            handle(change)
             if self._hearing.note(stream, change):
                 self._doubt.set()
             if isinstance(change, Interrupted):
@@ -121,17 +116,17 @@ class KubernetesWatcher:
         await self._cluster.follow(kind, deliver, scope=scope)
 
     async def _follow_values(self) -> Never:
-        """Follow the values as soon as some are wanted."""
+        """Watch the values ConfigMap once any folder is requested."""
         await self._shared.looking.until_other(frozenset())
-        hearing, scope = self._hearing, self._access.named(self._access.values.name)
-        hearing.want_values()
-        await self._follow(WatchedResource.VALUES, CONFIG_MAP, hearing.values.hear, scope)
+        cache, scope = self._hearing, self._access.named(self._access.values.name)
+        cache.want_values()
+        await self._follow(WatchedResource.VALUES, CONFIG_MAP, cache.values.hear, scope)
 
     async def _look_anew(self) -> Never:
-        looking, folders = self._shared.looking, self._shared.looking.folders
+        watched, folders = self._shared.looking, self._shared.looking.folders
         while True:
-            await looking.until_other(folders)
-            folders = looking.folders
+            await watched.until_other(folders)
+            folders = watched.folders
             self._news.set()
 
     def _hear_pod(self, change: InformerEvent[ReplicaPod]) -> None:
@@ -148,16 +143,16 @@ class KubernetesWatcher:
             await self._waited(self._news, again_s)
 
     async def _confirm(self) -> Never:
-        """Read the status every so often, and all of it when everything is heard again."""
-        pace, hearing = self._pace, self._hearing
+        """Reread the status periodically, and everything after the watches recover."""
+        timing, cache = self._pace, self._hearing
         while True:
-            has_doubt = await self._waited(self._doubt, pace.now_s() + pace.confirm_again_s)
-            if has_doubt:
-                # Watches that go on first tell what was missed.
-                await pace.pause(MEMBERS_S_MIN)
-            while hearing.is_whole and not await self._is_confirmed(all_of_it=has_doubt):
-                has_doubt = True
-                await pace.before_again()
+            needs_resync = await self._waited(self._doubt, timing.now_s() + timing.confirm_again_s)
+            if needs_resync:
+                # Let resumed watches deliver missed events first.
+                await timing.pause(MEMBERS_S_MIN)
+            while cache.is_whole and not await self._is_confirmed(all_of_it=needs_resync):
+                needs_resync = True
+                await timing.before_again()
 
     async def _is_confirmed(self, *, all_of_it: bool) -> bool:
         why = await self._fault_of(self._read_all if all_of_it else self._read_status)
@@ -179,30 +174,30 @@ class KubernetesWatcher:
         await self._shared.lock.read()
 
     async def _publish(self) -> Never:
-        """Write on the own pod what it does not say, whoever has changed it."""
-        seat = self._shared.seat
+        """Restore this pod's labels and annotation whenever they drift."""
+        own_pod = self._shared.seat
         while True:
-            await seat.due.wait()
-            seat.due.clear()
-            if await self._fault_of(seat.publish):
-                seat.due.set()
+            await own_pod.due.wait()
+            own_pod.due.clear()
+            if await self._fault_of(own_pod.publish):
+                own_pod.due.set()
             await self._pace.before_again()
 
     async def _fault_of(self, work: Callable[[], Awaitable[None]]) -> str:
-        """Do something, and return why it was not done, empty if it was."""
+        """Run `work` with a timeout; return its error message, or an empty string."""
         limit_s = self._pace.answer_s_max
         try:
             async with asyncio.timeout(limit_s):
                 with translate_errors():
                     await work()
-        except StoreError as fault:
-            return str(fault)
+        except StoreError as error:
+            return str(error)
         except TimeoutError:
             return f"The API server gave no answer within {limit_s:g} s."
         return ""
 
     async def _waited(self, event: asyncio.Event, until_s: float | None) -> bool:
-        """Wait for an event, or until it is so late; return whether it came."""
+        """Wait for the event until the deadline; return whether it was set."""
         left_s = None if until_s is None else max(WAIT_S_MIN, until_s - self._pace.now_s())
         try:
             async with asyncio.timeout(left_s):

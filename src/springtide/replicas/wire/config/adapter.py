@@ -1,7 +1,7 @@
-"""ReplicasAdapterConfiguration documents: which metrics the adapter serves, and where they come from.
+"""Schema and validation of ReplicasAdapterConfiguration.
 
-A metric is found by the labels that its selector must bind. What is left out is safe: the two metrics of
-stateful replicas are served by their own names, and an index counts only if all members have spoken.
+By default the adapter serves the two replica metrics, and an index only if all members report. The
+`check_*` functions raise `InvalidDocument`.
 """
 
 import re
@@ -29,8 +29,6 @@ _HEADER_VALUE: Final = re.compile(r"([!-~]([ \t!-~]*[!-~])?)?")
 
 
 class PrometheusEntry(Strict, frozen=True, kw_only=True):
-    """Where samples are kept."""
-
     url: str
     timeout: str = "3s"
     token_file: str = ""
@@ -40,7 +38,7 @@ class PrometheusEntry(Strict, frozen=True, kw_only=True):
 
 
 class UpstreamEntry(Strict, frozen=True, kw_only=True):
-    """Another server of external metrics, for names that are none of ours."""
+    """An external metrics server for the metrics that are not configured here."""
 
     url: str
     timeout: str = "3s"
@@ -49,15 +47,13 @@ class UpstreamEntry(Strict, frozen=True, kw_only=True):
 
 
 class ObjectEntry(Strict, frozen=True, kw_only=True):
-    """The workload that a metric is about: which resource it is, and the label that names it."""
+    """The kind of workload that a metric describes, and the label that names it."""
 
     kind: Literal["StatefulSet", "Deployment", "ReplicaSet"] = "StatefulSet"
     name_label: str = "hpa_target_name"
 
 
 class MetricEntry(Strict, frozen=True, kw_only=True):
-    """One metric that is served."""
-
     name: str
     role: Literal["expected", "index", "plain"] = "plain"
     series: tuple[str, ...] = ()
@@ -73,12 +69,12 @@ class MetricEntry(Strict, frozen=True, kw_only=True):
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Return the names that its series may have: the exporter may add the unit."""
+        """The candidate series names; an exporter may append the unit."""
         return self.series or (self.name, f"{self.name}_count")
 
     @property
     def checks_members(self) -> bool:
-        """Return whether the pods are to be counted."""
+        """Whether the value is validated against the workload's pods."""
         is_default = self.role == "index" and self.coverage == ""
         return is_default or self.coverage in ("pods", "records")
 
@@ -88,7 +84,7 @@ INDEX: Final = MetricEntry(name="hpa_stateful_index", role="index")
 
 
 class AdapterDocument(Strict, frozen=True, kw_only=True):
-    """The document as written; its metadata names it and decides nothing."""
+    """The configuration file; `metadata` is ignored."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION
     kind: Literal["ReplicasAdapterConfiguration"] = KIND
@@ -106,7 +102,7 @@ class AdapterDocument(Strict, frozen=True, kw_only=True):
 
 
 def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
-    """Return the document, or raise InvalidDocument for the first fault."""
+    """Decode and validate the document, or raise `InvalidDocument`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
         raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
     document = strict.read(value, AdapterDocument, origin=origin)
@@ -124,19 +120,18 @@ def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
 
 
 def seconds(text: str, path: FieldPath, *, origin: Origin) -> float:
-    """Return the seconds of a duration, or raise InvalidDocument."""
+    """Parse a non-negative duration, or raise `InvalidDocument`."""
     try:
         found = parse_duration_ns(text) / SECOND_NS
-    except MalformedDurationError as fault:
+    except MalformedDurationError as error:
         reason = f'"{text}" is no duration; write it like 30s, 5m or 1h.'
-        raise origin.fault(path, reason) from fault
+        raise origin.fault(path, reason) from error
     if found < 0:
         raise origin.fault(path, f'"{text}" is before it began; write no sign.')
     return found
 
 
 def check_tls(tls: TlsFilesEntry, origin: Origin) -> None:
-    """Raise InvalidDocument unless both files are named."""
     for name, text in (("certFile", tls.cert_file), ("keyFile", tls.key_file)):
         if not text:
             reason = (
@@ -146,7 +141,6 @@ def check_tls(tls: TlsFilesEntry, origin: Origin) -> None:
 
 
 def check_prometheus(entry: PrometheusEntry, origin: Origin) -> None:
-    """Raise InvalidDocument unless it can be asked."""
     check_server(entry, ("prometheus",), origin)
     if not 1 <= entry.queries <= QUERIES_MAX:
         reason = f"{entry.queries} cannot be; write 1 to {QUERIES_MAX}."
@@ -154,7 +148,6 @@ def check_prometheus(entry: PrometheusEntry, origin: Origin) -> None:
 
 
 def check_server(entry: PrometheusEntry | UpstreamEntry, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for what is wrong about a server."""
     check_address(entry.url, (*path, "url"), origin)
     check_positive(entry.timeout, (*path, "timeout"), origin)
     if isinstance(entry, PrometheusEntry):
@@ -172,7 +165,6 @@ def check_headers(headers: Mapping[str, str], path: FieldPath, origin: Origin) -
 
 
 def check_address(url: str, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for what is no address of a server."""
     try:
         found = urlsplit(url)
         is_good = found.scheme in ("http", "https") and bool(found.hostname)
@@ -184,7 +176,6 @@ def check_address(url: str, path: FieldPath, origin: Origin) -> None:
 
 
 def check_positive(text: str, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for a duration that is none or nothing."""
     if seconds(text, path, origin=origin) <= 0:
         raise origin.fault(path, f'"{text}" leaves no time at all; write more.')
 
@@ -204,7 +195,6 @@ def _check_metrics(metrics: tuple[MetricEntry, ...], origin: Origin) -> None:
 
 
 def check_metric(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument unless a metric can be served as it is written."""
     if not _METRIC.fullmatch(metric.name) or len(metric.name) > NAME_CHARS_MAX:
         reason = f'"{metric.name}" is no name of a metric; write letters, digits, _ . and -.'
         raise origin.fault((*path, "name"), reason)

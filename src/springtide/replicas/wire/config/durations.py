@@ -1,4 +1,4 @@
-"""Times of a ReplicasConfiguration, in milliseconds, or the fault of their field."""
+"""Parses duration fields to milliseconds."""
 
 from typing import Final
 
@@ -11,12 +11,12 @@ _SECOND_MS: Final = 1000
 
 
 def parse_ms(text: str, origin: Origin, path: FieldPath, *, least_ms: int = 0) -> int:
-    """Return a time, or raise InvalidDocument."""
+    """Parse a duration of at least `least_ms`, or raise `InvalidDocument`."""
     try:
         found = parse_duration_ns(text) // _MS_NS
-    except MalformedDurationError as fault:
+    except MalformedDurationError as error:
         reason = f'"{text}" is no duration; write it like 30s, 5m or 1h.'
-        raise origin.fault(path, reason) from fault
+        raise origin.fault(path, reason) from error
     if found < least_ms:
         reason = f'"{text}" is too short; write at least {least_ms / _SECOND_MS:g}s.'
         raise origin.fault(path, reason)
@@ -24,7 +24,7 @@ def parse_ms(text: str, origin: Origin, path: FieldPath, *, least_ms: int = 0) -
 
 
 def parse_whole_seconds_ms(text: str, origin: Origin, path: FieldPath, *, least_ms: int = 0) -> int:
-    """Return a time of whole seconds, as queries need it, or raise InvalidDocument."""
+    """Like `parse_ms`, but reject fractions of a second."""
     found = parse_ms(text, origin, path, least_ms=least_ms)
     if found % _SECOND_MS:
         raise origin.fault(path, f'"{text}" has parts of a second; write whole ones.')

@@ -1,4 +1,4 @@
-"""ReplicasConfiguration as it is written: the fields, their names and their defaults."""
+"""Schema of ReplicasConfiguration."""
 
 from typing import Final, Literal
 
@@ -18,7 +18,7 @@ KIND: Final = "ReplicasConfiguration"
 
 
 class WorkloadEntry(Strict, frozen=True, kw_only=True):
-    """The workload, and how its members name themselves in metrics."""
+    """The workload's identity, as used in metric labels."""
 
     name: str
     kind: str = "StatefulSet"
@@ -29,14 +29,14 @@ class WorkloadEntry(Strict, frozen=True, kw_only=True):
 
 
 class BoundsEntry(Strict, frozen=True, kw_only=True):
-    """The fewest and the most replicas; zero does not limit."""
+    """Replica bounds; 0 means no limit."""
 
     min: int = 0
     max: int = 0
 
 
 class ScheduleEntry(Strict, frozen=True, kw_only=True):
-    """How long after each other a round's start, end and scaling are."""
+    """Delays from decision to start, from start to end, and from end to scaling."""
 
     start_delay: str = "0s"
     period: str = "0s"
@@ -44,21 +44,21 @@ class ScheduleEntry(Strict, frozen=True, kw_only=True):
 
 
 class DirectionEntry(Strict, frozen=True, kw_only=True):
-    """How long a change must have been asked for, and how far one goes; zero does not limit."""
+    """Stabilization window and step limit; 0 disables each."""
 
     window: str = "0s"
     step_max: int = 0
 
 
 class MatcherEntry(Strict, frozen=True, kw_only=True):
-    """A condition that is not plain equality."""
+    """A label matcher with an explicit operator."""
 
     op: Literal["=", "!=", "=~", "!~"] = "="
     value: str
 
 
 class AggregationEntry(Strict, frozen=True, kw_only=True):
-    """What joins the series of all members."""
+    """A PromQL aggregation across members."""
 
     operator: AggregationOperator
     by: tuple[str, ...] = ()
@@ -68,35 +68,35 @@ class AggregationEntry(Strict, frozen=True, kw_only=True):
 
 
 class FunctionEntry(Strict, frozen=True, kw_only=True):
-    """What looks back over a range."""
+    """A PromQL range function."""
 
     name: RangeFunction
     range: str
 
 
 class ThresholdsEntry(Strict, frozen=True, kw_only=True):
-    """What one replica may carry before it grows, and below which it shrinks; zero is unused."""
+    """Load per replica for scaling up and down; 0 disables a direction."""
 
     up: int | float = 0
     down: int | float = 0
 
 
 class StepsEntry(Strict, frozen=True, kw_only=True):
-    """How far one policy may ask in one step; zero does not limit."""
+    """Per-policy step limits; 0 means no limit."""
 
     up: int = 0
     down: int = 0
 
 
 class WindowsEntry(Strict, frozen=True, kw_only=True):
-    """For how long one policy must have asked."""
+    """Per-policy stabilization windows."""
 
     up: str = "0s"
     down: str = "0s"
 
 
 class ValidityEntry(Strict, frozen=True, kw_only=True):
-    """When a value may count; what is unsaid follows the policy and the export interval."""
+    """Conditions for using a value. Defaults depend on the policy and export interval."""
 
     data_age_max: str = ""
     clock_skew_max: str = "30s"
@@ -112,14 +112,14 @@ class ValidityEntry(Strict, frozen=True, kw_only=True):
 
 
 class FallbackEntry(Strict, frozen=True, kw_only=True):
-    """How many replicas stand for a metric that failed so often in a row; zero replicas are none."""
+    """The count to use after repeated failures; 0 disables it."""
 
     replicas: int = 0
     failure_threshold: int = 3
 
 
 class PolicyEntry(Strict, frozen=True, kw_only=True):
-    """One metric."""
+    """A metric to scale by."""
 
     metric: str = ""
     unit: str = ""
@@ -145,7 +145,7 @@ class PolicyEntry(Strict, frozen=True, kw_only=True):
 
 
 class PoliciesEntry(Strict, frozen=True, kw_only=True):
-    """The metrics that every member has, and those of one's own."""
+    """Built-in and custom policies."""
 
     cpu: PolicyEntry | None = None
     main_thread_cpu: PolicyEntry | None = None
@@ -156,7 +156,7 @@ class PoliciesEntry(Strict, frozen=True, kw_only=True):
 
 
 class MetricsEntry(Strict, frozen=True, kw_only=True):
-    """How metrics are asked for."""
+    """Metric polling and export."""
 
     enabled: bool = False
     pull_interval: str = "180s"
@@ -173,7 +173,7 @@ class MetricsEntry(Strict, frozen=True, kw_only=True):
 
 
 class ControllerEntry(Strict, frozen=True, kw_only=True):
-    """Whether the members decide at all, and how labels follow."""
+    """Controller and label settings."""
 
     enabled: bool = False
     labels_led: bool = True
@@ -184,13 +184,13 @@ class ControllerEntry(Strict, frozen=True, kw_only=True):
 
 
 class DeploymentEntry(Strict, frozen=True, kw_only=True):
-    """Whether the leader says which pods of a Deployment go first."""
+    """With `coordination`, the leader steers scale-down through pod deletion costs."""
 
     coordination: bool = False
 
 
 class ReplicasDocument(Strict, frozen=True, kw_only=True):
-    """The document as written; its metadata names it and decides nothing."""
+    """The configuration file; `metadata` is ignored."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION
     kind: Literal["ReplicasConfiguration"] = KIND

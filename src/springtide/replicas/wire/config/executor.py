@@ -1,7 +1,6 @@
-"""ReplicasExecutorConfiguration documents: whose members are executed, by what, and who says how many.
+"""Schema and validation of ReplicasExecutorConfiguration.
 
-What is left out is safe: nobody is killed, and nobody stopped unless all members have said whether they must
-serve. Exactly one executor is named.
+By default no member is killed, and none is stopped unless all members report.
 """
 
 import re
@@ -33,7 +32,7 @@ _LABEL: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 class ProcessExecutorEntry(Strict, frozen=True, kw_only=True):
-    """Members as processes of this machine; `{index}` stands for their number."""
+    """Local processes; `{index}` is replaced by the member index."""
 
     command: tuple[str, ...]
     environment: dict[str, str] = {}
@@ -43,21 +42,21 @@ class ProcessExecutorEntry(Strict, frozen=True, kw_only=True):
 
 
 class SystemdEntry(Strict, frozen=True, kw_only=True):
-    """Members as units of a template, such as `chat@.service`."""
+    """Instances of a template unit, such as `chat@.service`."""
 
     template: str
     user: bool = False
 
 
 class ExecEntry(Strict, frozen=True, kw_only=True):
-    """A command that makes it so many, and one that says how many there are."""
+    """One command that scales and one that lists the members."""
 
     command: tuple[str, ...]
     observe: tuple[str, ...]
 
 
 class WebhookEntry(Strict, frozen=True, kw_only=True):
-    """A server that makes it so many, and says at another address how many there are."""
+    """One URL that scales and one that lists the members."""
 
     url: str
     observe_url: str
@@ -67,7 +66,7 @@ class WebhookEntry(Strict, frozen=True, kw_only=True):
 
 
 class KubeScaleEntry(Strict, frozen=True, kw_only=True):
-    """The scale of a workload in a cluster; a Deployment would not let its highest member go first."""
+    """Only StatefulSets are supported, because they delete the highest index first."""
 
     namespace: str
     name: str
@@ -77,7 +76,7 @@ class KubeScaleEntry(Strict, frozen=True, kw_only=True):
 
 
 class ExecutorEntry(Strict, frozen=True, kw_only=True):
-    """Exactly one of them."""
+    """Exactly one field must be set."""
 
     process: ProcessExecutorEntry | None = None
     systemd: SystemdEntry | None = None
@@ -87,7 +86,7 @@ class ExecutorEntry(Strict, frozen=True, kw_only=True):
 
     @property
     def given(self) -> list[str]:
-        """Return the names of those that are there."""
+        """The keys of the configured executors."""
         return [name for name in KINDS if getattr(self, KINDS[name]) is not None]
 
 
@@ -98,20 +97,16 @@ KINDS: Final = {
     "webhook": "webhook",
     "k8sScale": "k8s_scale",
 }
-"""Executors as they are written, and their attributes."""
+"""The attribute name for each configuration key."""
 BY_INDEX: Final = frozenset({"process", "systemd"})
 
 
 class ExecutorBoundsEntry(Strict, frozen=True, kw_only=True):
-    """Never fewer, never more."""
-
     min: int = 1
     max: int
 
 
 class PrometheusSourceEntry(PrometheusEntry, frozen=True, kw_only=True):
-    """A Prometheus that has the metrics of the members."""
-
     expected_series: tuple[str, ...] = ("hpa_expect_replicas", "hpa_expect_replicas_count")
     index_series: tuple[str, ...] = ("hpa_stateful_index", "hpa_stateful_index_count")
     generation_series: tuple[str, ...] = ("hpa_status_generation", "hpa_status_generation_count")
@@ -123,8 +118,6 @@ class PrometheusSourceEntry(PrometheusEntry, frozen=True, kw_only=True):
 
 
 class EtcdSourceEntry(EtcdEntry, frozen=True, kw_only=True):
-    """The etcd in which the members meet."""
-
     kind: str = "StatefulSet"
     api_version: str = "apps/v1"
     environment: str = ""
@@ -132,14 +125,14 @@ class EtcdSourceEntry(EtcdEntry, frozen=True, kw_only=True):
 
 
 class SourceEntry(Strict, frozen=True, kw_only=True):
-    """Who says how many members are wanted, and which must keep serving: exactly one of these."""
+    """The source of the desired state. Exactly one field must be set."""
 
     prometheus: PrometheusSourceEntry | None = None
     etcd: EtcdSourceEntry | None = None
 
 
 class ExecutorDocument(Strict, frozen=True, kw_only=True):
-    """The document as written; its metadata names it and decides nothing."""
+    """The configuration file; `metadata` is ignored."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION
     kind: Literal["ReplicasExecutorConfiguration"] = KIND
@@ -159,7 +152,7 @@ class ExecutorDocument(Strict, frozen=True, kw_only=True):
 
 
 def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:
-    """Return the document, or raise InvalidDocument for the first fault."""
+    """Decode and validate the document, or raise `InvalidDocument`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
         raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
     document = strict.read(value, ExecutorDocument, origin=origin)

@@ -1,7 +1,6 @@
-"""ReplicasGuardConfiguration documents: which workloads are guarded, from whom, and by which metric.
+"""Schema and validation of ReplicasGuardConfiguration.
 
-What is left out is safe: nobody is exempt but the masters of the cluster, and workloads are guarded that
-say so themselves.
+By default, workloads opt in with a label or annotation, and only `system:masters` is exempt.
 """
 
 import re
@@ -33,14 +32,14 @@ _MARK: Final = re.compile(r"([a-z0-9.-]{1,253}/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61
 
 
 class ExemptEntry(Strict, frozen=True, kw_only=True):
-    """Who may lower replicas whatever they hold."""
+    """Users and groups that may scale below the floor."""
 
     users: tuple[str, ...] = ()
     groups: tuple[str, ...] = ("system:masters",)
 
 
 class GuardedWorkloadEntry(Strict, frozen=True, kw_only=True):
-    """A workload that is guarded whatever it says itself."""
+    """A workload that is guarded even without the mark."""
 
     namespace: str
     name: str
@@ -48,7 +47,7 @@ class GuardedWorkloadEntry(Strict, frozen=True, kw_only=True):
 
 
 class GuardDocument(Strict, frozen=True, kw_only=True):
-    """The document as written; its metadata names it and decides nothing."""
+    """The configuration file; `metadata` is ignored."""
 
     api_version: Literal["springtide.io/v1alpha1"] = API_VERSION
     kind: Literal["ReplicasGuardConfiguration"] = KIND
@@ -66,7 +65,7 @@ class GuardDocument(Strict, frozen=True, kw_only=True):
 
 
 def read_guard(value: object, *, origin: Origin) -> GuardDocument:
-    """Return the document, or raise InvalidDocument for the first fault."""
+    """Decode and validate the document, or raise `InvalidDocument`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
         raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
     document = strict.read(value, GuardDocument, origin=origin)

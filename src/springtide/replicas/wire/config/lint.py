@@ -1,7 +1,4 @@
-"""What a ReplicasConfiguration may say but rarely means, with the field and the remedy.
-
-Nothing here stops anybody: it is told where a document is read, beside what was done.
-"""
+"""Warnings for ReplicasConfiguration settings that are valid but probably unintended."""
 
 import re
 from collections.abc import Iterator
@@ -16,23 +13,23 @@ from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, format_path
 
 PROPAGATION_MS: Final = 5_000
-"""How long a label takes until everybody selects by it."""
+"""Time for a label change to reach all members."""
 CLOCK_SKEW_MS: Final = 30_000
 _QUANTILE_OF_EACH: Final = re.compile(r"histogram_quantile\([^,]+,(?!\s*sum\b)")
 
 
 class ConfigLintWarning(msgspec.Struct, frozen=True, kw_only=True):
-    """A field that is worth a second look, and why."""
+    """A field path and a message (`words`)."""
 
     field: str
     words: str
 
 
 def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarning, ...]:
-    """Return what is worth a second look in a document that was read without fault."""
+    """Return the warnings for a validated document."""
     return tuple(
-        ConfigLintWarning(field=format_path(path), words=words)
-        for path, words in (
+        ConfigLintWarning(field=format_path(path), words=message)
+        for path, message in (
             *_lint_schedule(document, origin),
             *_lint_windows(document, origin),
             *_lint_stop_grace(document, origin),
@@ -81,8 +78,8 @@ def _lint_status_age(document: ReplicasDocument, origin: Origin) -> Iterator[tup
     path: FieldPath = ("metrics", "statusMaxAge")
     confirm_ms = parse_ms(etcd.confirm_interval, origin, ("store", "etcd", "confirmInterval"))
     if parse_ms(document.metrics.status_max_age, origin, path) <= confirm_ms:
-        asked = f"The status is confirmed every {etcd.confirm_interval}"
-        yield path, f"{asked}, so replicas would not be shown all the time; write more."
+        interval = f"The status is confirmed every {etcd.confirm_interval}"
+        yield path, f"{interval}, so replicas would not be shown all the time; write more."
 
 
 def _lint_policies(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]]:
@@ -124,8 +121,8 @@ def _lint_policy(entry: PolicyEntry, path: FieldPath) -> Iterator[tuple[FieldPat
         )
     if entry.query and not (entry.coverage_query and entry.age_query):
         field = "ageQuery" if entry.coverage_query else "coverageQuery"
-        blind = "Nobody can tell whether all members report and how old it is"
-        yield (*path, field), f"{blind}; give coverageQuery and ageQuery."
+        problem = "Nobody can tell whether all members report and how old it is"
+        yield (*path, field), f"{problem}; give coverageQuery and ageQuery."
     if entry.query and "hpa_target_name" not in entry.query:
         yield (
             (*path, "query"),

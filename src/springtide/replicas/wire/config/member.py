@@ -1,7 +1,4 @@
-"""How one member that cannot embed the library is run: its store, its Prometheus, and its application.
-
-These parts stand in the ReplicasConfiguration beside what decides. Who embeds the library needs none of them.
-"""
+"""The `store`, `prometheus`, `application` and `process` sections of ReplicasConfiguration."""
 
 import ipaddress
 from typing import Final, Protocol
@@ -17,12 +14,12 @@ ENDPOINTS_MAX: Final = 32
 PORT_MAX: Final = 65535
 TIMEOUT_MS_MIN: Final = 10
 MEMBER_MS_MIN: Final = 2_000
-"""etcd counts leases in whole seconds, and one is kept alive three times in its life."""
+"""etcd leases use whole seconds and are renewed three times per TTL."""
 CONFIRM_MS_MIN: Final = 1_000
 
 
 class EtcdEntry(Strict, frozen=True, kw_only=True):
-    """An etcd: where it is, how it knows us, and under which keys members meet."""
+    """Endpoints, credentials and key prefixes of etcd."""
 
     endpoints: tuple[str, ...]
     prefix: str = "/atapp/hpa/"
@@ -37,7 +34,7 @@ class EtcdEntry(Strict, frozen=True, kw_only=True):
 
 
 class KubernetesEntry(Strict, frozen=True, kw_only=True):
-    """The cluster that the pods run in; the namespace and the pod are told by the environment."""
+    """The Kubernetes store. The namespace and pod name come from the environment."""
 
     selector: str
     kubeconfig: str = ""
@@ -47,14 +44,14 @@ class KubernetesEntry(Strict, frozen=True, kw_only=True):
 
 
 class StoreEntry(Strict, frozen=True, kw_only=True):
-    """Where members meet: exactly one of these."""
+    """Exactly one field must be set."""
 
     etcd: EtcdEntry | None = None
     kubernetes: KubernetesEntry | None = None
 
 
 class ApplicationEntry(Strict, frozen=True, kw_only=True):
-    """Where the application answers: `true` or `false` to the checks, and any 2xx to events."""
+    """The application's URLs. Checks return `true` or `false`; events any 2xx status."""
 
     ready: str = ""
     stateful: str = ""
@@ -65,10 +62,10 @@ class ApplicationEntry(Strict, frozen=True, kw_only=True):
 
 
 class ProcessEntry(Strict, frozen=True, kw_only=True):
-    """Where operators are served, and where probes and metrics are.
+    """The admin and metrics listeners.
 
-    A kubelet's preStop hook reaches only what the pod shows to others: with `prestop_on_metrics` it is beside
-    the metrics, where whoever reaches them may send this member away.
+    An HTTP preStop hook cannot reach a loopback listener. `prestop_on_metrics` serves it on the
+    metrics port, where any client that reaches the port can drain the member.
     """
 
     bind_address: str = "127.0.0.1:9398"
@@ -78,31 +75,23 @@ class ProcessEntry(Strict, frozen=True, kw_only=True):
 
 
 class MemberSections(Protocol):
-    """The parts of a document that a process beside the application needs."""
+    """The sections needed to run a member from a file."""
 
     @property
-    def store(self) -> StoreEntry | None:
-        """Return where members meet."""
-        ...
+    def store(self) -> StoreEntry | None: ...
 
     @property
-    def prometheus(self) -> PrometheusEntry | None:
-        """Return where samples are kept."""
-        ...
+    def prometheus(self) -> PrometheusEntry | None: ...
 
     @property
-    def application(self) -> ApplicationEntry:
-        """Return where the application answers."""
-        ...
+    def application(self) -> ApplicationEntry: ...
 
     @property
-    def process(self) -> ProcessEntry:
-        """Return where the process is served."""
-        ...
+    def process(self) -> ProcessEntry: ...
 
 
 def check_member(entry: MemberSections, origin: Origin) -> None:
-    """Raise InvalidDocument for the first part that no process can be run by."""
+    """Raise `InvalidDocument` for the first invalid section."""
     store = entry.store
     if store is None or (store.etcd is None) == (store.kubernetes is None):
         reason = "members need one place to meet; write either store.etcd or store.kubernetes."
@@ -120,7 +109,6 @@ def check_member(entry: MemberSections, origin: Origin) -> None:
 
 
 def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
-    """Raise InvalidDocument unless an etcd can be asked."""
     if not 1 <= len(entry.endpoints) <= ENDPOINTS_MAX:
         reason = f"{len(entry.endpoints)} endpoints cannot be; write 1 to {ENDPOINTS_MAX}."
         raise origin.fault((*path, "endpoints"), reason)

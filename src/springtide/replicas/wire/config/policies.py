@@ -1,7 +1,6 @@
-"""Policies of a ReplicasConfiguration: read into records, with what cannot be told by its field.
+"""Validates and converts the policies of a ReplicasConfiguration.
 
-A mean over members is no total: divided by what one replica carries it says nothing, so it is
-refused unless the document says that it is one.
+Thresholds divide a workload total, so an average is rejected unless it declares `semantics: total`.
 """
 
 import math
@@ -43,7 +42,7 @@ _MEAN: Final = re.compile(r"\s*avg\b", re.IGNORECASE)
 
 
 class BuiltInMetric(msgspec.Struct, frozen=True, kw_only=True):
-    """A metric that every member exports; zero is no use of something that lives."""
+    """`is_zero_unknown` marks metrics that are never zero for a live process."""
 
     metric: str
     unit: str = ""
@@ -62,7 +61,7 @@ BUILT_IN: Final = {
 
 
 class PolicyContext(msgspec.Struct, frozen=True, kw_only=True):
-    """Where a policy stands, and what holds for all of them."""
+    """A policy's position in the document, and the settings it inherits."""
 
     origin: Origin
     path: FieldPath
@@ -72,7 +71,7 @@ class PolicyContext(msgspec.Struct, frozen=True, kw_only=True):
 def read_policy(
     entry: PolicyEntry, reading: PolicyContext, built_in: BuiltInMetric | None = None
 ) -> MetricPolicy:
-    """Return the policy, or raise InvalidDocument for its first fault."""
+    """Convert a policy, or raise `InvalidDocument`."""
     origin, path = reading.origin, reading.path
     name = entry.metric or (built_in.metric if built_in is not None else "")
     if not name:
@@ -117,7 +116,7 @@ def read_policy(
 
 
 def matchers(entries: Mapping[str, str | MatcherEntry]) -> tuple[LabelMatcher, ...]:
-    """Return conditions: a text is what the label equals, and a map says how to compare."""
+    """Convert selectors; a plain string means equality."""
     return tuple(
         LabelMatcher(label=label, value=entry)
         if isinstance(entry, str)
@@ -141,8 +140,8 @@ def check_scope(
         raise origin.fault((*path, "selectors", MapKey(scope)), reason)
 
 
-def _check_thresholds(entry: PolicyEntry, reading: PolicyContext) -> None:
-    origin, path = reading.origin, (*reading.path, "thresholds")
+def _check_thresholds(entry: PolicyEntry, context: PolicyContext) -> None:
+    origin, path = context.origin, (*context.path, "thresholds")
     up, down = entry.thresholds.up, entry.thresholds.down
     for name, number in (("up", up), ("down", down)):
         if not 0 <= number <= THRESHOLD_MAX:
@@ -161,13 +160,13 @@ def _check_thresholds(entry: PolicyEntry, reading: PolicyContext) -> None:
             "write sum, or `semantics: total` if the query makes a total of it."
         )
         field: FieldPath = ("query",) if entry.query else ("aggregation", "operator")
-        raise origin.fault((*reading.path, *field), reason)
+        raise origin.fault((*context.path, *field), reason)
 
 
 def _check_exact_names(
-    entry: PolicyEntry, aggregation: Aggregation, reading: PolicyContext
+    entry: PolicyEntry, aggregation: Aggregation, context: PolicyContext
 ) -> None:
-    origin, path = reading.origin, reading.path
+    origin, path = context.origin, context.path
     check_series(entry.metric, (*path, "metric"), origin)
     for label in entry.selectors:
         check_label(label, (*path, "selectors", MapKey(label)), origin)
@@ -175,15 +174,15 @@ def _check_exact_names(
         check_label(label, (*path, "aggregation"), origin)
 
 
-def _check_steps(entry: PolicyEntry, reading: PolicyContext) -> None:
+def _check_steps(entry: PolicyEntry, context: PolicyContext) -> None:
     for name, number in (("up", entry.step_max.up), ("down", entry.step_max.down)):
         if not 0 <= number <= REPLICAS_MAX:
             reason = f"{number} is no step; write 0 for no limit, or up to {REPLICAS_MAX}."
-            raise reading.origin.fault((*reading.path, "stepMax", name), reason)
+            raise context.origin.fault((*context.path, "stepMax", name), reason)
 
 
-def _check_fallback(entry: PolicyEntry, reading: PolicyContext) -> None:
-    origin, path = reading.origin, (*reading.path, "fallback")
+def _check_fallback(entry: PolicyEntry, context: PolicyContext) -> None:
+    origin, path = context.origin, (*context.path, "fallback")
     replicas, failures = entry.fallback.replicas, entry.fallback.failure_threshold
     if not 0 <= replicas <= REPLICAS_MAX:
         reason = f"{replicas} replicas cannot be; write 0 for none, or up to {REPLICAS_MAX}."
@@ -193,22 +192,22 @@ def _check_fallback(entry: PolicyEntry, reading: PolicyContext) -> None:
         raise origin.fault((*path, "failureThreshold"), reason)
 
 
-def _aggregation(entry: PolicyEntry, reading: PolicyContext) -> Aggregation:
+def _aggregation(entry: PolicyEntry, context: PolicyContext) -> Aggregation:
     found = entry.aggregation
     if found is None:
         return Aggregation()
-    path = (*reading.path, "aggregation")
+    path = (*context.path, "aggregation")
     if found.by and found.without:
-        raise reading.origin.fault((*path, "without"), "`by` is given as well; remove one of them.")
+        raise context.origin.fault((*path, "without"), "`by` is given as well; remove one of them.")
     if found.operator in {AggregationOperator.TOPK, AggregationOperator.BOTTOMK} and found.k < 1:
-        raise reading.origin.fault(
+        raise context.origin.fault(
             (*path, "k"), f"{found.operator} needs how many; write 1 or more."
         )
     if found.operator is AggregationOperator.COUNT_VALUES and not found.value_label:
         reason = "count_values needs a label for the values; name one."
-        raise reading.origin.fault((*path, "valueLabel"), reason)
+        raise context.origin.fault((*path, "valueLabel"), reason)
     if found.operator is AggregationOperator.COUNT_VALUES:
-        check_label(found.value_label, (*path, "valueLabel"), reading.origin)
+        check_label(found.value_label, (*path, "valueLabel"), context.origin)
     return Aggregation(
         operator=found.operator,
         by=found.by,
@@ -224,9 +223,9 @@ def _function(entry: FunctionEntry, origin: Origin, path: FieldPath) -> RangeCal
 
 
 def _validity(
-    entry: ValidityEntry, reading: PolicyContext, built_in: BuiltInMetric | None
+    entry: ValidityEntry, context: PolicyContext, built_in: BuiltInMetric | None
 ) -> Validity:
-    origin, path = reading.origin, (*reading.path, "validity")
+    origin, path = context.origin, (*context.path, "validity")
     for name, permille in (
         ("coverageUpPermille", entry.coverage_up_permille),
         ("coverageDownPermille", entry.coverage_down_permille),
@@ -239,7 +238,7 @@ def _validity(
             raise origin.fault((*path, name), "NaN is not a bound; write a number.")
     if least is not None and most is not None and least > most:
         raise origin.fault((*path, "valueMin"), f"{least} is above valueMax, {most}; lower it.")
-    age_ms = max(EXPORTS_MISSED * reading.export_interval_ms, DATA_AGE_MIN_MS)
+    age_ms = max(EXPORTS_MISSED * context.export_interval_ms, DATA_AGE_MIN_MS)
     if entry.data_age_max:
         age_ms = parse_ms(entry.data_age_max, origin, (*path, "dataAgeMax"))
     is_zero_unknown = built_in is not None and built_in.is_zero_unknown

@@ -1,8 +1,6 @@
-"""ReplicasConfiguration documents: how the replicas of a stateful workload are decided.
+"""Validates a ReplicasConfiguration and converts it to `ReplicaSettings`.
 
-`read_replicas` returns settings in which everything can be, or raises for the first field that
-cannot. What can be but is rarely meant is told by `replica_lint`. What is unsaid has the value
-that deciding nothing has: nothing is enabled, nothing is limited, no window is open.
+By default the controller is disabled and has no limits or stabilization windows.
 """
 
 from collections.abc import Iterator, Mapping
@@ -52,12 +50,12 @@ from springtide.wire.validation import FieldPath
 POLICIES_MAX: Final = 256
 RETRY_MS: Final = 30_000
 LEASE_MS_MIN: Final = 2_000
-"""Stores count leases in whole seconds, and one is renewed three times in its life."""
+"""Leases use whole seconds and are renewed three times per TTL."""
 _SECOND_MS: Final = 1000
 
 
 def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
-    """Return the settings, or raise InvalidDocument for the first fault."""
+    """Return validated settings, or raise `InvalidDocument`."""
     document = read_document(value, origin=origin)
     _check_allocation(document, origin)
     pull = _pull(document, origin)
@@ -101,7 +99,7 @@ def read_document(value: object, *, origin: Origin) -> ReplicasDocument:
 
 
 def _check_allocation(document: ReplicasDocument, origin: Origin) -> None:
-    """Raise InvalidDocument where members are to keep numbers that nothing could hold for them."""
+    """Reject allocated indexes with the Kubernetes store, which has no member leases."""
     is_in_cluster = document.store is not None and document.store.kubernetes is not None
     if is_in_cluster and document.index_allocation == "allocated":
         reason = (
@@ -135,8 +133,8 @@ def _is_coordinated(document: ReplicasDocument, origin: Origin) -> bool:
 
 
 def _behavior(document: ReplicasDocument) -> ScalingBehavior:
-    """Return the bundle of the profile with the choices that the document makes itself."""
-    made: dict[str, object] = {
+    """Return the profile with the document's overrides."""
+    overrides: dict[str, object] = {
         "mode": document.mode and ControllerMode(document.mode),
         "window_mode": document.window_mode and WindowMode(document.window_mode),
         "rounding": document.rounding and Rounding(document.rounding),
@@ -147,8 +145,8 @@ def _behavior(document: ReplicasDocument) -> ScalingBehavior:
         "waits_for_drain": document.deployment.coordination,
         "do_followers_export": document.followers_export,
     }
-    bundle = LEGACY if document.profile == "legacy" else SAFE
-    return replace(bundle, **{name: each for name, each in made.items() if each is not None})
+    profile = LEGACY if document.profile == "legacy" else SAFE
+    return replace(profile, **{name: each for name, each in overrides.items() if each is not None})
 
 
 def _limits(document: ReplicasDocument, origin: Origin) -> ReplicaLimits:
@@ -225,7 +223,7 @@ def _pull(document: ReplicasDocument, origin: Origin) -> PullSettings:
 
 
 def _retry_ms(entry: MetricsEntry, origin: Origin, interval_ms: int) -> int:
-    """Return how soon is asked again after a fault; unsaid, it is no later than the next pull."""
+    """Return the retry interval, which never exceeds the poll interval."""
     path: FieldPath = ("metrics", "pullRetryInterval")
     if not entry.pull_retry_interval:
         return min(RETRY_MS, interval_ms)
@@ -279,6 +277,6 @@ def _policy(
     pull: PullSettings,
     built_in: BuiltInMetric | None,
 ) -> MetricPolicy:
-    reading = PolicyContext(origin=origin, path=path, export_interval_ms=pull.export_interval_ms)
-    check_scope(entry.selectors, entry.without_selectors, reading)
-    return read_policy(entry, reading, built_in)
+    context = PolicyContext(origin=origin, path=path, export_interval_ms=pull.export_interval_ms)
+    check_scope(entry.selectors, entry.without_selectors, context)
+    return read_policy(entry, context, built_in)

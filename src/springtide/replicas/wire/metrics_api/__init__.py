@@ -1,8 +1,6 @@
-"""The metrics APIs that a HorizontalPodAutoscaler asks, as an aggregated API server speaks them.
+"""Wire formats of external.metrics.k8s.io/v1beta1 and custom.metrics.k8s.io/v1beta2.
 
-`values` are the lists of external.metrics.k8s.io/v1beta1 and custom.metrics.k8s.io/v1beta2, `discovery` what
-says that they are there, `status` how a request is refused. Only JSON is written: clients that would rather
-have protobuf take it, too.
+Only JSON is produced; clients that prefer protobuf accept it too.
 """
 
 from springtide.replicas.wire.metrics_api.discovery import (

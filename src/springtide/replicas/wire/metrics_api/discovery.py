@@ -1,8 +1,8 @@
-"""What says which metrics there are: discovery in both of its forms, and the least of OpenAPI.
+"""Legacy and aggregated API discovery, and minimal OpenAPI documents.
 
-The aggregator asks for `/apis` in the aggregated form and falls back to the lists of groups and resources;
-the list of resources of a version is also how it finds out that the server is there. A resource of
-custom.metrics.k8s.io has two parts, `statefulsets.apps/replicas`, of which the second is a subresource.
+The aggregator tries aggregated discovery at `/apis` and falls back to the legacy lists. It also
+uses a version's resource list as its availability check. Custom metrics are subresources, such as
+`statefulsets.apps/replicas`.
 """
 
 import re
@@ -18,7 +18,7 @@ _PARAMETER: Final = re.compile(r"\s*;\s*")
 
 
 class MetricResource(msgspec.Struct, frozen=True, kw_only=True):
-    """One metric; `of` is the resource whose objects have it, empty for an external one."""
+    """`of` is the parent resource of a custom metric, and empty for an external one."""
 
     name: str
     kind: str
@@ -26,12 +26,11 @@ class MetricResource(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def full_name(self) -> str:
-        """Return the name as the list of resources has it."""
         return f"{self.of}/{self.name}" if self.of else self.name
 
 
 class MetricsApiGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """One API group with its only version, and the metrics in it."""
+    """An API group with a single version."""
 
     name: str
     version: str
@@ -39,24 +38,23 @@ class MetricsApiGroup(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def group_version(self) -> str:
-        """Return both as `apiVersion` has them."""
         return f"{self.name}/{self.version}"
 
 
 def api_group_list(groups: Iterable[MetricsApiGroup]) -> bytes:
-    """Return what there is at `/apis`."""
+    """Return the body of `/apis`."""
     return msgspec.json.encode(
         {"kind": "APIGroupList", "apiVersion": "v1", "groups": [_group(each) for each in groups]}
     )
 
 
 def api_group(group: MetricsApiGroup) -> bytes:
-    """Return what there is at `/apis/GROUP`."""
+    """Return the body of `/apis/GROUP`."""
     return msgspec.json.encode({"kind": "APIGroup", "apiVersion": "v1", **_group(group)})
 
 
 def resource_list(group: MetricsApiGroup) -> bytes:
-    """Return what there is at `/apis/GROUP/VERSION`."""
+    """Return the body of `/apis/GROUP/VERSION`."""
     listed = [
         {
             "name": each.full_name,
@@ -78,7 +76,7 @@ def resource_list(group: MetricsApiGroup) -> bytes:
 
 
 def discovery_list(groups: Iterable[MetricsApiGroup]) -> bytes:
-    """Return what there is at `/apis` in the aggregated form."""
+    """Return the body of `/apis` for aggregated discovery."""
     return msgspec.json.encode(
         {
             "kind": "APIGroupDiscoveryList",
@@ -90,18 +88,18 @@ def discovery_list(groups: Iterable[MetricsApiGroup]) -> bytes:
 
 
 def wants_aggregated(accept: str) -> bool:
-    """Return whether a caller takes the aggregated form that is written here."""
+    """Return whether the Accept header includes aggregated discovery v2."""
     return any(_is_aggregated(each) for each in accept.split(","))
 
 
 def openapi_v2(title: str, version: str) -> bytes:
-    """Return a document of OpenAPI 2 that adds no paths to those of the cluster."""
+    """Return an OpenAPI v2 document without paths."""
     info = {"title": title, "version": version}
     return msgspec.json.encode({"swagger": "2.0", "info": info, "paths": {}})
 
 
 def openapi_v3_index(paths: Sequence[str], digest: str) -> bytes:
-    """Return which documents of OpenAPI 3 there are; the digest changes with what they say."""
+    """Return the OpenAPI v3 index; `digest` is the documents' content hash."""
     listed = {
         path: {"serverRelativeURL": f"/openapi/v3/{path}?hash={digest}"} for path in sorted(paths)
     }

@@ -1,4 +1,4 @@
-"""How an API server refuses a request: `metav1.Status`, which the autoscaler shows in its conditions."""
+"""`metav1.Status` error bodies, which the HPA shows in its conditions."""
 
 from http import HTTPStatus
 from typing import Final, Literal
@@ -18,17 +18,17 @@ _REASONS: Final = {
 
 
 class StatusDetails(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
-    """What is besides the message; 0 seconds are none."""
+    """Optional details of an error."""
 
     retry_after_seconds: int = 0
 
 
 class StatusMeta(msgspec.Struct, frozen=True):
-    """The metadata of a status, which says nothing."""
+    """Empty list metadata."""
 
 
 class Status(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A refusal."""
+    """An error response."""
 
     kind: Literal["Status"] = "Status"
     api_version: Literal["v1"] = "v1"
@@ -41,7 +41,6 @@ class Status(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def status(message: str, code: int, *, retry_after_s: int = 0) -> bytes:
-    """Return the body of a refusal."""
     reason = _REASONS.get(code) or HTTPStatus(code).phrase.title().replace(" ", "")
     details = StatusDetails(retry_after_seconds=retry_after_s)
     return msgspec.json.encode(Status(message=message, reason=reason, details=details, code=code))

@@ -1,7 +1,7 @@
-"""Values of metrics, as the lists that the metrics APIs answer.
+"""Encodes metric value lists.
 
-Numbers are written exactly: a whole one as its digits, any other in thousandths and rounded up, so that no
-replica is lost on the way. What is no number that a quantity can hold is the caller's to refuse.
+Fractions are rounded up to milli-units, so that no replica is lost. The caller must reject values
+that a Quantity cannot hold.
 """
 
 from collections.abc import Mapping
@@ -17,11 +17,11 @@ MILLI: Final = 1000
 
 
 class _Wire(msgspec.Struct, frozen=True, rename="camel"):
-    """A part of an answer."""
+    """Base class with camelCase field names."""
 
 
 class ListMeta(_Wire, frozen=True):
-    """The metadata of a list, which says nothing here."""
+    """Empty list metadata."""
 
 
 class ExternalMetricValue(_Wire, frozen=True, kw_only=True):
@@ -35,7 +35,7 @@ class ExternalMetricValue(_Wire, frozen=True, kw_only=True):
 
 
 class ExternalMetricValueList(_Wire, frozen=True, kw_only=True):
-    """The answer of external.metrics.k8s.io."""
+    """A response of external.metrics.k8s.io."""
 
     kind: Literal["ExternalMetricValueList"] = "ExternalMetricValueList"
     api_version: Literal["external.metrics.k8s.io/v1beta1"] = EXTERNAL
@@ -44,7 +44,7 @@ class ExternalMetricValueList(_Wire, frozen=True, kw_only=True):
 
 
 class Subject(_Wire, frozen=True, kw_only=True):
-    """The object that a value of custom.metrics.k8s.io is about."""
+    """The object that a custom metric describes."""
 
     kind: str
     namespace: str
@@ -53,7 +53,7 @@ class Subject(_Wire, frozen=True, kw_only=True):
 
 
 class MetricIdentifier(_Wire, frozen=True):
-    """Which metric of the object it is."""
+    """The name of a metric."""
 
     name: str
     selector: None = None
@@ -70,7 +70,7 @@ class MetricValue(_Wire, frozen=True, kw_only=True):
 
 
 class MetricValueList(_Wire, frozen=True, kw_only=True):
-    """The answer of custom.metrics.k8s.io."""
+    """A response of custom.metrics.k8s.io."""
 
     kind: Literal["MetricValueList"] = "MetricValueList"
     api_version: Literal["custom.metrics.k8s.io/v1beta2"] = CUSTOM
@@ -81,7 +81,6 @@ class MetricValueList(_Wire, frozen=True, kw_only=True):
 def external_list(
     metric: str, value: Decimal, *, labels: Mapping[str, str], unix_s: float
 ) -> bytes:
-    """Return the list of one value."""
     item = ExternalMetricValue(
         metric_name=metric,
         metric_labels=dict(labels),
@@ -92,12 +91,11 @@ def external_list(
 
 
 def empty_external_list() -> bytes:
-    """Return the list of no value, by which an autoscaler holds as by an error."""
+    """Encode an empty list, which makes the HPA hold as an error does."""
     return msgspec.json.encode(ExternalMetricValueList(items=[]))
 
 
 def custom_list(metric: str, value: Decimal, *, subject: Subject, unix_s: float) -> bytes:
-    """Return the list of one value about one object."""
     item = MetricValue(
         described_object=subject,
         metric=MetricIdentifier(metric),
@@ -115,5 +113,4 @@ def quantity_text(value: Decimal) -> str:
 
 
 def rfc3339(unix_s: float) -> str:
-    """Return a time as the API writes it, in whole seconds."""
     return datetime.fromtimestamp(int(unix_s), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -27,7 +27,7 @@ _UNSUPPORTED: Final = (
 def custom_state(
     read: schema.CustomResource, row: WorkloadKind, runtimes: Sequence[schema.CustomResource]
 ) -> DesiredState:
-    """Return the roles and the gang of a workload, or raise MalformedObject."""
+    """Return the roles and the gang of a workload, or raise MalformedObjectError."""
     root = to_field(read)
     if _is_idle(root, row):
         return DesiredState()

@@ -18,7 +18,7 @@ _STEP: Final = re.compile(r'\["([^"]+)"\]|([^.\[]+)')
 
 
 class Field(msgspec.Struct, frozen=True):
-    """A value, None if it is absent. Accessors raise MalformedObject for a wrong type."""
+    """A value, None if it is absent. Accessors raise MalformedObjectError for a wrong type."""
 
     value: Any
     path: str = ""

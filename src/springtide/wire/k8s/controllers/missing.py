@@ -188,7 +188,9 @@ def _requests_more(new: PodSpec, old: PodSpec) -> bool:
 
 
 def builtin_state(read: Replicated, raw: msgspec.Raw | None) -> DesiredState:
-    """Return the single role of a workload, or raise MalformedObject; `raw` is its JSON, if kept."""
+    """Return the single role of a workload, or raise MalformedObjectError; `raw` is its JSON, if
+    kept.
+    """
     template = read.spec.template
     written = msgspec.json.encode(Field(decode_untyped(raw))[_TEMPLATE].mapping()) if raw else b""
     role = WorkloadRole(count=0, template=template, path=_TEMPLATE, raw=msgspec.Raw(written))

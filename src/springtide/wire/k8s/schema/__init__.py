@@ -1,9 +1,8 @@
-"""The fields of Kubernetes objects that we read, in the shape in which the API writes them.
+"""The Kubernetes object fields in use, as msgspec structs; other fields are ignored.
 
-Unknown fields are ignored, because an object has hundreds. Parts that whole fleets share word for
-word (resources, tolerations, affinity) stay `Raw`: they are converted once for equal bytes, see
-`parts`. Decoded objects cannot form cycles, so the collector need not track them; with half a
-million of them that is most of the time.
+Fragments that many objects share (resources, tolerations, affinity) stay `Raw` and are converted
+once by `decode_cache`. The structs cannot form cycles and use `gc=False`; with half a million
+objects, garbage collection would otherwise dominate decoding.
 """
 
 from springtide.wire.k8s.schema.affinity import (

@@ -1,4 +1,4 @@
-"""The fields of terms and constraints that choose nodes and pods."""
+"""Selector, affinity and topology spread fields."""
 
 from msgspec import field
 
@@ -7,23 +7,17 @@ from springtide.wire.k8s.schema.meta import ApiStruct
 
 
 class LabelRequirement(ApiStruct, frozen=True):
-    """One of the expressions of a label selector; the operator may be anything."""
-
     key: str = ""
     operator: str = ""
     values: tuple[str, ...] = ()
 
 
 class LabelSelector(ApiStruct, frozen=True):
-    """A label selector."""
-
     match_labels: dict[str, str] = field(default_factory=dict)
     match_expressions: tuple[LabelRequirement, ...] = ()
 
 
 class PodAffinityTerm(ApiStruct, frozen=True):
-    """Which pods a pod likes to be near, or away from."""
-
     topology_key: str = ""
     label_selector: LabelSelector | None = None
     namespaces: tuple[str, ...] = ()
@@ -33,8 +27,6 @@ class PodAffinityTerm(ApiStruct, frozen=True):
 
 
 class WeightedPodAffinityTerm(ApiStruct, frozen=True):
-    """A preference; it excludes no node."""
-
     weight: int = 0
     pod_affinity_term: PodAffinityTerm = PodAffinityTerm()
 
@@ -47,43 +39,31 @@ class PodAffinity(ApiStruct, frozen=True):
 
 
 class NodeTerm(ApiStruct, frozen=True):
-    """A node selector term."""
-
     match_expressions: tuple[NodeSelectorRequirement, ...] = ()
     match_fields: tuple[NodeSelectorRequirement, ...] = ()
 
 
 class RequiredNodeAffinity(ApiStruct, frozen=True):
-    """Required node affinity: at least one term must match."""
-
     node_selector_terms: tuple[NodeTerm, ...] = ()
 
 
 class PreferredNodeTerm(ApiStruct, frozen=True):
-    """A preference; it excludes no node."""
-
     weight: int = 0
     preference: NodeTerm = NodeTerm()
 
 
 class NodeAffinity(ApiStruct, frozen=True):
-    """Node affinity."""
-
     required_during_scheduling_ignored_during_execution: RequiredNodeAffinity | None = None
     preferred_during_scheduling_ignored_during_execution: tuple[PreferredNodeTerm, ...] = ()
 
 
 class Affinity(ApiStruct, frozen=True):
-    """All that a pod says about where it likes to be."""
-
     node_affinity: NodeAffinity = NodeAffinity()
     pod_affinity: PodAffinity = PodAffinity()
     pod_anti_affinity: PodAffinity = PodAffinity()
 
 
 class TopologySpreadConstraint(ApiStruct, frozen=True):
-    """A topology spread constraint."""
-
     max_skew: int = 0
     topology_key: str = ""
     when_unsatisfiable: str = ""

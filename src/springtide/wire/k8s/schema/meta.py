@@ -1,4 +1,4 @@
-"""What the fields of all objects share, and how fields are read."""
+"""Object metadata and the base class of the schema."""
 
 from typing import TypeAlias
 
@@ -11,12 +11,10 @@ Quantities: TypeAlias = dict[str, str | int | float]
 
 
 class ApiStruct(Struct, frozen=True, rename="camel", gc=False):
-    """Whatever we read from an object."""
+    """The base class of decoded API structures."""
 
 
 class OwnerReference(ApiStruct, frozen=True):
-    """Who made an object; one of them is its controller."""
-
     kind: str = ""
     name: str = ""
     uid: str = ""
@@ -24,23 +22,19 @@ class OwnerReference(ApiStruct, frozen=True):
 
 
 class Metadata(ApiStruct, frozen=True):
-    """The part that all objects share."""
-
     name: str = ""
     namespace: str = ""
     uid: str = ""
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
     owner_references: tuple[OwnerReference, ...] = ()
-    # Manifests made from types carry an explicit null here.
+    # Manifests generated from Go types have an explicit null here.
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
     generate_name: str = ""
 
 
 class Condition(ApiStruct, frozen=True):
-    """One condition of a pod or a job."""
-
     type: str = ""
     status: str = ""
     reason: str = ""
@@ -48,4 +42,4 @@ class Condition(ApiStruct, frozen=True):
 
 
 class Present(ApiStruct, frozen=True):
-    """An object of which only its presence counts."""
+    """An object whose content is ignored."""

@@ -1,4 +1,4 @@
-"""The fields of nodes and namespaces."""
+"""Node and Namespace fields."""
 
 from msgspec import Raw
 
@@ -7,24 +7,18 @@ from springtide.wire.k8s.schema.meta import ABSENT, ApiStruct, Metadata
 
 
 class NodeCondition(ApiStruct, frozen=True):
-    """One condition of a node; its reason and message decide nothing."""
-
     type: str = ""
     status: str = ""
     last_transition_time: str | None = None
 
 
 class NodeSpec(ApiStruct, frozen=True, rename={"provider_id": "providerID"}):
-    """What is set about a node."""
-
     provider_id: str = ""
     unschedulable: bool = False
     taints: tuple[Taint, ...] = ()
 
 
 class NodeStatus(ApiStruct, frozen=True):
-    """What the kubelet reports."""
-
     capacity: Raw = ABSENT
     allocatable: Raw = ABSENT
     conditions: tuple[NodeCondition, ...] = ()
@@ -33,15 +27,11 @@ class NodeStatus(ApiStruct, frozen=True):
 
 
 class ContainerImage(ApiStruct, frozen=True):
-    """An image that a node has."""
-
     names: tuple[str, ...] = ()
     size_bytes: int = 0
 
 
 class Node(ApiStruct, frozen=True, tag="Node", tag_field="kind"):
-    """A node."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: NodeSpec = NodeSpec()
@@ -49,7 +39,5 @@ class Node(ApiStruct, frozen=True, tag="Node", tag_field="kind"):
 
 
 class Namespace(ApiStruct, frozen=True, tag="Namespace", tag_field="kind"):
-    """A namespace, of which only the labels count."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()

@@ -1,4 +1,4 @@
-"""All kinds of objects that are read by these fields."""
+"""The union of the kinds that this schema covers."""
 
 from typing import TypeAlias
 

@@ -1,4 +1,4 @@
-"""The fields of pods."""
+"""Pod fields, including the volumes that affect scheduling."""
 
 from msgspec import Raw
 
@@ -13,41 +13,29 @@ from springtide.wire.k8s.schema.meta import (
 
 
 class ClaimSource(ApiStruct, frozen=True):
-    """A claim in the pod's namespace."""
-
     claim_name: str = ""
 
 
 class GceDisk(ApiStruct, frozen=True):
-    """A disk of Google's cloud."""
-
     pd_name: str = ""
     read_only: bool = False
 
 
 class AwsDisk(ApiStruct, frozen=True, rename={"volume_id": "volumeID", "read_only": "readOnly"}):
-    """A disk of Amazon's cloud."""
-
     volume_id: str = ""
     read_only: bool = False
 
 
 class AzureDisk(ApiStruct, frozen=True):
-    """A disk of Microsoft's cloud."""
-
     disk_name: str = ""
 
 
 class IscsiDisk(ApiStruct, frozen=True):
-    """A disk behind iSCSI."""
-
     iqn: str = ""
     read_only: bool = False
 
 
 class RbdImage(ApiStruct, frozen=True):
-    """A block device of Ceph."""
-
     monitors: tuple[str, ...] = ()
     image: str = ""
     pool: str = ""
@@ -55,13 +43,11 @@ class RbdImage(ApiStruct, frozen=True):
 
 
 class ImageVolume(ApiStruct, frozen=True):
-    """A volume that is an image."""
-
     reference: str = ""
 
 
 class Volume(ApiStruct, frozen=True):
-    """A volume, as far as its kind can decide about nodes; an image has a say in scores only."""
+    """The volume sources that affect scheduling; `image` affects only scoring."""
 
     name: str = ""
     persistent_volume_claim: ClaimSource | None = None
@@ -75,7 +61,7 @@ class Volume(ApiStruct, frozen=True):
 
     @property
     def decides(self) -> bool:
-        """Return whether the volume is of a kind that can decide about nodes."""
+        """Return whether the volume can affect filtering."""
         return (
             self.persistent_volume_claim is not None
             or self.ephemeral is not None
@@ -89,8 +75,6 @@ class Volume(ApiStruct, frozen=True):
 
 class ContainerPort(ApiStruct, frozen=True, rename={"container_port": "containerPort", "host_port": "hostPort",
                                   "host_ip": "hostIP"}):  # fmt: skip
-    """A port that a container names."""
-
     container_port: int = 0
     host_port: int = 0
     host_ip: str = ""
@@ -98,21 +82,15 @@ class ContainerPort(ApiStruct, frozen=True, rename={"container_port": "container
 
 
 class ResourceRequirements(ApiStruct, frozen=True):
-    """Requests and limits as written; a number counts as its text."""
-
     requests: Quantities | None = None
     limits: Quantities | None = None
 
 
 class RestartRule(ApiStruct, frozen=True):
-    """What to do when a container exits."""
-
     action: str = ""
 
 
 class Container(ApiStruct, frozen=True):
-    """A container of a pod."""
-
     name: str = ""
     image: str = ""
     resources: Raw = ABSENT
@@ -122,14 +100,10 @@ class Container(ApiStruct, frozen=True):
 
 
 class SchedulingGate(ApiStruct, frozen=True):
-    """A gate that keeps a pod away from the scheduler."""
-
     name: str = ""
 
 
 class PodClaim(ApiStruct, frozen=True):
-    """Devices that a pod claims."""
-
     name: str = ""
     resource_claim_name: str | None = None
     resource_claim_template_name: str | None = None
@@ -150,8 +124,6 @@ class SchedulingGroup(ApiStruct, frozen=True):
 
 
 class PodSpec(ApiStruct, frozen=True):
-    """What a pod wants."""
-
     containers: tuple[Container, ...] = ()
     init_containers: tuple[Container, ...] = ()
     node_name: str = ""
@@ -177,20 +149,14 @@ class PodSpec(ApiStruct, frozen=True):
 
 
 class Terminated(ApiStruct, frozen=True):
-    """The end of a container."""
-
     exit_code: int = 0
 
 
 class ContainerState(ApiStruct, frozen=True):
-    """What a container is doing, as far as it has ended."""
-
     terminated: Terminated | None = None
 
 
 class ContainerStatus(ApiStruct, frozen=True):
-    """What the kubelet reports of one container."""
-
     name: str = ""
     state: ContainerState = ContainerState()
     allocated_resources: Raw = ABSENT
@@ -198,15 +164,11 @@ class ContainerStatus(ApiStruct, frozen=True):
 
 
 class PodClaimStatus(ApiStruct, frozen=True):
-    """A claim that was made for a pod."""
-
     name: str = ""
     resource_claim_name: str | None = None
 
 
 class PodStatus(ApiStruct, frozen=True):
-    """What is known of a pod's life."""
-
     phase: str = ""
     nominated_node_name: str = ""
     start_time: str | None = None
@@ -219,8 +181,6 @@ class PodStatus(ApiStruct, frozen=True):
 
 
 class Pod(ApiStruct, frozen=True, tag="Pod", tag_field="kind"):
-    """A pod."""
-
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: PodSpec = PodSpec()

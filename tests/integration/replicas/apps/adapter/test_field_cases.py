@@ -1,4 +1,4 @@
-"""Situations from the field about the adapter: whose samples count, what they come to, and what follows."""
+"""Reported production problems with sample selection and aggregation in adapters."""
 
 import json
 import shutil

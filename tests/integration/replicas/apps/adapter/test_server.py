@@ -1,4 +1,4 @@
-"""The adapter over TLS: who is answered, what, and how often it asks others."""
+"""The adapter over TLS: authentication, authorization, responses and caching."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""The guard over TLS: who may lower what, and what it knows that by."""
+"""The guard over TLS: scale-down decisions and their data sources."""
 
 import ssl
 from pathlib import Path

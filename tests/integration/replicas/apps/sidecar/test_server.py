@@ -1,4 +1,4 @@
-"""A member beside its application, served and asked over loopback; members meet in memory."""
+"""The sidecar's HTTP API, with an in-memory store."""
 
 import asyncio
 import json

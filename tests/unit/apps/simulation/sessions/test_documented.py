@@ -1,4 +1,4 @@
-"""What the documentation shows is what is answered."""
+"""The documented simulation examples match the actual responses."""
 
 import json
 import re

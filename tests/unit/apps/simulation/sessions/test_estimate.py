@@ -1,4 +1,4 @@
-"""Estimates: how many nodes of each template pods need, and which fit nowhere."""
+"""Node estimates per template, and unschedulable pods."""
 
 import json
 from typing import Any

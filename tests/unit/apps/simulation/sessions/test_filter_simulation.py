@@ -1,4 +1,4 @@
-"""`/filter-simulation`: the contract of one call, the situations from the field, and its bounds."""
+"""`/filter-simulation`: contract, reported production problems and limits."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""The defects of the peer's simulation (S1 to S18 of its description), each with what we do instead."""
+"""The known defects S1 to S18 of HAMi's simulation are not reproduced."""
 
 import json
 from collections.abc import Mapping

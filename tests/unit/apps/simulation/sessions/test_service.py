@@ -1,4 +1,4 @@
-"""Sessions as their callers see them: answers, problems, retries, revisions, leases and bounds."""
+"""Session responses, errors, retries, revisions, leases and limits."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Whole attempts: who takes the pod, and what is said if nobody does."""
+"""Scheduling attempts: feasible nodes and failure messages."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""What requests consume of capacities."""
+"""Consumable device capacity."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What nodes say to claims, asked once of nodes that offer the same."""
+"""Claim evaluation, cached across nodes with identical devices."""
 
 from collections.abc import Sequence
 

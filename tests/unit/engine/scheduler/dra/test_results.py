@@ -1,4 +1,4 @@
-"""What a search found, as allocations."""
+"""Conversion of search results to allocations."""
 
 from springtide.base.quantity import NANO
 from springtide.base.selectors import NodeSelectorTerm

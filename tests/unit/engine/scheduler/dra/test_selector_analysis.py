@@ -1,4 +1,4 @@
-"""Which attributes an expression can read."""
+"""Static analysis of the attributes that a selector reads."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Which request a node cannot meet, and what there is too little of."""
+"""Explanations of unsatisfied device requests."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""By what a pod is selected, for profiles that spread all pods."""
+"""The selector for default topology spread constraints."""
 
 import pytest
 from msgspec.structs import replace

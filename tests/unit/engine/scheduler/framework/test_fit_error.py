@@ -1,4 +1,4 @@
-"""The sentence by the table of messages."""
+"""FitError message formatting."""
 
 import pytest
 

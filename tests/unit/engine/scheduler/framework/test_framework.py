@@ -1,4 +1,4 @@
-"""All rules together: whose verdict counts, and what PreFilter makes of an ask."""
+"""Filter plugin order and PreFilter results."""
 
 import numpy as np
 import pytest

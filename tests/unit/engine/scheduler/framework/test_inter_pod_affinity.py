@@ -1,7 +1,7 @@
-"""InterPodAffinity: the table of its cases.
+"""InterPodAffinity cases.
 
-I16 is about text and stands for itself. I20 holds of pods that a server has stored: recorded of the
-scheduler itself, label keys that are not merged into their selector have no effect.
+I16 checks message text separately. I20 applies to stored pods: kube-scheduler ignores label keys
+that were not merged into the selector.
 """
 
 from collections.abc import Mapping, Sequence

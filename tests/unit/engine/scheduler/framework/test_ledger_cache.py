@@ -1,4 +1,4 @@
-"""What is remembered belongs to one owner, and is bounded."""
+"""The cache is bounded and scoped to one ledger."""
 
 from springtide.engine.scheduler.framework.ledger_cache import ENTRIES_MAX, LedgerCache
 

@@ -1,4 +1,4 @@
-"""NodeVolumeLimits: what is attached, what is new, and drivers that are not there."""
+"""NodeVolumeLimits: attached volumes, new volumes and missing drivers."""
 
 import pytest
 

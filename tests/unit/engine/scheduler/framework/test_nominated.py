@@ -1,4 +1,4 @@
-"""Nodes are judged twice where other pods are nominated to them: with those pods, and without."""
+"""Nodes are filtered with and without their nominated pods."""
 
 from springtide.engine.scheduler.attempt import AttemptOutcome
 from springtide.model.node import HOSTNAME_LABEL, Node

@@ -1,4 +1,4 @@
-"""What is assumed of containers that state no cpu or no memory."""
+"""Default requests for containers without CPU or memory requests."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Which plugins a profile asks at which point, and which lists cannot be."""
+"""Plugin sets per extension point, and their validation."""
 
 import pytest
 

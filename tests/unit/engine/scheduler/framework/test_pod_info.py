@@ -1,4 +1,4 @@
-"""What an ask keeps of a pod's identity: no more than some rule reads."""
+"""Filter input keeps only the pod identity that plugins read."""
 
 import pytest
 

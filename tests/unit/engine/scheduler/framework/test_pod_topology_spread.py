@@ -1,4 +1,4 @@
-"""PodTopologySpread: the table of its cases, and what the columns must keep up with."""
+"""PodTopologySpread cases and incremental updates."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""Every recorded verdict and score of kube-scheduler 1.37 about the framework, replayed."""
+"""Recorded filter and score results of kube-scheduler 1.37."""
 
 import gzip
 import json

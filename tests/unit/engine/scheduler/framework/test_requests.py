@@ -1,4 +1,4 @@
-"""What pods ask and hold: the order of init containers, pod-level amounts, resizes."""
+"""Effective pod requests: init containers, pod-level resources and resizes."""
 
 import pytest
 

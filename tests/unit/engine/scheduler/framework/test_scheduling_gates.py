@@ -1,4 +1,4 @@
-"""SchedulingGates: gates are told in the order in which the pod has them."""
+"""SchedulingGates reports gates in spec order."""
 
 from springtide.engine.scheduler.framework.scheduling_gates import pre_enqueue
 from springtide.model.pod import PodSpec

@@ -1,7 +1,7 @@
-"""TaintToleration and NodeUnschedulable by the table of taints and tolerations.
+"""TaintToleration and NodeUnschedulable cases.
 
-T10, T11 and T13 are about a gate that is off: they are asked of `first_untolerated` itself, with all
-the other rows. The text of T14 names no taint, as recorded of 1.37; releases to 1.34 named the first.
+T10, T11 and T13 need a disabled feature gate, so they test the matcher directly. T14's message
+names no taint, as in 1.37; releases up to 1.34 named the first.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""VolumeBinding: claims in order, volumes within reach, volumes found, volumes to be made."""
+"""VolumeBinding: claim checks, node affinity, matching and provisioning."""
 
 import numpy as np
 import pytest

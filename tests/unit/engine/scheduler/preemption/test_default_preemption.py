@@ -1,4 +1,4 @@
-"""Preemption by examples: whether, where, whose."""
+"""Preemption eligibility, node choice and victims."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Who is on which row."""
+"""The index of pods by node."""
 
 import numpy as np
 

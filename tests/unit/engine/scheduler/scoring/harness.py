@@ -1,4 +1,4 @@
-"""Scoring a pod on a few nodes, for tests."""
+"""Helpers for scoring a pod on a few nodes."""
 
 from collections.abc import Mapping, Sequence
 
@@ -46,7 +46,7 @@ def pod(
     neighbours: InterPodConstraints = NO_INTER_POD_CONSTRAINTS,
     preferences: Preferences = NO_PREFERENCES,
 ) -> Pod:
-    """Return a pod whose containers ask for these amounts."""
+    """Return a pod with one container per request."""
     return Pod(
         namespace="default",
         name=name,
@@ -68,7 +68,7 @@ def _quantities(amounts: Amounts) -> tuple[tuple[str, quantity.Quantity], ...]:
 
 
 def ledger_of(nodes: Sequence[Node], running: Sequence[Pod] = ()) -> Ledger:
-    """Return a ledger of these nodes, with what the pods on them hold and whom they lean to."""
+    """Return a ledger with the running pods' usage and preferred affinity."""
     ledger = Ledger()
     for each in nodes:
         ledger.add_node(each)
@@ -93,24 +93,19 @@ def scores(
 
 
 def of_plugin(name: str, found: NodeScores) -> PluginScores:
-    """Return what one plugin says."""
     (plugin,) = (each for each in found.plugins if each.name == name)
     return plugin
 
 
 def values(column: Int64) -> list[int]:
-    """Return a column as a list."""
     listed: list[int] = column.tolist()
     return listed
 
 
 class FixedScorer:
-    """A scorer that has made up its mind."""
-
     def __init__(self, name: str, answer: ScoreResult) -> None:
         self.name = name
         self._answer = answer
 
     def score(self, *_: object) -> ScoreResult:
-        """Return the answer."""
         return self._answer

@@ -1,4 +1,4 @@
-"""NodeResourcesBalancedAllocation: how even the use of resources is with the pod and without it."""
+"""NodeResourcesBalancedAllocation scores."""
 
 import pytest
 

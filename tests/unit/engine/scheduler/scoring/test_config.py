@@ -1,4 +1,4 @@
-"""What a profile says about scores."""
+"""Scoring configuration of a profile."""
 
 import json
 from typing import Any

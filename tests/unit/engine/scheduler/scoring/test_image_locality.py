@@ -1,4 +1,4 @@
-"""ImageLocality: nodes that have the images already, as far as others have them too."""
+"""ImageLocality scores."""
 
 import pytest
 

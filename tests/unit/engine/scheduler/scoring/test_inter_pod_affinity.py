@@ -1,4 +1,4 @@
-"""InterPodAffinity scores: near what a pod likes, and where it is liked."""
+"""InterPodAffinity scores, in both directions."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""How raw scores become scores between 0 and 100."""
+"""Score normalization."""
 
 import numpy as np
 import pytest

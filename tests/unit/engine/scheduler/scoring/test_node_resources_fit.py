@@ -1,4 +1,4 @@
-"""NodeResourcesFit scores: the three strategies, and what is assumed of silent containers."""
+"""NodeResourcesFit scores: the three strategies and default requests."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""The line through points from utilization to score."""
+"""The piecewise linear function from utilization to score."""
 
 import numpy as np
 import pytest

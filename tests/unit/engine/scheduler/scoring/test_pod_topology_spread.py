@@ -1,4 +1,4 @@
-"""PodTopologySpread scores: few equal pods in a node's domains are better."""
+"""PodTopologySpread scores."""
 
 from collections.abc import Mapping, Sequence
 

@@ -1,4 +1,4 @@
-"""How many nodes that fit are enough."""
+"""The number of feasible nodes to score."""
 
 import pytest
 

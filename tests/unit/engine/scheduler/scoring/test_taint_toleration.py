@@ -1,4 +1,4 @@
-"""TaintToleration scores: taints that would rather not have the pod."""
+"""TaintToleration scores for PreferNoSchedule taints."""
 
 import numpy as np
 from msgspec.structs import replace

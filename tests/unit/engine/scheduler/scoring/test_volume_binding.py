@@ -1,4 +1,4 @@
-"""VolumeBinding scores: how well waiting claims fill what there is."""
+"""VolumeBinding capacity scores."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""The driver in virtual time: late executors, a stop in the middle, and what it shows of itself."""
+"""The executor driver in virtual time: slow operations, shutdown and status."""
 
 import asyncio
 from math import isnan

@@ -1,4 +1,4 @@
-"""Wishes from the store in which members meet, in memory and in virtual time."""
+"""Reading the desired state from the members' store."""
 
 import asyncio
 from typing import Final

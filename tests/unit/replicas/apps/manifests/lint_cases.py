@@ -1,4 +1,4 @@
-"""Workloads and autoscalers that something is wrong with, and the rules and places of it."""
+"""Faulty workloads and HPAs, with the expected lint rules and field paths."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ E, S = "hpa_expect_replicas", "hpa_stateful_index"
 
 
 def pod_of(**fields: Any) -> Json:
-    """Return a workload whose member is like this."""
+    """Return a workload with these container fields."""
     return workload(pod={"containers": [container(**fields)]})
 
 

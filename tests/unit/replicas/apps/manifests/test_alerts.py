@@ -1,4 +1,4 @@
-"""The alerts: all that are promised, by the names of the metrics that there are, in whole sentences."""
+"""Alert rules are complete and use existing metrics."""
 
 import re
 

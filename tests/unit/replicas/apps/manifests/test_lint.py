@@ -1,4 +1,4 @@
-"""Lint of what is installed: each rule with its place, and what mends it."""
+"""Lint rules for installed objects, with field paths and remedies."""
 
 from typing import Any
 

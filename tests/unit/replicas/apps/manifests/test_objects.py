@@ -1,4 +1,4 @@
-"""The objects of a workload: exact autoscalers, few rights, and labels by which the adapter finds samples."""
+"""Generated HPAs, RBAC and scrape labels."""
 
 from pathlib import Path
 from typing import Any

@@ -1,4 +1,4 @@
-"""What a configuration must say before objects are made of it, with the field and the remedy."""
+"""Configuration requirements for manifest generation."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""What is said to whoever wants fewer replicas."""
+"""The guard's scale-down decisions."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What an adapter answers: the rows of the table of adapter answers, and what else is refused."""
+"""Adapter metric values and errors."""
 
 from decimal import Decimal
 from typing import Final

@@ -1,4 +1,4 @@
-"""What is wrong with the settings of an etcd, told with the field and the remedy."""
+"""Validation of etcd settings."""
 
 from typing import Any
 

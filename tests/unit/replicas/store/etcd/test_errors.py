@@ -1,4 +1,4 @@
-"""What etcd's words and codes mean, of its older and newer versions alike."""
+"""Error mapping across etcd versions."""
 
 import pytest
 

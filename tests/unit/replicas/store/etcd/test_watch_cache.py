@@ -1,4 +1,4 @@
-"""What is known of keys in etcd by reads and watches, whichever comes first."""
+"""The etcd cache with reads and watch events in any order."""
 
 import msgspec
 import pytest

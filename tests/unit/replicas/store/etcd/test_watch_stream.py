@@ -1,4 +1,4 @@
-"""Lines of a watch, however they are cut on their way."""
+"""Parsing a chunked etcd watch stream."""
 
 import asyncio
 from collections.abc import AsyncIterator

@@ -1,4 +1,4 @@
-"""Stores of one workload over an API server in this process, in virtual time, for what its contract leaves open."""
+"""Runs Kubernetes stores on an in-process API server in virtual time."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
@@ -40,7 +40,7 @@ class FakeNamespace:
         self.api = KubeApi(self.objects)
 
     def store(self, pod: str = "chat-0", **said: Any) -> KubernetesStore:
-        """Return the store of the process in a pod, which is made if it is not there."""
+        """Return a pod's store, creating the pod if needed."""
         if (NAMESPACE, pod) not in self.objects.objects[PODS]:
             self.pod(pod)
         clock = LoopClock()
@@ -53,7 +53,7 @@ class FakeNamespace:
         )
 
     def pod(self, name: str, **said: Any) -> None:
-        """Make a pod that runs."""
+        """Create a running pod."""
         made = {
             "metadata": {"name": name, "labels": {"app": "chat"}, **said},
             "status": {"phase": "Running"},
@@ -61,15 +61,14 @@ class FakeNamespace:
         self.objects.create(PODS, NAMESPACE, made)
 
     def read_pod(self, name: str = "chat-0") -> Object:
-        """Return a pod."""
         return self.objects.read(PODS, NAMESPACE, name)
 
     def change_pod(self, patch: Object, name: str = "chat-0") -> None:
-        """Change a pod, as somebody else."""
+        """Patch a pod as another client."""
         self.objects.merge(PODS, NAMESPACE, name, patch)
 
     def lease(self) -> Object:
-        """Return what the Lease says."""
+        """Return the Lease's spec."""
         spec: Object = self.objects.read(LEASES, NAMESPACE, LEADER)["spec"]
         return spec
 
@@ -78,38 +77,35 @@ class FakeNamespace:
         self.objects.delete(LEASES, NAMESPACE, LEADER, {})
 
     def texts(self) -> dict[str, str]:
-        """Return the texts beside the status."""
+        """Return the data of the status ConfigMap."""
         found: dict[str, str] = self.objects.read(CONFIG_MAPS, NAMESPACE, STATUS)["data"]
         return found
 
     def refuse(self, path: str, code: int, *, times: int) -> None:
-        """Answer so the next times that something under this path is asked for."""
+        """Fail the next requests under `path`."""
         reasons = {403: "Forbidden", 409: "Conflict", 500: "InternalError"}
         reply: ApiReply = status(ApiStatusError(code, reasons[code], "refused as ordered"))
         self.api.scripted += [(path, reply)] * times
 
     def hang(self, path: str, *, times: int) -> None:
-        """Answer nothing the next times that something under this path is asked for."""
+        """Stall the next requests under `path`."""
         self.api.scripted += [(path, ApiReply(hangs=True))] * times
 
     def writes(self) -> list[ReceivedRequest]:
-        """Return what was asked for that changes something."""
+        """Return the mutating requests."""
         return [each for each in self.api.asked if each.method != "GET"]
 
 
 class ReceivedEvents:
-    """What a follower was told."""
-
     def __init__(self) -> None:
         self.all: list[StoreEvent] = []
 
     def of(self, kind: type[T], *, since: int = 0) -> list[T]:
-        """Return all of a kind."""
         return [each for each in self.all[since:] if isinstance(each, kind)]
 
     @property
     def mark(self) -> int:
-        """How much was told so far."""
+        """The current position, for use as `since`."""
         return len(self.all)
 
 
@@ -117,7 +113,7 @@ class ReceivedEvents:
 async def watching(
     store: KubernetesStore, *, settle_s: float = 1.0
 ) -> AsyncIterator[ReceivedEvents]:
-    """Follow a store as long as the block, which begins when it has settled."""
+    """Watch a store and yield its events after the initial sync."""
     told = ReceivedEvents()
     task = asyncio.create_task(store.follow(told.all.append))
     try:
@@ -130,7 +126,7 @@ async def watching(
 
 
 def run_scenario(scene: Callable[[FakeNamespace], Coroutine[Any, Any, None]]) -> None:
-    """Play a scene in virtual time."""
+    """Run a scenario in virtual time."""
 
     async def whole() -> None:
         await scene(FakeNamespace())

@@ -1,4 +1,4 @@
-"""Where members meet in a cluster: names that are made of others, and settings that cannot be."""
+"""Object names and configuration validation of the Kubernetes store."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The lock in a cluster, where Leases are deleted, clocks are wrong and processes stand still."""
+"""The Lease lock with deletions, clock skew and paused processes."""
 
 import asyncio
 from collections.abc import Mapping

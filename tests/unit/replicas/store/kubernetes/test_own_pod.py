@@ -1,4 +1,4 @@
-"""The own pod: written on by one run alone, again where others have changed it, and no more than that."""
+"""Writes to the member's own pod: one writer, drift repair and no redundant patches."""
 
 import asyncio
 from typing import Any

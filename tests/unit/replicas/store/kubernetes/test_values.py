@@ -1,4 +1,4 @@
-"""The ConfigMap of values: its bounds, and what several workloads cannot share."""
+"""Limits and sharing restrictions of the values ConfigMap."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""What is known of objects that are both watched and read, where watches are behind what was read."""
+"""The watch cache when watches lag behind direct reads."""
 
 from springtide.edge.cluster import Added, Deleted, InformerEvent, Updated
 from springtide.model.config_map import ConfigMap

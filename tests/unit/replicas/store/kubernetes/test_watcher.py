@@ -1,4 +1,4 @@
-"""What is told of a cluster when watches break, reads fail, rights lack and objects are made anew."""
+"""Store events after broken watches, failed reads, RBAC errors and recreated objects."""
 
 import asyncio
 

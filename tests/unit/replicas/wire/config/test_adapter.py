@@ -1,4 +1,4 @@
-"""Configurations of the adapter: what is left out is safe, and what is wrong is told by its field."""
+"""Adapter configuration defaults and validation."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Configurations of executors: what is left out is safe, and what is wrong is told by its field."""
+"""Executor configuration defaults and validation."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Configurations of the guard: what is left out is safe, and what is wrong is told by its field."""
+"""Guard configuration defaults and validation."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""ReplicasConfiguration documents: what they say, what is refused, and what is told."""
+"""ReplicasConfiguration decoding, validation and warnings."""
 
 from pathlib import Path
 from typing import Any

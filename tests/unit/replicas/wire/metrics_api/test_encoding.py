@@ -1,4 +1,4 @@
-"""The bytes of the metrics APIs, as clients in Go read them."""
+"""Metrics API encoding for Go clients."""
 
 from decimal import Decimal
 from typing import Final
