@@ -26,13 +26,14 @@ from springtide.model.workload import DaemonSet
 from springtide.wire import configurations, pools, priorities, yaml
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
-from springtide.wire.k8s.decode_cache import decode_untyped, is_present, without_nulls
+from springtide.wire.k8s.decode_cache import decode_untyped, is_present
 from springtide.wire.k8s.kinds import LIST_DECODER, group_of, is_supported_kind, raw_object_name
 from springtide.wire.k8s.objects import ObjectCollector
 from springtide.wire.k8s.schema import ABSENT
 from springtide.wire.origin import Origin
 from springtide.wire.source import InputSource
 from springtide.wire.stream import DocumentReader, may_hold_workload
+from springtide.wire.validation import without_nulls
 
 DEVICE_CONFIG: Final = "device configuration"
 """The display name of HAMi's device configuration."""

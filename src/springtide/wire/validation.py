@@ -144,3 +144,14 @@ def _type(value: object) -> str:
             return "object"
         case _:
             return "array"
+
+
+def without_nulls(value: object) -> object:
+    """Remove null fields recursively."""
+    match value:
+        case dict():
+            return {key: without_nulls(each) for key, each in value.items() if each is not None}
+        case list():
+            return [without_nulls(each) for each in value]
+        case _:
+            return value

@@ -7,10 +7,10 @@ import msgspec
 
 from springtide.replicas.wire.workload_schema import HorizontalPodAutoscaler, WorkloadManifest
 from springtide.wire import strict
-from springtide.wire.k8s.decode_cache import without_nulls
 from springtide.wire.origin import Origin
 from springtide.wire.source import InputSource
 from springtide.wire.stream import DocumentReader, load
+from springtide.wire.validation import without_nulls
 from springtide.wire.yaml_blocks import LazyLines
 
 T = TypeVar("T")

@@ -42,9 +42,9 @@ from springtide.wire.config.profile_schema import (
     ProfileStatusEntry,
 )
 from springtide.wire.config.selector import to_selector
-from springtide.wire.k8s.decode_cache import decode_untyped, without_nulls
+from springtide.wire.k8s.decode_cache import decode_untyped
 from springtide.wire.origin import Origin
-from springtide.wire.validation import FieldPath
+from springtide.wire.validation import FieldPath, without_nulls
 
 DEFAULT_MODES: Final = {"NVIDIA": "hami-core"}
 """The default sharing mode of vendors whose device plugin registers one."""

@@ -19,7 +19,7 @@ from springtide.model.preferences import Preferences
 from springtide.model.resources import Resources
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.schema import ContainerImage, Quantities, ResourceRequirements
-from springtide.wire.validation import to_object_error
+from springtide.wire.validation import to_object_error, without_nulls
 
 # Enough for a cluster of 150,000 distinct pods.
 PART_CACHE_ENTRIES: Final = 1 << 19
@@ -153,17 +153,6 @@ def _bounded(text: str) -> float | Raw:
 
 
 _PLAIN: Final = msgspec.json.Decoder(float_hook=_bounded)
-
-
-def without_nulls(value: object) -> object:
-    """Remove null fields recursively."""
-    match value:
-        case dict():
-            return {key: without_nulls(each) for key, each in value.items() if each is not None}
-        case list():
-            return [without_nulls(each) for each in value]
-        case _:
-            return value
 
 
 def parse_resources(read: Quantities, path: str) -> Resources:

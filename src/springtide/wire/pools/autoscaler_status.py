@@ -5,9 +5,9 @@ from typing import Final
 
 from springtide.wire import strict, yaml
 from springtide.wire.errors import MalformedDocumentError
-from springtide.wire.k8s.decode_cache import without_nulls
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import Schema, Size
+from springtide.wire.validation import without_nulls
 
 _FIELD: Final = ("data", "status")
 _REMEDY: Final = "export the ConfigMap again with kubectl get -o yaml."

@@ -6,7 +6,6 @@ from springtide.model.problem import InputProblem
 from springtide.wire import strict
 from springtide.wire.config.nodegroups import to_resources
 from springtide.wire.errors import InvalidDocumentError
-from springtide.wire.k8s.decode_cache import without_nulls
 from springtide.wire.origin import Origin
 from springtide.wire.pools import PoolObject
 from springtide.wire.pools.autoscaler_status import GroupStatus, read_status
@@ -14,6 +13,7 @@ from springtide.wire.pools.cluster_api import MachineObject, read_machine_group
 from springtide.wire.pools.eksctl import read_cluster_config
 from springtide.wire.pools.karpenter import read_node_pool
 from springtide.wire.pools.spec import PoolSpec
+from springtide.wire.validation import without_nulls
 
 
 class PoolDefinitions:

@@ -10,8 +10,8 @@ import msgspec
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.table import When
-from springtide.wire.k8s.decode_cache import decode_untyped, parse_resources, without_nulls
-from springtide.wire.validation import to_object_error
+from springtide.wire.k8s.decode_cache import decode_untyped, parse_resources
+from springtide.wire.validation import to_object_error, without_nulls
 
 T = TypeVar("T")
 _STEP: Final = re.compile(r'\["([^"]+)"\]|([^.\[]+)')
