@@ -23,9 +23,10 @@ from springtide.model.quotas import NamespaceQuota
 from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
 from springtide.model.workload import DaemonSet
-from springtide.wire import configurations, pools, priorities, yaml
+from springtide.wire import configurations, priorities, yaml
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
+from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
 from springtide.wire.k8s.kinds import LIST_DECODER, group_of, is_supported_kind, raw_object_name
 from springtide.wire.k8s.objects import ObjectCollector
@@ -63,7 +64,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     quotas: tuple[NamespaceQuota, ...] = ()
     pod_groups: tuple[PodGroup, ...] = ()
     groups: tuple[NodeGroup, ...] = ()
-    pool_objects: tuple[pools.PoolObject, ...] = ()
+    pool_objects: tuple[pool_kinds.PoolObject, ...] = ()
     priorities: PriorityRules | None = None
     profiles: tuple[DeviceProfile, ...] = ()
     device_config: Mapping[str, object] | None = None
@@ -111,7 +112,7 @@ class _InputDecoder:
         self._keeps_raws = keeps_raws
         self._objects = ObjectCollector(keeps_raws=keeps_raws)
         self._ours = CustomResourceCollector()
-        self._pool_objects: list[pools.PoolObject] = []
+        self._pool_objects: list[pool_kinds.PoolObject] = []
         self._device_config: Mapping[str, object] | None = None
         self._scheduler: configurations.LoadedSchedulerConfig | None = None
         self._priorities: PriorityRules | None = None
@@ -210,7 +211,7 @@ class _InputDecoder:
             case configurations.SCHEDULER_GROUP, configurations.SCHEDULER_KIND:
                 self._objects.read[kind] += 1
                 self._add_scheduler(bytes(data), origin)
-            case _ if pools.is_pool_kind(group, kind):
+            case _ if pool_kinds.is_pool_kind(group, kind):
                 self._objects.read[kind] += 1
                 self._pool_objects.append((kind, decode_untyped(data), origin))
             case "", "ConfigMap" if self._take_config_map(decode_untyped(data), origin):
@@ -235,7 +236,7 @@ class _InputDecoder:
 
     def _take_config_map(self, value: Any, origin: Origin) -> bool:
         """Decode the configurations in a ConfigMap, and return whether it had any."""
-        if pools.is_autoscaler_status(value):
+        if pool_kinds.is_autoscaler_status(value):
             self._pool_objects.append(("ConfigMap", value, origin))
             return True
         name = raw_object_name("ConfigMap", value, origin.place)

@@ -31,8 +31,8 @@ from springtide.wire.config.nodegroups import (
 )
 from springtide.wire.config.selector import NodeSelectorEntry
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP
 from springtide.wire.origin import Origin
-from springtide.wire.pools import STATUS_CONFIG_MAP
 from springtide.wire.pools.spec import PoolSpec
 
 if TYPE_CHECKING:

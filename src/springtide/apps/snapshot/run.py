@@ -8,9 +8,10 @@ from typing import Final
 
 import msgspec
 
-from springtide.wire import pools, priorities
+from springtide.wire import priorities
 from springtide.wire.documents import decode
 from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.kinds import group_of
 from springtide.wire.snapshot import (
     Object,
@@ -89,9 +90,9 @@ def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], t
 def _defines_pools(value: Object) -> bool:
     group, kind = group_of(str(value.get("apiVersion"))), str(value.get("kind"))
     return (
-        pools.is_autoscaler_status(value)
+        pool_kinds.is_autoscaler_status(value)
         if kind == "ConfigMap"
-        else pools.is_pool_kind(group, kind)
+        else pool_kinds.is_pool_kind(group, kind)
     )
 
 

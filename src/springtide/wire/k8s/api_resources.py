@@ -10,7 +10,7 @@ import msgspec
 
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
 from springtide.wire.k8s.kinds import is_supported_kind
-from springtide.wire.pools import STATUS_CONFIG_MAP, is_pool_kind
+from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP, is_pool_kind
 
 
 class ApiResource(msgspec.Struct, frozen=True, kw_only=True):

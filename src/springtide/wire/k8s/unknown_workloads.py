@@ -6,7 +6,7 @@ from typing import Final
 
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.kinds import supported_kinds
-from springtide.wire.pools import POOL_KINDS
+from springtide.wire.k8s.pool_kinds import POOL_KINDS
 
 _SIMILAR: Final = 0.85
 _TYPOS_MAX: Final = 2

@@ -6,8 +6,8 @@ from springtide.model.problem import InputProblem
 from springtide.wire import strict
 from springtide.wire.config.nodegroups import to_resources
 from springtide.wire.errors import InvalidDocumentError
+from springtide.wire.k8s.pool_kinds import PoolObject
 from springtide.wire.origin import Origin
-from springtide.wire.pools import PoolObject
 from springtide.wire.pools.autoscaler_status import GroupStatus, read_status
 from springtide.wire.pools.cluster_api import MachineObject, read_machine_group
 from springtide.wire.pools.eksctl import read_cluster_config

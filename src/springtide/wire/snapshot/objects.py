@@ -10,9 +10,10 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from springtide.wire import kubescheduler, pools, priorities
+from springtide.wire import kubescheduler, priorities
 from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
+from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.k8s.kinds import group_of, is_supported_kind
 from springtide.wire.origin import Origin
@@ -83,7 +84,9 @@ def _select(value: object) -> Object | None:
     is_ours = group == GROUP or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
     is_known = (
-        (group, kind) in _KEPT or is_supported_kind(group, kind) or pools.is_pool_kind(group, kind)
+        (group, kind) in _KEPT
+        or is_supported_kind(group, kind)
+        or pool_kinds.is_pool_kind(group, kind)
     )
     return (
         value
@@ -93,7 +96,7 @@ def _select(value: object) -> Object | None:
 
 
 def _configuration(config_map: Object) -> Object | None:
-    if pools.is_autoscaler_status(config_map):
+    if pool_kinds.is_autoscaler_status(config_map):
         return config_map
     data = dict(embedded_configs(config_map))
     if (text := priorities.text_of(config_map)) is not None:

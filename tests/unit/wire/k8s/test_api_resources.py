@@ -4,7 +4,7 @@ import pytest
 
 from springtide.wire.k8s.api_resources import FILE_ONLY_KINDS, RESOURCES, planning_resources
 from springtide.wire.k8s.kinds import supported_kinds
-from springtide.wire.pools import POOL_KINDS
+from springtide.wire.k8s.pool_kinds import POOL_KINDS
 
 
 def test_every_kind_that_is_read_of_files_is_read_of_a_cluster() -> None:
