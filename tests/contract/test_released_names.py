@@ -3,6 +3,7 @@
 Each test uses its own process: old paths, once imported, would no longer warn in other tests.
 """
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -73,3 +74,16 @@ for module in pkgutil.walk_packages(springtide.__path__, "springtide."):
 print("springtide._compat.aliases" in sys.modules)
 """
     assert run_python(program).stdout == "False\n"
+
+
+def test_the_documented_public_modules_import_without_a_warning():
+    page = Path(__file__).parents[2] / "docs/reference/python-api.md"
+    modules = re.findall(r"`(springtide\.[\w.]+)`", page.read_text())
+
+    assert run_python(f"import {', '.join(modules)}").stderr == ""
+
+
+def test_a_star_import_still_provides_the_old_names():
+    program = "from springtide.client import *; from springtide.replicas import *; Denied, Orders"
+
+    assert "springtide.replicas.Orders is deprecated" in run_python(program).stderr
