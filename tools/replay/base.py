@@ -52,7 +52,7 @@ def is_listed_difference(case: Case) -> bool:
     try:
         ours = _quantity(case)
     except MalformedQuantityError as error:
-        return "beyond what any quantity needs" in error.reason
+        return "out of range" in error.reason
     quantities = {"": ours}
     if "other" in case:
         other = quantity.parse(case["other"])

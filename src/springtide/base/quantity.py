@@ -224,8 +224,8 @@ def _decimal_exponent(text: str, suffix: str) -> tuple[int, QuantityFormat]:
     if abs(exponent) > EXPONENT_MAX:
         raise MalformedQuantityError(
             text,
-            f"the exponent {exponent} is beyond what any quantity needs; "
-            f"write one between -{EXPONENT_MAX} and {EXPONENT_MAX}",
+            f"the exponent {exponent} is out of range; "
+            f"use one between -{EXPONENT_MAX} and {EXPONENT_MAX}",
         )
     return exponent, QuantityFormat.DECIMAL_EXPONENT
 

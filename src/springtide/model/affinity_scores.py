@@ -76,15 +76,17 @@ class AffinityScoreIndex:
 
     def check(self, fresh: "AffinityScoreIndex") -> None:
         """Assert that the index equals one rebuilt from scratch."""
-        assert self.content() == fresh.content(), "leanings have drifted"
+        assert self.content() == fresh.content(), "weighted terms have drifted"
         for newcomer, scores in self._answers.items():
             expected = fresh.answer(newcomer)
             for key, planes in scores.items():
                 wanted = expected.get(key, np.zeros((3, 0), np.int64))
                 shared = min(planes.shape[1], wanted.shape[1])
-                assert (planes[:, :shared] == wanted[:, :shared]).all(), "an answer has drifted"
-                assert not planes[:, shared:].any(), "an answer has drifted"
-            assert expected.keys() <= scores.keys(), "an answer has drifted"
+                assert (planes[:, :shared] == wanted[:, :shared]).all(), (
+                    "a cached result has drifted"
+                )
+                assert not planes[:, shared:].any(), "a cached result has drifted"
+            assert expected.keys() <= scores.keys(), "a cached result has drifted"
 
     def _code(self, term: WeightedAffinityTerm) -> int:
         code = self._leanings.code(term)

@@ -43,7 +43,7 @@ class ChangeLog:
 
     def since(self, position: int) -> npt.NDArray[np.int32]:
         """Return the distinct rows logged since this position, in ascending order."""
-        assert position >= self.start, "these entries are forgotten"
+        assert position >= self.start, "these entries were discarded"
         return sorted_unique(self._rows[position - self.start : self.position - self.start])
 
     def forget(self, before: int) -> None:

@@ -105,9 +105,9 @@ def unrepresentable_reason(devices: FamilyDevices) -> str:
         for position, device in enumerate(own):
             sizes = (device.slots, device.memory_mib, device.cores)
             if device.mode not in ("", *MODES):
-                return f'{family} device {position} is shared in the unknown mode "{device.mode}"'
+                return f'{family} device {position} has the unknown sharing mode "{device.mode}"'
             if not device.type or min(sizes) < 0:
-                return f"{family} device {position} has no type, or a size below 0"
+                return f"{family} device {position} has an empty type or a negative size"
     return ""
 
 

@@ -198,7 +198,7 @@ class Ledger:
             columns.set_row(row, None)
 
     def _assert_idle(self, row: int) -> None:
-        assert not self.resources.used[:, row].any(), "something is held on the row"
+        assert not self.resources.used[:, row].any(), "the row still has holdings"
         for columns in self.devices.values():
             assert not columns.used[:, row].any(), "devices are held on the row"
 
@@ -356,7 +356,7 @@ class Ledger:
         assert self.claimed == fresh.claimed
         self.presences.check(fresh.presences)
         assert self.held_claims.counts() == fresh.held_claims.counts()
-        assert self.quotas.counts() == fresh.quotas.counts(), "use of quotas has drifted"
+        assert self.quotas.counts() == fresh.quotas.counts(), "quota usage has drifted"
         for family, columns in self.devices.items():
             _check_devices(columns, fresh.devices[family], self.count)
 

@@ -170,13 +170,15 @@ class PodLabelIndex:
 
     def check(self, fresh: "PodLabelIndex") -> None:
         """Assert that the index equals one rebuilt from scratch."""
-        assert self.content() == fresh.content(), "presences have drifted"
-        assert self.repelling_content() == fresh.repelling_content(), "repulsions have drifted"
+        assert self.content() == fresh.content(), "indexed pods have drifted"
+        assert self.repelling_content() == fresh.repelling_content(), (
+            "anti-affinity terms have drifted"
+        )
         for query, result in self._answers.items():
             expected = fresh.answer(query)
             shared = min(len(result), len(expected))
-            assert (result[:shared] == expected[:shared]).all(), "an answer has drifted"
-            assert not result[shared:].any(), "an answer has drifted"
+            assert (result[:shared] == expected[:shared]).all(), "a cached result has drifted"
+            assert not result[shared:].any(), "a cached result has drifted"
         self.leanings.check(fresh.leanings)
 
     def _kind(self, presence: IndexedPod) -> int:

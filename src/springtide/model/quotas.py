@@ -90,7 +90,7 @@ class QuotaTracker:
     def unstand(self, namespace: str, charges: AmountList) -> None:
         """Subtract the usage of a pod on an unknown node."""
         left = self._standing.pop((namespace, charges), 0) - 1
-        assert left >= 0, "nobody stands for this"
+        assert left >= 0, "this usage was never added"
         if left:
             self._standing[namespace, charges] = left
         self.count(namespace, charges, sign=-1)

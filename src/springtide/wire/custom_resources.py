@@ -38,7 +38,7 @@ class CustomResourceCollector:
             self._take_profile(value, origin)
         else:
             known = strict.suggest_name(kind, list(KINDS))
-            raise origin.fault(("kind",), f'"{kind}" is no kind of {GROUP}; {known}')
+            raise origin.fault(("kind",), f'"{kind}" is not a kind of {GROUP}; {known}')
 
     def usable_profiles(
         self, nodes: Iterable[Node]
@@ -57,7 +57,7 @@ class CustomResourceCollector:
     def _take_groups(self, value: object, origin: Origin) -> None:
         for index, group in enumerate(nodegroups.read_node_groups(value, origin=origin)):
             if group.name in self.groups:
-                reason = f'the name "{group.name}" is given twice; each group needs its own.'
+                reason = f'the name "{group.name}" is duplicated; group names must be unique.'
                 raise origin.fault(("groups", index, "name"), reason)
             self.groups[group.name] = group
             self.sources[f"NodeGroup/{group.name}"] = origin.label
@@ -65,8 +65,8 @@ class CustomResourceCollector:
                 self._warn(
                     f"NodeGroup/{group.name}",
                     "size",
-                    f"{group.size} nodes are more than maxSize, {group.max_size}; the group "
-                    "cannot grow. Check both numbers.",
+                    f"{group.size} nodes exceed maxSize ({group.max_size}); the group "
+                    "cannot scale up. Check both numbers.",
                 )
 
     def _take_profile(self, value: object, origin: Origin) -> None:
@@ -74,14 +74,14 @@ class CustomResourceCollector:
             profile = profiles.read_device_profile(value, origin=origin)
             if profile.name in self.profiles:
                 raise origin.fault(
-                    ("metadata", "name"), f'"{profile.name}" is given twice; remove one of them.'
+                    ("metadata", "name"), f'"{profile.name}" is duplicated; remove one of them.'
                 )
         except InvalidDocumentError as error:
             if not _is_stored(value):
                 raise
             name = _display_name(value, origin)
             self.sources[name] = origin.label
-            self._warn(name, error.field, f"{error.reason} The profile is left out.")
+            self._warn(name, error.field, f"{error.reason} The profile is skipped.")
             return
         self.profiles[profile.name] = profile
         self.sources[f"DeviceProfile/{profile.name}"] = origin.label
@@ -92,7 +92,7 @@ class CustomResourceCollector:
                 source=self.sources[f"NodeGroup/{group.name}"],
                 object=f"NodeGroup/{group.name}",
                 field="profile",
-                message=f'no profile in the input is called "{group.profile}"; '
+                message=f'no profile in the input is named "{group.profile}"; '
                 f"{strict.suggest_name(group.profile, list(self.profiles)) if self.profiles else 'add it.'}",
             )
             for group in self.groups.values()
@@ -119,7 +119,7 @@ def _record_conflicts(
                 source=sources[name],
                 object=name,
                 field="spec.nodeSelector",
-                message=f"it selects {node.name} as {other} does, with other devices; "
+                message=f"{other} also selects {node.name}, with different devices; "
                 "neither is used. Narrow one of the selectors.",
             ),
         )

@@ -100,7 +100,7 @@ _EMPTY_HEADER: Final = _Header()
 _HEADER: Final = msgspec.json.Decoder(_Header)
 _ITEMS: Final = msgspec.json.Decoder(tuple[msgspec.Raw, ...])
 _ARRAY: Final = re.compile(rb"\s*\[")
-_NO_KIND: Final = "there is no kind; add apiVersion and kind."
+_NO_KIND: Final = "kind is missing; add apiVersion and kind."
 
 
 class _InputDecoder:
@@ -192,7 +192,7 @@ class _InputDecoder:
         except msgspec.ValidationError as error:
             if _may_be_unrelated(origin):
                 return _EMPTY_HEADER
-            reason = "this is not an object with a kind; write one, or a List of them."
+            reason = "expected an object with a kind, or a List of such objects."
             raise origin.fault((), reason) from error
 
     def _take_items(self, header: _Header, origin: Origin) -> None:
@@ -228,7 +228,7 @@ class _InputDecoder:
         elif _may_be_unrelated(origin) and not may_hold_workload(msgspec.json.encode(value)):
             self.reader.skip(origin.source)
         elif origin.path or origin.is_discovered:
-            message = f"{_NO_KIND} The object is left out."
+            message = f"{_NO_KIND} The object is skipped."
             self.reader.block(origin.label, origin.place or "document", message, field="kind")
         else:
             raise origin.fault((), _NO_KIND)
@@ -264,7 +264,9 @@ class _InputDecoder:
             return True
         self._priorities = self._priorities or rules
         if self._priorities != rules:
-            reason = "other priorities are given as well, and the first ones count. Give one text."
+            reason = (
+                "a second priority configuration differs; the first one is used. Pass only one."
+            )
             self._objects.problem(
                 origin.label, name, MalformedObjectError(priorities.FIELD, reason)
             )
@@ -291,8 +293,8 @@ class _InputDecoder:
             self._scheduler = given
         elif self._scheduler.configuration != given.configuration:
             reason = (
-                "a second scheduler configuration differs; the first one counts, from "
-                f"{self._scheduler.origin.label}. Give only one."
+                "a second scheduler configuration differs; the first one is used, from "
+                f"{self._scheduler.origin.label}. Pass only one."
             )
             name = configurations.SCHEDULER_KIND
             self._objects.problem(origin.label, name, MalformedObjectError("", reason))
@@ -302,7 +304,7 @@ class _InputDecoder:
             self._device_config = value
             self._objects.sources[DEVICE_CONFIG] = origin.label
         elif self._device_config != value:
-            reason = "a second device configuration differs; the first one counts. Give only one."
+            reason = "a second device configuration differs; the first one is used. Pass only one."
             self._objects.problem(origin.label, DEVICE_CONFIG, MalformedObjectError("", reason))
 
 
@@ -322,4 +324,4 @@ def _notes(ignored: Mapping[str, int]) -> tuple[str, ...]:
     if not count:
         return ()
     what = "1 CronJob is" if count == 1 else f"{count} CronJobs are"
-    return (f"{what} not looked at; to plan for what it starts, give the Job.",)
+    return (f"{what} ignored; to plan for a run, pass its Job.",)

@@ -10,7 +10,7 @@ from springtide.wire.errors import MalformedDocumentError
 _AT: Final = re.compile(r"JSON is malformed: (?P<what>.*) \(byte (?P<byte>\d+)\)")
 _TRUNCATED: Final = "Input data was truncated"
 _TRAILING: Final = "trailing characters"
-_REMEDY: Final = "Write it again, for example with kubectl get nodes,pods -A -o json."
+_REMEDY: Final = "Export it again, for example with kubectl get nodes,pods -A -o json."
 
 
 def end_of_first(fault: Exception) -> int | None:
@@ -29,15 +29,15 @@ def malformed_json(
     matched = _AT.fullmatch(str(fault))
     if str(fault) == _TRUNCATED:
         offset = len(data)
-        reason = f"the JSON breaks off at byte {offset}, where {_expected(data)} was expected."
+        reason = f"the JSON is truncated at byte {offset}, where {_expected(data)} was expected."
     elif matched is not None:
         offset = end_of_first(fault) or int(matched["byte"])
-        reason = f"this is not JSON at byte {offset}: {matched['what']}."
+        reason = f"invalid JSON at byte {offset}: {matched['what']}."
     elif isinstance(fault, RecursionError):
-        offset, reason = 0, "the JSON is nested too deeply to be an object of Kubernetes."
+        offset, reason = 0, "the JSON is nested too deeply to be a Kubernetes object."
     else:
         offset = _first_undecodable(data)
-        reason = f"this is not JSON at byte {offset}: {fault}."
+        reason = f"invalid JSON at byte {offset}: {fault}."
     line = first_line + data.count(b"\n", 0, offset)
     return MalformedDocumentError(source, line=line, reason=reason, remedy=_REMEDY)
 
@@ -46,7 +46,7 @@ _EXPECTATIONS: Final = {
     "expected ',' or '}'": "a comma or a closing brace",
     "expected ',' or ']'": "a comma or a closing bracket",
     "expected ':'": "a colon",
-    "expected '\"'": "the name of a field",
+    "expected '\"'": "a field name",
     "invalid character": "a value",
 }
 
@@ -59,7 +59,7 @@ def _expected(data: bytes) -> str:
         matched = _AT.fullmatch(str(error))
         if matched is not None:
             return _EXPECTATIONS.get(matched["what"], "the rest of a value")
-    return "the end of a text"
+    return "a closing quote"
 
 
 def _first_undecodable(data: bytes) -> int:

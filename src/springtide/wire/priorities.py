@@ -14,7 +14,7 @@ from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
 CONFIG_MAP: Final = "cluster-autoscaler-priority-expander"
 KEY: Final = "priorities"
 FIELD: Final = f'data["{KEY}"]'
-_SHAPE: Final = "write a map of priorities to lists of patterns, as in `10: [spot-.*]`."
+_SHAPE: Final = "use a map of priorities to lists of patterns, as in `10: [spot-.*]`."
 
 
 def text_of(config_map: Mapping[str, object]) -> str | None:
@@ -34,7 +34,7 @@ def read(text: str) -> PriorityRules:
         raise MalformedObjectError(FIELD, f"line {error.line}: {error.reason}") from error
     value = found[0].value if found else {}
     if not isinstance(value, dict):
-        raise MalformedObjectError(FIELD, f"it is no map; {_SHAPE}")
+        raise MalformedObjectError(FIELD, f"the value is not a map; {_SHAPE}")
     return PriorityRules(tuple(_rule(key, each) for key, each in value.items()))
 
 
@@ -42,7 +42,7 @@ def _rule(key: str, value: object) -> tuple[int, tuple[str, ...]]:
     try:
         priority = int(key)
     except ValueError:
-        reason = f"{key!r} is no priority, which is a whole number; {_SHAPE}"
+        reason = f"{key!r} is not an integer priority; {_SHAPE}"
         raise MalformedObjectError(FIELD, reason) from None
     patterns = [] if value is None else value
     if not isinstance(patterns, list) or not all(isinstance(each, str) for each in patterns):

@@ -174,7 +174,7 @@ class DocumentReader:
             if not source.endswith((".json", ".json.gz")):
                 raise
             line = data.count(b"\n", 0, len(data) - len(data.lstrip())) + 1
-            reason, remedy = "this is not JSON.", "Remove the text before the first brace."
+            reason, remedy = "invalid JSON.", "Remove the text before the first brace."
             raise MalformedDocumentError(source, line=line, reason=reason, remedy=remedy) from error
 
     def _strip_messages(self, data: bytes, source: str) -> bytes:

@@ -35,7 +35,7 @@ def suggest_name(name: str, known: list[str]) -> str:
     close = closest_match(name, known)
     if close is not None:
         return f'did you mean "{close}"?'
-    return f"known are {', '.join(known)}."
+    return f"expected one of: {', '.join(known)}."
 
 
 def _invalid(
@@ -46,13 +46,11 @@ def _invalid(
     unknown, choice = _UNKNOWN.fullmatch(what), _CHOICE.fullmatch(what)
     if unknown is not None:
         known = _fields(_type_at(inspect.type_info(of), path[:-1]))
-        return origin.fault(path, f"there is no such field; {suggest_name(unknown['name'], known)}")
+        return origin.fault(path, f"unknown field; {suggest_name(unknown['name'], known)}")
     if choice is not None:
         known = _choices(_type_at(inspect.type_info(of), path))
         name = choice["value"]
-        return origin.fault(
-            path, f'"{name}" is not one of the choices; {suggest_name(name, known)}'
-        )
+        return origin.fault(path, f'"{name}" is not a supported value; {suggest_name(name, known)}')
     return origin.fault(path, explain_error(what))
 
 

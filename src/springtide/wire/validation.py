@@ -19,7 +19,7 @@ _FIELD: Final = re.compile(
 _STEP: Final = re.compile(r"\[(?P<index>\d+)\]|\[\.\.\.\]|\.?(?P<name>[^.\[\]]+)")
 
 _TYPE_NAMES: Final = {
-    "str": "a text", "int": "a whole number", "float": "a number", "bool": "true or false",
+    "str": "a string", "int": "an integer", "float": "a number", "bool": "a boolean",
     "object": "a map", "array": "a list", "null": "null",
 }  # fmt: skip
 _QUOTABLE: Final = frozenset({"int", "float", "bool"})
@@ -81,18 +81,18 @@ def explain_error(what: str) -> str:
     if types is not None and types["found"]:
         return _wrong_type(types["expected"].split(" | "), types["found"])
     if types is not None:
-        return f"this should be {_format_types(types['expected'].split(' | '))}; correct it."
+        return f"expected {_format_types(types['expected'].split(' | '))}; correct it."
     named = _FIELD.fullmatch(what)
     if named is None:
         return f"{what[:1].lower()}{what[1:].replace('`', '')}; correct it."
     if named["kind"].startswith("missing"):
-        return "this field is required and missing; add it."
-    return "there is no such field; remove it."
+        return "required field is missing; add it."
+    return "unknown field; remove it."
 
 
 def _wrong_type(expected: list[str], found: str) -> str:
     remedy = "put it in quotes" if "str" in expected and found in _QUOTABLE else "correct it"
-    return f"this is {_format_types([found])} where {_format_types(expected)} belongs; {remedy}."
+    return f"expected {_format_types(expected)}, got {_format_types([found])}; {remedy}."
 
 
 def _format_types(types: list[str]) -> str:

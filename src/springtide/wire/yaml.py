@@ -91,8 +91,8 @@ def load_documents(
         return [each for each in found if each.value is not None]
     except yaml.reader.ReaderError as error:
         line = data[: error.position].count(b"\n") + 1
-        reason = f"this is not YAML: {error.reason}."
-        raise _malformed(source, line, reason, "Write the file as UTF-8 text.") from error
+        reason = f"invalid YAML: {error.reason}."
+        raise _malformed(source, line, reason, "Save the file as UTF-8.") from error
     except yaml.MarkedYAMLError as error:
         raise _not_yaml(error, data, source) from error
 
@@ -188,16 +188,16 @@ class _Builder:
 
     def _take_alias(self, anchor: str, line: int) -> None:
         if anchor not in self._anchors:
-            reason = f'the alias "*{anchor}" names no anchor.'
-            raise _malformed(self._source, line, reason, f'Mark its value with "&{anchor}" before.')
+            reason = f'the alias "*{anchor}" refers to an undefined anchor.'
+            raise _malformed(self._source, line, reason, f'Define "&{anchor}" first.')
         anchored = self._anchors[anchor]
         if anchored is None:
             reason = f'the value of the anchor "{anchor}" contains itself.'
-            raise _malformed(self._source, line, reason, "Write the value out.")
+            raise _malformed(self._source, line, reason, "Remove the recursive alias.")
         value, size, height = anchored
         if size > self._limits.alias_bytes:
             limit = f"{ALIAS_BYTES_MAX >> 20} MiB"
-            reason = f"with its aliases written out the input grows by more than {limit}."
+            reason = f"aliases expand the input by more than {limit}."
             raise _malformed(
                 self._source, line, reason, "Use fewer aliases, or convert it to JSON."
             )
@@ -247,14 +247,14 @@ class _Builder:
     def _open_key(self, frame: _Frame, value: Plain, line: int) -> None:
         key = None if isinstance(value, dict | list) else as_key(value)
         if key is None:
-            reason = "this key is neither a text nor a number."
+            reason = "a key must be a string or a number."
             remedy = _RENDER if isinstance(value, dict) else "Put the key in quotes."
             raise _malformed(self._source, line, reason, remedy)
         if key in frame.keys and self._repeated is not None:
             self._repeated.append((key, line))
         elif key in frame.keys:
             first = self._lines[id(frame.value), key]
-            reason = f'the key "{key}" is given twice, first in line {first}.'
+            reason = f'duplicate key "{key}", first defined on line {first}.'
             is_appended = key == "apiVersion" and len(self._open) == 1
             remedy = 'Put a line "---" between documents.' if is_appended else "Remove one of them."
             raise _malformed(self._source, line, reason, remedy)
@@ -267,7 +267,7 @@ class _Builder:
         for each in reversed(value) if isinstance(value, list) else [value]:
             if not isinstance(each, dict):
                 reason = 'the merge key "<<" takes a map or a list of maps.'
-                raise _malformed(self._source, line, reason, "Give it an alias of a map.")
+                raise _malformed(self._source, line, reason, "Use an alias of a map.")
             into.update(each)
             for key in each:
                 self._lines[id(into), key] = self._lines.get((id(each), key), line)
@@ -293,7 +293,7 @@ def _resolve(text: str, *, tag: str, is_plain: bool) -> Scalar | _TypeMismatch:
     if is_plain:
         value = resolve_scalar(text)
         is_finite = not isinstance(value, float) or math.isfinite(value)
-        return value if is_finite else _TypeMismatch("a number that JSON can write")
+        return value if is_finite else _TypeMismatch("a finite number")
     match tag:
         case "int" | "float" | "bool" | "null":
             return _tagged(resolve_scalar(text), tag)
@@ -307,7 +307,7 @@ def _tagged(value: Scalar, tag: str) -> Scalar | _TypeMismatch:
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     match tag:
         case "int":
-            return value if is_number else _TypeMismatch("a whole number")
+            return value if is_number else _TypeMismatch("an integer")
         case "float":
             return value if is_number else _TypeMismatch("a number")
         case "bool":
@@ -320,7 +320,7 @@ def _decode_base64(text: str) -> str | _TypeMismatch:
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode()
     except (binascii.Error, UnicodeDecodeError):
-        return _TypeMismatch("base64 of a text")
+        return _TypeMismatch("base64-encoded UTF-8")
 
 
 def _not_yaml(error: yaml.MarkedYAMLError, data: bytes, source: str) -> MalformedDocumentError:
@@ -338,7 +338,7 @@ def _not_yaml(error: yaml.MarkedYAMLError, data: bytes, source: str) -> Malforme
         remedy = "Replace the no-break spaces in or above this line with spaces."
     elif b"{{" in text:
         remedy = _RENDER
-    return _malformed(source, line, f"this is not YAML: {error.problem}.", remedy)
+    return _malformed(source, line, f"invalid YAML: {error.problem}.", remedy)
 
 
 def _malformed(source: str, line: int, reason: str, remedy: str) -> MalformedDocumentError:

@@ -189,10 +189,10 @@ def test_a_malformed_text_is_refused_in_the_words_of_kubernetes(text: str, kind:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("1e2147483647", "the exponent 2147483647 is beyond what any quantity needs"),
-        ("1e-2147483649", "the exponent 2147483647 is beyond what any quantity needs"),
-        (f"1e{EXPONENT_MAX + 1}", "beyond what any quantity needs"),
-        (f"1e-{EXPONENT_MAX + 1}", "beyond what any quantity needs"),
+        ("1e2147483647", "the exponent 2147483647 is out of range"),
+        ("1e-2147483649", "the exponent 2147483647 is out of range"),
+        (f"1e{EXPONENT_MAX + 1}", "out of range"),
+        (f"1e-{EXPONENT_MAX + 1}", "out of range"),
         ("1" * (TEXT_LENGTH_MAX + 1), f"it is longer than {TEXT_LENGTH_MAX} characters"),
     ],
 )

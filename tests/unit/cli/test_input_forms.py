@@ -125,13 +125,13 @@ def test_a_linked_directory_blocks_the_result_unless_it_is_named(folder, tmp_pat
     ("name", "data", "message"),
     [
         ("job.yaml", b"kind: Job\nspec: {{ .Values.spec }}\n", "render it first"),
-        ("cut.json", json.dumps(LIST).encode()[:200], "breaks off"),
+        ("cut.json", json.dumps(LIST).encode()[:200], "is truncated"),
         ("two.yaml", (yaml.dump(NODE) + yaml.dump(POD)).encode(), '"---" between documents'),
-        ("title.json", b"Output:\n" + json.dumps(LIST, indent=2).encode(), "line 1: this is not"),
+        ("title.json", b"Output:\n" + json.dumps(LIST, indent=2).encode(), "line 1: invalid JSON"),
         (
             "latin.json",
             b'{"kind": "Pod", "metadata": {"name": "\xe9"}}',
-            "line 1: this is not JSON at byte 38",
+            "line 1: invalid JSON at byte 38",
         ),
         ("deep.json", b'{"kind": "Pod", "x": ' + b"[" * 10**6, "nested too deeply"),
         ("deep.yaml", b"kind: Pod\nx: " + b"[" * 300, "nested more than 200"),

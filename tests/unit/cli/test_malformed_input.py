@@ -38,11 +38,11 @@ TERMS = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms[0].matchExpres
 NEAR = f"spec.affinity.podAffinity.{REQUIRED}[0]"
 SPREAD = "spec.topologySpreadConstraints[0]"
 POD, CLAIM, VOLUME = "Pod/shop/p", "PersistentVolumeClaim/shop/data", "PersistentVolume/pv"
-LEFT_OUT = "The object is left out."
+LEFT_OUT = "The object is skipped."
 INCOMPLETE = re.compile(
     "the input (has claims, but )?(has )?no .* object|because objects are missing"
 )
-NO_QUANTITY = "is not a quantity; write one like 500m or 16Gi"
+NO_QUANTITY = "is not a quantity; use a value such as 500m or 16Gi"
 
 
 def answered(documents: Sequence[Json], folder: Path, capsys: Captured) -> tuple[int, list[str]]:
@@ -62,12 +62,12 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "modes": (
         [claim(accessModes="ReadWriteOnce"), LATE],
-        f"{CLAIM}, spec.accessModes: this is a text where a list belongs; correct it. {LEFT_OUT}",
+        f"{CLAIM}, spec.accessModes: expected a list, got a string; correct it. {LEFT_OUT}",
     ),
     "class name": (
         [claim(storageClassName=5), LATE],
         (
-            f"{CLAIM}, spec.storageClassName: this is a whole number where a text belongs; put it in "
+            f"{CLAIM}, spec.storageClassName: expected a string, got an integer; put it in "
             f"quotes. {LEFT_OUT}"
         ),
     ),
@@ -161,8 +161,8 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
             | {"spec": {"drivers": [{"name": "d", "allocatable": {"count": "ten"}}]}}
         ],
         (
-            "CSINode/n1, spec.drivers[0].allocatable.count: this is a text where a whole number "
-            f"belongs; correct it. {LEFT_OUT}"
+            "CSINode/n1, spec.drivers[0].allocatable.count: expected an integer, got a "
+            f"string; correct it. {LEFT_OUT}"
         ),
     ),
 }
@@ -170,7 +170,7 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     "node selector": (
         [pod(nodeSelector={"zone": 5})],
         (
-            f'{POD}, spec.nodeSelector["zone"]: this is a whole number where a text belongs; put it in '
+            f'{POD}, spec.nodeSelector["zone"]: expected a string, got an integer; put it in '
             f"quotes. {LEFT_OUT}"
         ),
     ),
@@ -198,7 +198,7 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     "pod affinity key": (
         [near({}, key="")],
         (
-            f"{POD}, {NEAR}.topologyKey: it is empty; give the node label whose values are the domains."
+            f"{POD}, {NEAR}.topologyKey: must not be empty; specify the node label that defines the topology domains."
             f" {LEFT_OUT}"
         ),
     ),
@@ -211,15 +211,15 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "spread skew": (
         [spread(maxSkew=0)],
-        f"{POD}, {SPREAD}.maxSkew: 0 is not allowed; give a number above 0. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.maxSkew: 0 is not allowed; use a positive integer. {LEFT_OUT}",
     ),
     "spread domains": (
         [spread(minDomains=0)],
-        f"{POD}, {SPREAD}.minDomains: 0 is not allowed; give a number above 0. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.minDomains: 0 is not allowed; use a positive integer. {LEFT_OUT}",
     ),
     "spread policy": (
         [spread(nodeTaintsPolicy="Maybe")],
-        f"{POD}, {SPREAD}.nodeTaintsPolicy: 'Maybe' is not allowed; give Honor or Ignore. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.nodeTaintsPolicy: 'Maybe' is not allowed; use Honor or Ignore. {LEFT_OUT}",
     ),
     "toleration": (
         [pod(tolerations=[{"key": "a", "operator": "Equals"}])],
@@ -262,8 +262,8 @@ QUANTITIES: Mapping[str, tuple[Sequence[Json], str]] = {
     "list": (
         [pod(requests={"cpu": ["1"]})],
         (
-            f'{POD}, spec.containers[0].resources.requests["cpu"]: this is a list where a number or a '
-            f"text belongs; correct it. {LEFT_OUT}"
+            f'{POD}, spec.containers[0].resources.requests["cpu"]: expected a number or a string, '
+            f"got a list; correct it. {LEFT_OUT}"
         ),
     ),
     "overhead": (
@@ -275,11 +275,11 @@ QUANTITIES: Mapping[str, tuple[Sequence[Json], str]] = {
         f'Node/n1, status.allocatable["memory"]: "8GB" {NO_QUANTITY}. {LEFT_OUT}',
     ),
 }
-REFUSES = "kube-scheduler refuses this"
+REFUSES = "kube-scheduler would reject this"
 CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
     "group field": (
         groups(maxsize=4),
-        'groups[0].maxsize: there is no such field; did you mean "maxSize"?',
+        'groups[0].maxsize: unknown field; did you mean "maxSize"?',
     ),
     "group quantity": (
         groups(template={"capacity": {"cpu": "4 cores"}}),
@@ -291,7 +291,7 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
     ),
     "group size": (
         groups(maxSize=-1),
-        "groups[0].maxSize: -1 is below 0; give a number from 0 on.",
+        "groups[0].maxSize: -1 is negative; use 0 or more.",
     ),
     "scheduler field": (
         configured(profilez=[]),
@@ -329,7 +329,7 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
     "scheduler plugin": (
         configured(profiles=[{"plugins": {"filter": {"enabled": [{"name": "Nope"}]}}}]),
         (
-            "profiles[0].plugins.filter.enabled[0]: kube-scheduler does not start with this: "
+            "profiles[0].plugins.filter.enabled[0]: kube-scheduler would fail to start: "
             "initializing profiles: creating profile for scheduler name default-scheduler: "
             'FilterPlugin "Nope" does not exist'
         ),
@@ -371,7 +371,7 @@ DEVICES: Mapping[str, tuple[Sequence[Json], str]] = {
         [selecting("ResourceClaimTemplate", allocationMode="Some"), claiming()],
         (
             "ResourceClaimTemplate/shop/gpu, spec.spec.devices.requests[0].exactly.allocationMode: "
-            f'"Some" is not allowed; give ExactCount or All. {LEFT_OUT}'
+            f'"Some" is not allowed; use ExactCount or All. {LEFT_OUT}'
         ),
     ),
 }
@@ -389,14 +389,11 @@ def pod_group(version: str, spec: Json) -> Json:
 GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
     "minimum": (
         [pod_group("scheduling.x-k8s.io/v1alpha1", {"minMember": -1})],
-        (
-            "PodGroup/shop/train, spec.minMember: -1 pods cannot be the minimum; give 0 or more. "
-            f"{LEFT_OUT}"
-        ),
+        (f"PodGroup/shop/train, spec.minMember: must be at least 0, got -1. {LEFT_OUT}"),
     ),
     "policy": (
         [pod_group("scheduling.k8s.io/v1beta1", {"schedulingPolicy": {}})],
-        f"PodGroup/shop/train, spec.schedulingPolicy: give exactly one of basic and gang. {LEFT_OUT}",
+        f"PodGroup/shop/train, spec.schedulingPolicy: set exactly one of basic and gang. {LEFT_OUT}",
     ),
     "absent": (
         [in_gang(labels={"scheduling.x-k8s.io/pod-group": "train"})],

@@ -58,5 +58,5 @@ def test_what_is_forgotten_is_not_told_any_more() -> None:
     assert (log.start, log.position) == (2990, 5001)
     assert log.since(4999).tolist() == [1998, 1999]
     assert len(log.since(2990)) == 2010
-    with pytest.raises(AssertionError, match="forgotten"):
+    with pytest.raises(AssertionError, match="discarded"):
         log.since(2989)

@@ -56,7 +56,7 @@ def test_a_use_that_has_drifted_is_found() -> None:
 
     made.quotas.count("a", (("memory", 1),))
 
-    with pytest.raises(AssertionError, match="use of quotas has drifted"):
+    with pytest.raises(AssertionError, match="quota usage has drifted"):
         made.check()
 
 
@@ -70,5 +70,5 @@ def test_what_a_pod_held_on_an_unknown_node_is_taken_off_once() -> None:
     assert quotas.counts() == quotas.unheld().counts() == {"a": {"memory": 4}}
     quotas.unstand("a", (("memory", 4),))
     assert quotas.counts() == {}
-    with pytest.raises(AssertionError, match="nobody stands"):
+    with pytest.raises(AssertionError, match="never added"):
         quotas.unstand("a", (("memory", 4),))

@@ -118,15 +118,15 @@ def test_chance_keeps_the_option_it_draws() -> None:
 @pytest.mark.parametrize(
     ("judgement", "why"),
     [
-        (MostPodsExpander().judge([option("a", pods=POD)])[0], "lets 1 pod run"),
+        (MostPodsExpander().judge([option("a", pods=POD)])[0], "schedules 1 pod"),
         (LeastNodesExpander().judge([option("a", nodes=2)])[0], "adds 2 nodes"),
         (PriorityExpander().judge([option("a", priority=3)])[0], "priority 3"),
         (PriorityExpander().judge([option("a", priority=-2)])[0], "priority -2, which never wins"),
         (
             PriorityExpander().judge([option("a", priority=UNRANKED)])[0],
-            "no pattern of the priorities matches it",
+            "no priority pattern matches the group",
         ),
-        (prices(preferred=2).judge([priced("a", 1.5, nodes=2)])[0], "3.00 an hour for 1 pods"),
+        (prices(preferred=2).judge([priced("a", 1.5, nodes=2)])[0], "3.00 per hour for 1 pods"),
     ],
 )
 def test_every_judgement_says_what_was_looked_at(judgement: OptionVerdict, why: str) -> None:
@@ -152,7 +152,7 @@ def test_a_chain_narrows_until_one_is_left() -> None:
     assert choice.option is options[1]
     assert choice.why == "least-nodes: adds 1 node"
     assert [(each.group.name, why) for each, why in choice.rejected] == [
-        ("c", "most-pods: lets 2 pods run"),
+        ("c", "most-pods: schedules 2 pods"),
         ("a", "least-nodes: adds 2 nodes"),
     ]
 
@@ -186,7 +186,7 @@ def test_nothing_is_chosen_if_an_expander_keeps_none() -> None:
     ("names", "complaint"),
     [
         (("cheapest",), f"expander 'cheapest' does not exist: use {', '.join(EXPANDER_NAMES)}"),
-        (("price", "price"), "expander 'price' is named twice: name each once"),
+        (("price", "price"), "expander 'price' is listed twice: remove the duplicate"),
         (("random", "price"), "expander 'random' leaves one option: put it last"),
     ],
 )

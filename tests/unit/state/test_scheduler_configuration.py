@@ -79,22 +79,24 @@ def test_k1_an_empty_configuration_is_the_default_scheduler() -> None:
     ("fields", "complaint"),
     [
         pytest.param(
-            {"foo": 1}, "foo: kube-scheduler refuses this: strict decoding error: unknown", id="K2"
+            {"foo": 1},
+            "foo: kube-scheduler would reject this: strict decoding error: unknown",
+            id="K2",
         ),
         pytest.param(
             {"profiles": [{"schedulerName": "a"}, {}]},
-            "profiles[1].schedulerName: kube-scheduler refuses this: Required value",
+            "profiles[1].schedulerName: kube-scheduler would reject this: Required value",
             id="K3",
         ),
         pytest.param(
             {"extenders": [BINDING, BINDING]},
-            "extenders: kube-scheduler refuses this: Invalid value: "
+            "extenders: kube-scheduler would reject this: Invalid value: "
             '"found 2 extenders implementing bind"',
             id="K6",
         ),
         pytest.param(
             {"extenders": [MANAGED, MANAGED]},
-            "extenders[1].managedResources[0].name: kube-scheduler refuses this: "
+            "extenders[1].managedResources[0].name: kube-scheduler would reject this: "
             f'Invalid value: "{GPU}": duplicate extender managed resource name',
             id="K7",
         ),

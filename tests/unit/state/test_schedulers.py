@@ -224,7 +224,7 @@ def test_a_configuration_with_which_no_scheduler_starts_is_a_fault_of_the_input(
         planned(profiles=[{"schedulerName": "a", "plugins": enabled}])
 
     assert str(caught.value) == (
-        "in-1: profiles[0].plugins.filter.enabled[0]: kube-scheduler does not start with this: "
+        "in-1: profiles[0].plugins.filter.enabled[0]: kube-scheduler would fail to start: "
         "initializing profiles: creating profile for scheduler name a: "
         'FilterPlugin "NodePort" does not exist'
     )

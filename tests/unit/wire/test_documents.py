@@ -115,8 +115,8 @@ def test_a_broken_object_does_not_take_the_others_down() -> None:
     assert [pod.name for pod in found.pods] == ["p"]
     (problem,) = found.problems
     assert problem.text == (
-        "in: Pod/default/q, spec.containers[0]: this is a whole number where a map belongs; "
-        "correct it. The object is left out."
+        "in: Pod/default/q, spec.containers[0]: expected a map, got an integer; "
+        "correct it. The object is skipped."
     )
 
 
@@ -146,17 +146,17 @@ def test_of_two_objects_with_one_name_the_first_counts() -> None:
 
     assert [pod.node_name for pod in found.pods] == ["a"]
     assert found.problems[0].object == "Pod/default/p"
-    assert "given twice" in found.problems[0].message
+    assert "duplicate object" in found.problems[0].message
 
 
 @pytest.mark.parametrize(
     ("text", "offset", "expected"),
     [
-        ('{"kind": "List", "items": [{"kind": "No', 39, "the end of a text"),
+        ('{"kind": "List", "items": [{"kind": "No', 39, "a closing quote"),
         ('{"kind": "List", "items": [', 27, "a value"),
         ('{"kind": "List", "items": [{}', 29, "a comma or a closing bracket"),
         ('{"kind": "List"', 15, "a comma or a closing brace"),
-        ('{"kind": "List",', 16, "the name of a field"),
+        ('{"kind": "List",', 16, "a field name"),
         ('{"kind"', 7, "a colon"),
     ],
 )
@@ -166,23 +166,23 @@ def test_json_that_breaks_off_says_where_and_what_was_expected(
     found = fault(text)
 
     assert isinstance(found, MalformedDocumentError)
-    assert f"the JSON breaks off at byte {offset}, where {expected} was expected." in str(found)
+    assert f"the JSON is truncated at byte {offset}, where {expected} was expected." in str(found)
 
 
 def test_malformed_json_says_where() -> None:
     found = fault('{"kind": "List",\n "items": [}')
 
-    assert str(found).startswith("in, line 2: this is not JSON at byte 28: ")
+    assert str(found).startswith("in, line 2: invalid JSON at byte 28: ")
 
 
 def test_text_that_is_not_utf8_says_where() -> None:
     found = fault(b'{"kind": "Node", "metadata": {"name": "\xff"}}')
 
-    assert "this is not JSON at byte 39: Invalid UTF-8 encoded string." in str(found)
+    assert "invalid JSON at byte 39: Invalid UTF-8 encoded string." in str(found)
 
 
 def test_what_follows_a_complete_json_text_must_be_a_document() -> None:
-    assert "this is not JSON at byte 16: trailing characters." in str(fault('{"kind": "List"}}'))
+    assert "invalid JSON at byte 16: trailing characters." in str(fault('{"kind": "List"}}'))
 
 
 def test_json_that_is_nested_without_end_is_malformed() -> None:
@@ -197,7 +197,7 @@ def test_a_document_without_a_kind_is_refused(text: str) -> None:
     found = fault(text)
 
     assert isinstance(found, InvalidDocumentError)
-    assert found.reason == "there is no kind; add apiVersion and kind."
+    assert found.reason == "kind is missing; add apiVersion and kind."
 
 
 @pytest.mark.parametrize("text", ["hello", "- a\n", "[1]", "kind: 5\n"])
@@ -272,7 +272,7 @@ def test_of_two_scheduler_configurations_the_first_counts() -> None:
     assert [(each.object, each.source) for each in found.problems] == [
         ("KubeSchedulerConfiguration", "in:2")
     ]
-    assert "the first one counts" in found.problems[0].message
+    assert "the first one is used" in found.problems[0].message
 
 
 def test_a_fault_of_the_scheduler_configuration_is_told_in_its_words_at_its_line() -> None:
@@ -282,11 +282,11 @@ def test_a_fault_of_the_scheduler_configuration_is_told_in_its_words_at_its_line
     wrong = fault(text + "parallelism: 0\npercentageOfNodesToScore: 101\n")
 
     assert str(unknown) == (
-        "in, line 5: profiles[0].plugin: kube-scheduler refuses this: "
+        "in, line 5: profiles[0].plugin: kube-scheduler would reject this: "
         'strict decoding error: unknown field "profiles[0].plugin"'
     )
     assert str(wrong) == (
-        "in, line 3: parallelism: kube-scheduler refuses this: Invalid value: 0: should be an "
+        "in, line 3: parallelism: kube-scheduler would reject this: Invalid value: 0: should be an "
         "integer value greater than zero; percentageOfNodesToScore: Invalid value: 101: not in "
         "valid range [0-100]"
     )

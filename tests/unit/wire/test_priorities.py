@@ -47,9 +47,9 @@ def test_the_highest_priority_with_a_pattern_counts(text: str, priorities: dict[
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("often: [a]", "'often' is no priority, which is a whole number"),
-        ("[1]", "it is no map"),
-        ("1: [", "line 2: this is not YAML"),
+        ("often: [a]", "'often' is not an integer priority"),
+        ("[1]", "the value is not a map"),
+        ("1: [", "line 2: invalid YAML"),
         ("1: spot", "priority 1 has no list of patterns"),
         ("1: ['[']", "'[' is not a regular expression"),
     ],

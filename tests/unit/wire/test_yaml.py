@@ -142,26 +142,24 @@ def test_a_field_that_is_not_there_has_the_line_of_what_is_around_it() -> None:
 def test_a_key_given_twice_is_an_error_with_both_lines() -> None:
     text = fault("a: 1\nb: 2\na: 3\n")
 
-    assert (
-        text == 'a.yaml, line 3: the key "a" is given twice, first in line 1. Remove one of them.'
-    )
+    assert text == 'a.yaml, line 3: duplicate key "a", first defined on line 1. Remove one of them.'
 
 
 def test_two_spellings_of_one_key_are_that_key_twice() -> None:
-    assert 'the key "true" is given twice' in fault("yes: 1\ntrue: 2\n")
+    assert 'duplicate key "true"' in fault("yes: 1\ntrue: 2\n")
 
 
 @pytest.mark.parametrize(
     ("text", "what"),
     [
-        ("x: .inf", '".inf" is not a number that JSON can write'),
-        ("x: .nan", "not a number that JSON can write"),
-        ("x: {~: 1}", "this key is neither a text nor a number"),
-        ("x: {[a]: 1}", "this key is neither a text nor a number"),
-        ("x: !!int abc", '"abc" is not a whole number'),
-        ("x: !!binary '###'", "is not base64 of a text"),
+        ("x: .inf", '".inf" is not a finite number'),
+        ("x: .nan", "not a finite number"),
+        ("x: {~: 1}", "a key must be a string or a number"),
+        ("x: {[a]: 1}", "a key must be a string or a number"),
+        ("x: !!int abc", '"abc" is not an integer'),
+        ("x: !!binary '###'", "is not base64-encoded UTF-8"),
         ("x: &a [*a]", 'the value of the anchor "a" contains itself'),
-        ("x: *nope", 'the alias "*nope" names no anchor'),
+        ("x: *nope", 'the alias "*nope" refers to an undefined anchor'),
         ("x: {<<: 5}", "takes a map or a list of maps"),
         ("x: {<<: [5]}", "takes a map or a list of maps"),
     ],
@@ -175,11 +173,11 @@ def test_a_tab_gets_its_own_remedy() -> None:
 
 
 def test_a_broken_structure_names_its_line() -> None:
-    assert fault("a: 1\nb: [1, 2\nc: 3\n").startswith("a.yaml, line 3: this is not YAML: ")
+    assert fault("a: 1\nb: [1, 2\nc: 3\n").startswith("a.yaml, line 3: invalid YAML: ")
 
 
 def test_a_control_character_names_its_line() -> None:
-    assert fault("a: 1\nb: \x01\n").startswith("a.yaml, line 2: this is not YAML: ")
+    assert fault("a: 1\nb: \x01\n").startswith("a.yaml, line 2: invalid YAML: ")
 
 
 def test_nesting_has_a_bound() -> None:
@@ -190,4 +188,4 @@ def test_aliases_cannot_stand_for_an_endless_document() -> None:
     lines = ["l0: &l0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"l{i}: &l{i} [{', '.join([f'*l{i - 1}'] * 10)}]" for i in range(1, 12)]
 
-    assert "with its aliases written out" in fault("\n".join(lines))
+    assert "aliases expand the input" in fault("\n".join(lines))

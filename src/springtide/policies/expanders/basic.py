@@ -20,7 +20,9 @@ class RandomExpander:
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         drawn = self._rng.choice_index(len(options))
         return [
-            OptionVerdict(option, index == drawn, "drawn" if index == drawn else "not drawn")
+            OptionVerdict(
+                option, index == drawn, "chosen at random" if index == drawn else "not chosen"
+            )
             for index, option in enumerate(options)
         ]
 
@@ -51,7 +53,7 @@ class PriorityExpander:
 
 def _priority_reason(priority: int) -> str:
     if priority == UNRANKED:
-        return "no pattern of the priorities matches it"
+        return "no priority pattern matches the group"
     return f"priority {priority}" + (", which never wins" if priority < LOWEST_WINNING else "")
 
 
@@ -63,7 +65,7 @@ class MostPodsExpander:
     def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         counts = [len(option.estimate.placed) for option in options]
         return [
-            OptionVerdict(option, count == max(counts), f"lets {_plural(count, 'pod')} run")
+            OptionVerdict(option, count == max(counts), f"schedules {_plural(count, 'pod')}")
             for option, count in zip(options, counts, strict=True)
         ]
 

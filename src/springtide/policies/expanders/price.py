@@ -94,4 +94,4 @@ def _price_reason(option: ExpansionOption) -> str:
     if not option.group.price or option.group.price < 0:
         return "the group has no price"
     total = option.group.price * option.node_count
-    return f"{total:.2f} an hour for {len(option.estimate.placed)} pods"
+    return f"{total:.2f} per hour for {len(option.estimate.placed)} pods"

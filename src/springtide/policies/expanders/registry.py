@@ -44,7 +44,7 @@ def build_expanders(names: Sequence[str], *, prices: PriceModel, rng: Rng) -> tu
                 f"expander {name!r} does not exist: use {', '.join(EXPANDER_NAMES)}"
             )
         if name in names[:position]:
-            raise InvalidExpanderError(f"expander {name!r} is named twice: name each once")
+            raise InvalidExpanderError(f"expander {name!r} is listed twice: remove the duplicate")
         if name == RandomExpander.name and position != len(names) - 1:
             raise InvalidExpanderError("expander 'random' leaves one option: put it last")
     return tuple(expanders[name] for name in names)

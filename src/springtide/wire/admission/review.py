@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from springtide.model.pod import Pod
 from springtide.wire.errors import DocumentError, MalformedObjectError
-from springtide.wire.extender import go_json as reading
+from springtide.wire.extender import go_json
 from springtide.wire.k8s import DecodeCache, schema
 from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.pods import to_pod
@@ -107,7 +107,7 @@ class _AdmissionFields(msgspec.Struct, frozen=True):
     spec: _Spec = _Spec()
 
 
-_value: Final = partial(reading.decode_member, complain=MalformedReviewError)
+_value: Final = partial(go_json.decode_member, complain=MalformedReviewError)
 
 
 def read_review(data: bytes) -> PodReview:
@@ -124,15 +124,13 @@ def read_review(data: bytes) -> PodReview:
 
 def decode_review_request(data: bytes, of: type[R]) -> tuple[str, R]:
     """Return the API version and typed request, or raise MalformedReviewError."""
-    first = reading.first_value(data, _BODY, complain=MalformedReviewError)
-    members = reading.decode_object(first, _BODY, complain=MalformedReviewError)
+    first = go_json.first_value(data, _BODY, complain=MalformedReviewError)
+    members = go_json.decode_object(first, _BODY, complain=MalformedReviewError)
     version, kind = _value(members, "apiVersion", str) or "", _value(members, "kind", str) or ""
     if version not in VERSIONS or kind != KIND:
         actual = f"{version or 'no version'} {kind or 'no kind'}"
-        raise MalformedReviewError(
-            f"the body is no {KIND} of {' or '.join(VERSIONS)}, but {actual}"
-        )
-    request = reading.decode_member(members, "request", of, complain=MalformedReviewError)
+        raise MalformedReviewError(f"expected an {KIND} of {' or '.join(VERSIONS)}, got {actual}")
+    request = go_json.decode_member(members, "request", of, complain=MalformedReviewError)
     if request is None or not request.uid:
         raise MalformedReviewError("the review has no request with a uid")
     return version, request
@@ -140,8 +138,8 @@ def decode_review_request(data: bytes, of: type[R]) -> tuple[str, R]:
 
 def read_creation(review: PodReview, parts: DecodeCache) -> PodCreation:
     """Decode the pod being created, or raise MalformedObjectError."""
-    if not bytes(review.raw) or reading.is_null(review.raw):
-        raise MalformedObjectError("request.object", "there is no pod to look at.")
+    if not bytes(review.raw) or go_json.is_null(review.raw):
+        raise MalformedObjectError("request.object", "the pod is missing.")
     read, seen = decode_typed(review.raw, _POD), decode_typed(review.raw, _ADMISSION_FIELDS)
     metadata = replace(
         read.metadata,

@@ -58,7 +58,7 @@ def length_error(expression: str) -> str | None:
     try:
         length = len(expression.encode())
     except UnicodeEncodeError:
-        return "it is no valid Unicode text"
+        return "it is not valid Unicode"
     return f"it is longer than {LENGTH_MAX} bytes" if length > LENGTH_MAX else None
 
 

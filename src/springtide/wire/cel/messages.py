@@ -18,14 +18,20 @@ _DEVICE: Final = "undeclared reference to 'device'"
 _Replacement = str | Callable[[re.Match[str]], str]
 _COMPILE_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (_FIELD, lambda found: f"undefined field '{found[1]}': device has {', '.join(DEVICE_FIELDS)}"),
-    (re.compile(_DEVICE + r"(?! \w)"), "device is no value by itself: name one of its fields"),
+    (
+        re.compile(_DEVICE + r"(?! \w)"),
+        "device cannot be used as a value: select one of its fields",
+    ),
     (re.compile(r" \(in container ''\)"), ""),
     (re.compile(r"'@?_?([^\s_a-zA-Z]+|\[_\]|in)_?' applied"), r"'\1' applied"),
-    (re.compile(r"mismatched input '<EOF>' expecting .*"), "it ends too early"),
-    (re.compile(r"(extraneous|mismatched) input '<EOF>' expecting .*"), "it ends too early"),
+    (re.compile(r"mismatched input '<EOF>' expecting .*"), "unexpected end of expression"),
+    (
+        re.compile(r"(extraneous|mismatched) input '<EOF>' expecting .*"),
+        "unexpected end of expression",
+    ),
     (
         re.compile(r"(?:extraneous|mismatched) input ('.*?') expecting .*"),
-        r"\1 does not belong here",
+        r"unexpected \1",
     ),
 )
 _RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
@@ -36,12 +42,12 @@ _RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (re.compile(r"malformed UTF-8 bytes"), "no such overload: string(version)"),
     # Hide that quantities and versions are encoded as bytes.
     (re.compile(r"(?<=[(, ])bytes(?=[,)])"), "quantity or version"),
-    (re.compile(r"<jump_condition>"), "the condition is no bool"),
+    (re.compile(r"<jump_condition>"), "the condition is not a bool"),
     (re.compile(r"<iter_range>"), "only lists and maps have elements"),
     (re.compile(r"Applying SELECT to non-message type"), "no such overload: only maps have keys"),
     (re.compile(r"divide by zero"), "division by zero"),
     (re.compile(r"Index error: index=(-?\d+) .*"), r"index out of bounds: \1"),
-    (re.compile(r"Iteration budget exceeded"), "it is too expensive: it loops too often"),
+    (re.compile(r"Iteration budget exceeded"), "it is too expensive: iteration limit exceeded"),
 )
 
 

@@ -37,7 +37,7 @@ def encode_attribute(value: bool | int | str | VersionAttribute) -> CelValue:  #
 def encode_string(text: str) -> str:
     """Validate a string, or raise ValueError; the library would truncate it at NUL."""
     if "\0" in text:
-        raise ValueError("a text with a NUL character cannot be looked at")
+        raise ValueError("strings with a NUL character are not supported")
     if not text.isascii():
         text.encode()
     return text

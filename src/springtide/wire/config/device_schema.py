@@ -39,13 +39,15 @@ class GeometryEntry(
 ):
     """A MIG profile, with the field names that the device plugin registers."""
 
-    name: Annotated[str, field_meta("Such as 1g.10gb.", minLength=1, maxLength=NAME_CHARS_MAX)]
+    name: Annotated[
+        str, field_meta("MIG profile name, such as 1g.10gb.", minLength=1, maxLength=NAME_CHARS_MAX)
+    ]
     memory_mib: Annotated[int, size_field("Memory of an instance, in MiB.", least=1)]
     cores: Annotated[int, size_field("Compute of an instance, in percent of the device.")]
-    slices: Annotated[int, size_field("Slices of the device that an instance takes.", least=1)]
+    slices: Annotated[int, size_field("Number of device slices per instance.", least=1)]
     placements: Annotated[
         tuple[PlacementEntry, ...],
-        field_meta("Where instances may sit.", minItems=1, maxItems=PLACEMENTS_MAX),
+        field_meta("Valid placements of an instance.", minItems=1, maxItems=PLACEMENTS_MAX),
     ]
 
 
@@ -68,42 +70,46 @@ class DeviceEntry(
 
     vendor: Annotated[str, field_meta("The device family.", minLength=1, maxLength=NAME_CHARS_MAX)]
     count: Annotated[
-        int, field_meta("How many such devices a node has.", minimum=1, maximum=DEVICES_MAX)
+        int, field_meta("Number of these devices per node.", minimum=1, maximum=DEVICES_MAX)
     ]
-    slots: Annotated[int, size_field("How many containers may share one.")]
-    memory_mib: Annotated[int, size_field("Memory of one, in MiB.")]
-    cores: Annotated[int, size_field("Compute of one, in percent; of an NPU its AI cores.")] = 100
+    slots: Annotated[int, size_field("Maximum number of containers that can share a device.")]
+    memory_mib: Annotated[int, size_field("Memory per device, in MiB.")]
+    cores: Annotated[int, size_field("Compute per device in percent, or AI cores for an NPU.")] = (
+        100
+    )
     type: Annotated[
         str,
-        field_meta("As the device plugin registers it.", minLength=1, maxLength=NAME_CHARS_MAX),
+        field_meta(
+            "Device model, as registered by the device plugin.",
+            minLength=1,
+            maxLength=NAME_CHARS_MAX,
+        ),
     ]
     mode: Annotated[
         Literal["hami-core", "mig", "mps"] | None,
-        field_meta(
-            "How one is shared; without it, as the vendor's plugin does unless told otherwise."
-        ),
+        field_meta("Sharing mode. Defaults to that of the vendor's device plugin."),
     ] = None
     numa: Annotated[
         tuple[Numa, ...],
         field_meta(
-            "NUMA node: one value for all, or one a device; -1 where it is not known.",
+            "NUMA node: one value for all devices, or one per device; -1 if unknown.",
             maxItems=DEVICES_MAX,
         ),
     ] = ()
     network: Annotated[
         tuple[Score, ...],
         field_meta(
-            "Number of the fast network: one value for all, or one a device.", maxItems=DEVICES_MAX
+            "Interconnect ID: one value for all devices, or one per device.", maxItems=DEVICES_MAX
         ),
     ] = ()
     mig_geometries: Annotated[
         tuple[GeometryEntry, ...],
-        field_meta("The instance shapes of mode mig.", maxItems=SHAPES_MAX),
+        field_meta("Supported MIG profiles; required in mode mig.", maxItems=SHAPES_MAX),
     ] = ()
     links: Annotated[
         tuple[Row, ...],
         field_meta(
-            "Scores between the devices, one row a device; the diagonal says nothing.",
+            "Topology scores between devices, one row per device; the diagonal is ignored.",
             maxItems=DEVICES_MAX,
         ),
     ] = ()
@@ -112,30 +118,30 @@ class DeviceEntry(
 ENTRY_RULES: Final = (
     cel_rule(
         "!has(self.numa) || self.numa.size() in [0, 1, self.count]",
-        "give one NUMA node a device, or one for all.",
+        "specify one NUMA node per device, or one for all.",
         field="numa",
     ),
     cel_rule(
         "!has(self.network) || self.network.size() in [0, 1, self.count]",
-        "give one network a device, or one for all.",
+        "specify one network per device, or one for all.",
         field="network",
     ),
     cel_rule(
         "!has(self.links) || self.links.size() == 0 || (self.links.size() == self.count "
         "&& self.links.all(row, row.size() == self.count))",
-        "make it a table of as many rows as there are devices, with as many scores each.",
+        "must be a square matrix with one row and one column per device.",
         field="links",
     ),
     cel_rule(
         "(has(self.mode) && self.mode == 'mig') "
         "== (has(self.migGeometries) && self.migGeometries.size() > 0)",
-        "mode mig needs at least one instance shape, and shapes belong to mode mig.",
+        "MIG profiles are required in mode mig and not allowed in other modes.",
         field="migGeometries",
     ),
 )
 LIST_RULE: Final = cel_rule(
     f"self.map(each, each.count).sum() <= {DEVICES_MAX}",
-    f"a node has {DEVICES_MAX} devices at most; correct the counts.",
+    f"a node can have at most {DEVICES_MAX} devices; reduce the counts.",
 )
 Entry = Annotated[
     DeviceEntry,
@@ -145,6 +151,6 @@ Entry = Annotated[
 ]
 Entries = Annotated[
     tuple[Entry, ...],
-    field_meta("Equal devices, one entry each kind, in the order of registration.", LIST_RULE,
+    field_meta("Devices in registration order, one entry per set of identical devices.", LIST_RULE,
          maxItems=ENTRIES_MAX),
 ]  # fmt: skip

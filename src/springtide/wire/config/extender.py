@@ -121,18 +121,18 @@ class ExtenderTimeouts(msgspec.Struct, frozen=True, kw_only=True):
 def read_extender(value: object, *, origin: Origin) -> ExtenderDocument:
     """Decode and validate a configuration, or raise InvalidDocumentError."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, ExtenderDocument, origin=origin)
     parse_timeouts(document, origin=origin)
     if document.node_choice == BY_SCHEDULER and document.reservation_written_at == AT_FILTER:
-        reason = "nodeChoice is scheduler, so nothing is reserved before the bind; write bind."
+        reason = "nodeChoice is scheduler, so nothing is reserved before the bind; use bind."
         raise origin.fault(("reservationWrittenAt",), reason)
     limits = document.limits
     for name, number in (("bodyMib", limits.body_mib), ("requests", limits.requests)):
         if number < 1:
-            raise origin.fault(("limits", name), f"{number} is too few; write 1 or more.")
+            raise origin.fault(("limits", name), f"must be at least 1, got {number}.")
     if document.device_config is not None and document.device_config_file:
-        reason = "deviceConfig is given as well, and only one can count; remove one of them."
+        reason = "deviceConfig and deviceConfigFile are mutually exclusive; remove one of them."
         raise origin.fault(("deviceConfigFile",), reason)
     return document
 
@@ -155,10 +155,10 @@ def parse_timeouts(document: ExtenderDocument, *, origin: Origin) -> ExtenderTim
         try:
             found = parse_duration_ns(text) / SECOND_NS
         except MalformedDurationError as error:
-            reason = f'"{text}" is no duration; write it like 30s, 5m or 1h.'
+            reason = f'"{text}" is not a valid duration; use a value such as 30s, 5m or 1h.'
             raise origin.fault(path, reason) from error
         if found < 0:
-            raise origin.fault(path, f'"{text}" is before it began; write no sign.')
+            raise origin.fault(path, f'"{text}" is negative; use 0s or more.')
         return found
 
     return ExtenderTimeouts(

@@ -109,7 +109,7 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
     for index, entry in enumerate(document.groups):
         group = _GroupReader(entry, origin, ("groups", index)).group(limits)
         if group.name in seen:
-            reason = f'the name "{group.name}" is given twice; each group needs its own.'
+            reason = f'the name "{group.name}" is duplicated; group names must be unique.'
             raise origin.fault(("groups", index, "name"), reason)
         seen.add(group.name)
         groups.append(group)
@@ -133,9 +133,7 @@ class _GroupReader:
         self._check_pattern()
         template = self._from_catalog() if entry.instance_type else entry.template
         if not (entry.provider_id_pattern or entry.node_selector or entry.node_names or template):
-            self._refuse(
-                (), "nothing says which nodes belong to it; add providerIdPattern or nodeSelector."
-            )
+            self._refuse((), "the group selects no nodes; add providerIdPattern or nodeSelector.")
         return NodeGroup(
             name=entry.name,
             provider_id_pattern=entry.provider_id_pattern,
@@ -183,27 +181,27 @@ class _GroupReader:
 
     def _check_name(self) -> None:
         if not self._entry.name:
-            self._refuse(("name",), "the name is empty; give the group one.")
+            self._refuse(("name",), "the name is empty; set a group name.")
 
     def _check_sizes(self) -> None:
         entry = self._entry
         sizes = {"minSize": entry.min_size, "maxSize": entry.max_size, "size": entry.size or 0}
         for field, size in sizes.items():
             if size < 0:
-                self._refuse((field,), f"{size} is below 0; give a number from 0 on.")
+                self._refuse((field,), f"{size} is negative; use 0 or more.")
         if entry.min_size > entry.max_size:
-            reason = (
-                f"{entry.min_size} is above maxSize, {entry.max_size}; lower it, or raise that."
-            )
+            reason = f"{entry.min_size} exceeds maxSize ({entry.max_size}); lower minSize or raise maxSize."
             self._refuse(("minSize",), reason)
         if entry.price is not None and entry.price < 0:
-            self._refuse(("price",), f"{entry.price} is below 0; give what a node costs an hour.")
+            self._refuse(
+                ("price",), f"{entry.price} is negative; specify the hourly price of a node."
+            )
 
     def _check_pattern(self) -> None:
         try:
             re.compile(self._entry.provider_id_pattern)
         except re.error as error:
-            reason = f"this is not a regular expression: {error}; correct it."
+            reason = f"invalid regular expression: {error}; correct it."
             self._refuse(("providerIdPattern",), reason)
 
     def _template(self, entry: TemplateEntry) -> Node:
@@ -240,8 +238,8 @@ def _quantity(value: str | float, origin: Origin, path: FieldPath) -> quantity.Q
     try:
         found = quantity.from_json(value)
     except quantity.MalformedQuantityError as error:
-        reason = f'"{error.text}" is not a quantity; write one like 500m or 16Gi.'
+        reason = f'"{error.text}" is not a quantity; use a value such as 500m or 16Gi.'
         raise origin.fault(path, reason) from error
     if found.nano < 0:
-        raise origin.fault(path, f"{found} is below 0; a node cannot have less than nothing.")
+        raise origin.fault(path, f"{found} is negative; use 0 or more.")
     return found

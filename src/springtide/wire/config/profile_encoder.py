@@ -78,7 +78,7 @@ def selector_object(selector: Selector) -> Document:
 def _expression(requirement: Requirement) -> Document:
     if requirement.operator not in _OPERATORS:
         raise UnrepresentableError(
-            f'"{requirement}" compares numbers, which no nodeSelector does; name the values instead.'
+            f'"{requirement}" compares numbers, which nodeSelector does not support; list the values instead.'
         )
     values = {"values": [*requirement.values]} if requirement.values else {}
     operator = _OPERATORS[requirement.operator]

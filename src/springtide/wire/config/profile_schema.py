@@ -15,7 +15,7 @@ DURATION_CHARS_MAX: Final = 64
 TEXT_CHARS_MAX: Final = 32768
 
 _TIMEOUT_RULE: Final = cel_rule(
-    "duration(self) > duration('0s')", "this is not a duration above 0; write one like 10m."
+    "duration(self) > duration('0s')", "must be a positive duration, such as 10m."
 )
 
 
@@ -35,27 +35,27 @@ class ProfileSpec(
 
     node_selector: Annotated[
         NodeSelectorEntry,
-        field_meta("Which nodes and templates of nodes it describes.", SELECTOR_RULE),
+        field_meta("Selects the nodes and node templates of this profile.", SELECTOR_RULE),
     ]
     devices: Annotated[Entries, msgspec.Meta(extra_json_schema={"minItems": 1})]
     homogeneity: Annotated[
         Homogeneity,
         field_meta(
-            "What several nodes must agree on before one stands for all: Strict, everything; "
-            "Minimum, the weakest device in each position; Majority, what more than half of them have."
+            "How differing nodes are combined: Strict requires identical devices, "
+            "Minimum uses the weakest device per position, Majority the devices of most nodes."
         ),
     ] = Homogeneity.STRICT
     on_mismatch: Annotated[
         OnMismatch,
         field_meta(
-            "What becomes of a node with fewer, weaker or other devices: Quarantine taints it, Report "
-            "tells of it, Adopt takes what it registers for the truth."
+            "Action for a node with fewer, weaker or different devices: Quarantine taints it, Report "
+            "only reports it, Adopt accepts its registered devices."
         ),
     ] = OnMismatch.QUARANTINE
     registration_timeout: Annotated[
         str,
         field_meta(
-            "So long a node may be Ready without its devices registered.",
+            "How long a node may be Ready before it must have registered its devices.",
             _TIMEOUT_RULE,
             maxLength=DURATION_CHARS_MAX,
         ),
@@ -66,24 +66,26 @@ class ConditionEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A status condition of the profile."""
 
     type: Annotated[str, field_meta("Valid, Verified or Degraded.", maxLength=316)]
-    status: Annotated[str, field_meta("Whether it is so.", enum=["True", "False", "Unknown"])]
+    status: Annotated[
+        str, field_meta("Status of the condition.", enum=["True", "False", "Unknown"])
+    ]
     observed_generation: Annotated[
-        int, field_meta("The generation that it is about.", minimum=0)
+        int, field_meta("Generation that the condition is based on.", minimum=0)
     ] = 0
     last_transition_time: Annotated[
-        str, field_meta("Since when its status is what it is.", format="date-time")
+        str, field_meta("Time of the last status change.", format="date-time")
     ] = ""
-    reason: Annotated[str, field_meta("Why, in one word.", maxLength=1024)] = ""
-    message: Annotated[str, field_meta("Why, in a sentence.", maxLength=TEXT_CHARS_MAX)] = ""
+    reason: Annotated[str, field_meta("Machine-readable reason.", maxLength=1024)] = ""
+    message: Annotated[str, field_meta("Human-readable details.", maxLength=TEXT_CHARS_MAX)] = ""
 
 
 class MismatchEntry(msgspec.Struct, frozen=True, kw_only=True):
     """A node that does not match the profile."""
 
-    node: Annotated[str, field_meta("Its name.", maxLength=253)]
-    reason: Annotated[str, field_meta("Why, in one word.", maxLength=1024)]
+    node: Annotated[str, field_meta("Node name.", maxLength=253)]
+    reason: Annotated[str, field_meta("Machine-readable reason.", maxLength=1024)]
     message: Annotated[
-        str, field_meta("What differs, in a sentence.", maxLength=TEXT_CHARS_MAX)
+        str, field_meta("Description of the mismatch.", maxLength=TEXT_CHARS_MAX)
     ] = ""
 
 
@@ -93,18 +95,20 @@ class LastVerified(msgspec.Struct, frozen=True, kw_only=True):
     devices: Entries = ()
     generation: Annotated[
         int | None,
-        field_meta("The generation of the profile that they were compared with.", minimum=0),
+        field_meta("Profile generation that the devices were verified against.", minimum=0),
     ] = None
 
 
 class ProfileStatusEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The state observed by the controller."""
 
-    observed_generation: Annotated[int, field_meta("The generation that it has looked at.")] = 0
+    observed_generation: Annotated[
+        int, field_meta("Generation last processed by the controller.")
+    ] = 0
     conditions: Annotated[
         tuple[ConditionEntry, ...],
         msgspec.Meta(
-            description="Valid, Verified and Degraded, each with its reason.",
+            description="The Valid, Verified and Degraded conditions.",
             extra_json_schema={
                 "x-kubernetes-list-type": "map",
                 "x-kubernetes-list-map-keys": ["type"],
@@ -112,16 +116,18 @@ class ProfileStatusEntry(msgspec.Struct, frozen=True, kw_only=True, rename="came
             },
         ),
     ] = ()
-    observed_nodes: Annotated[int, field_meta("How many nodes the profile describes.")] = 0
-    verified_nodes: Annotated[int, field_meta("How many of them register what it promises.")] = 0
-    mismatched_nodes: Annotated[int, field_meta("How many of them do not.")] = 0
+    observed_nodes: Annotated[int, field_meta("Number of nodes that the profile selects.")] = 0
+    verified_nodes: Annotated[int, field_meta("Number of nodes that match the profile.")] = 0
+    mismatched_nodes: Annotated[
+        int, field_meta("Number of nodes that do not match the profile.")
+    ] = 0
     mismatches: Annotated[
         tuple[MismatchEntry, ...],
-        field_meta("The first of those, by name.", maxItems=MISMATCHES_MAX),
+        field_meta("The first mismatched nodes, by name.", maxItems=MISMATCHES_MAX),
     ] = ()
     last_verified: Annotated[
         LastVerified,
-        field_meta("What new nodes are expected to register since it was seen on real ones."),
+        field_meta("Devices last observed on real nodes, and expected on new ones."),
     ] = LastVerified()
 
 

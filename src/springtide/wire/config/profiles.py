@@ -100,10 +100,10 @@ def _status_of(value: object, origin: Origin) -> ProfileStatus:
 def _profile(document: ProfileDocument, status: ProfileStatus, origin: Origin) -> DeviceProfile:
     spec = document.spec
     if not document.metadata.name:
-        raise origin.fault(("metadata", "name"), "the name is empty; give the profile one.")
+        raise origin.fault(("metadata", "name"), "the name is empty; set a profile name.")
     if not is_subdomain(document.metadata.name):
         reason = (
-            f'"{document.metadata.name}" is no name of an object; write lower case letters, digits, '
+            f'"{document.metadata.name}" is not a valid object name; use lower-case letters, digits, '
             '"-" and ".", with a letter or digit at both ends.'
         )
         raise origin.fault(("metadata", "name"), reason)
@@ -130,7 +130,9 @@ def _timeout_s(text: str, origin: Origin) -> float:
     except MalformedDurationError:
         found_ns = 0
     if found_ns <= 0:
-        reason = f'"{text[:DURATION_CHARS_MAX]}" is not a duration above 0; write one like 10m.'
+        reason = (
+            f'"{text[:DURATION_CHARS_MAX]}" is not a positive duration; use a value such as 10m.'
+        )
         raise origin.fault(("spec", "registrationTimeout"), reason)
     return found_ns / SECOND_NS
 
@@ -183,7 +185,9 @@ def to_devices(
 ) -> FamilyDevices:
     """Expand entries into devices by family, or raise InvalidDocumentError."""
     if len(entries) > ENTRIES_MAX:
-        reason = f"{len(entries)} entries are more than {ENTRIES_MAX}; put equal devices together."
+        reason = (
+            f"{len(entries)} entries exceed the limit of {ENTRIES_MAX}; merge identical devices."
+        )
         raise origin.fault(path, reason)
     families: dict[str, list[Device]] = {}
     total = 0
@@ -191,7 +195,9 @@ def to_devices(
         validate_device_entry(entry, origin=origin, path=(*path, index))
         total += entry.count
         if total > DEVICES_MAX:
-            reason = f"{total} devices on one node are more than {DEVICES_MAX}; correct it."
+            reason = (
+                f"{total} devices per node exceed the limit of {DEVICES_MAX}; reduce the counts."
+            )
             raise origin.fault((*path, index, "count"), reason)
         devices = families.setdefault(entry.vendor, [])
         devices += _expand(entry, first=len(devices))
@@ -209,66 +215,69 @@ FieldViolation = tuple[FieldPath, str]
 
 def _name_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
     if not entry.vendor:
-        yield ("vendor",), "the vendor is empty; name the device family, such as NVIDIA."
+        yield ("vendor",), "the vendor is empty; specify the device family, such as NVIDIA."
     if not entry.type:
-        yield ("type",), "the type is empty; write it as the device plugin registers it."
+        yield ("type",), "the type is empty; use the model that the device plugin registers."
     for field, word in (("vendor", entry.vendor), ("type", entry.type)):
         if len(word) > NAME_CHARS_MAX:
-            yield (field,), f"it is longer than {NAME_CHARS_MAX} characters; correct it."
+            yield (field,), f"the value is longer than {NAME_CHARS_MAX} characters; shorten it."
 
 
 def _size_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
     if not 1 <= entry.count <= DEVICES_MAX:
-        reason = f"{entry.count} is not between 1 and {DEVICES_MAX}; say how many a node has."
+        reason = f"{entry.count} is not between 1 and {DEVICES_MAX}; specify the devices per node."
         yield ("count",), reason
     sizes = {"slots": entry.slots, "memoryMiB": entry.memory_mib, "cores": entry.cores}
     for field, number in sizes.items():
         if number < 0:
-            yield (field,), f"{number} is below 0; give the size of one device."
+            yield (field,), f"{number} is negative; specify the size of one device."
         if number > INT32_MAX:
-            yield (field,), f"{number} is more than a device plugin can register; correct it."
+            yield (field,), f"{number} exceeds the int32 range of a registration; reduce it."
 
 
 def _topology_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
     for field, given in (("numa", entry.numa), ("network", entry.network)):
         if len(given) not in {0, 1, entry.count}:
-            reason = (
-                f"{len(given)} values for {entry.count} devices; give one a device, or one for all."
-            )
+            reason = f"{len(given)} values for {entry.count} devices; specify one per device, or one for all."
             yield (field,), reason
     if any(not UNKNOWN <= each <= INT32_MAX for each in entry.numa):
         yield (
             ("numa",),
-            "a NUMA node is below -1; they are counted from 0, and -1 is an unknown one.",
+            "a NUMA node is out of range; use 0 or more, or -1 if it is unknown.",
         )
     if any(not 0 <= each <= INT32_MAX for each in entry.network):
-        yield ("network",), "a network is below 0 or too large; give its number."
+        yield ("network",), "a network ID is out of range; use a non-negative int32."
     is_square = len(entry.links) == entry.count and all(
         len(row) == entry.count for row in entry.links
     )
     if entry.links and not is_square:
-        reason = f"this is not a table of {entry.count} rows with {entry.count} scores each; make it one."
+        reason = f"expected {entry.count} rows with {entry.count} scores each, one per device."
         yield ("links",), reason
     if any(not 0 <= score <= INT32_MAX for row in entry.links for score in row):
-        yield ("links",), "a score is below 0 or too large; correct it."
+        yield ("links",), "a score is out of range; use a non-negative int32."
     yield from _geometry_errors(entry)
 
 
 def _geometry_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
     shapes = entry.mig_geometries
     if entry.mode == MIG and not shapes:
-        yield ("migGeometries",), "mode mig needs at least one instance shape; list them."
+        yield ("migGeometries",), "mode mig needs at least one MIG profile; add one."
     if entry.mode != MIG and shapes:
         reason = (
-            "instance shapes belong to mode mig, and mode is "
-            f"{entry.mode or 'not given'}; change one of them."
+            "MIG profiles require mode mig, but mode is "
+            f"{entry.mode or 'not set'}; change one of them."
         )
         yield ("migGeometries",), reason
     if len(shapes) > SHAPES_MAX:
-        yield ("migGeometries",), f"{len(shapes)} shapes are more than {SHAPES_MAX}; correct it."
+        yield (
+            ("migGeometries",),
+            f"{len(shapes)} profiles exceed the limit of {SHAPES_MAX}; remove some.",
+        )
     for index, each in enumerate(shapes):
         if not _is_valid_geometry(each):
-            reason = "a name is empty, a size below 1 or a placement below 0; correct the shape."
+            reason = (
+                "invalid MIG profile; it needs a name, positive sizes and non-negative placements."
+            )
             yield ("migGeometries", index), reason
 
 

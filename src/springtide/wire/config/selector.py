@@ -26,7 +26,7 @@ _PREFIX: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?
 _KEY: Final = f"^({_PREFIX}/)?([A-Za-z0-9][-A-Za-z0-9_.]{{0,61}})?[A-Za-z0-9]$"
 _PREFIX_CHARS_MAX: Final = 253
 KEY_RULE: Final = cel_rule(
-    f"self.indexOf('/') <= {_PREFIX_CHARS_MAX}", "the prefix of the label is too long; correct it."
+    f"self.indexOf('/') <= {_PREFIX_CHARS_MAX}", "the label key's prefix is too long; shorten it."
 )
 Value = Annotated[
     str,
@@ -39,19 +39,22 @@ class SelectorExpression(
 ):
     """A label selector requirement."""
 
-    key: Annotated[str, field_meta("The label.", KEY_RULE, maxLength=KEY_CHARS_MAX, pattern=_KEY)]
+    key: Annotated[str, field_meta("Label key.", KEY_RULE, maxLength=KEY_CHARS_MAX, pattern=_KEY)]
     operator: Annotated[
-        str, field_meta("What is asked of it.", enum=["In", "NotIn", "Exists", "DoesNotExist"])
+        str,
+        field_meta(
+            "Relation of the label to the values.", enum=["In", "NotIn", "Exists", "DoesNotExist"]
+        ),
     ]
     values: Annotated[
         tuple[Value, ...],
-        field_meta("Its values, for In and NotIn.", maxItems=VALUES_MAX),
+        field_meta("Label values, for In and NotIn.", maxItems=VALUES_MAX),
     ] = ()
 
 
 EXPRESSION_RULE: Final = cel_rule(
     "(self.operator in ['In', 'NotIn']) == (has(self.values) && self.values.size() > 0)",
-    "In and NotIn need values, Exists and DoesNotExist have none.",
+    "In and NotIn need values; Exists and DoesNotExist must not have any.",
     field="values",
 )
 Term = Annotated[
@@ -61,7 +64,7 @@ Term = Annotated[
 LABELS_RULE: Final = cel_rule(
     f"self.all(each, each.matches('{_KEY}') && each.size() <= {KEY_CHARS_MAX} "
     f"&& each.indexOf('/') <= {_PREFIX_CHARS_MAX})",
-    "a key is no name of a label; correct it.",
+    "all keys must be valid label keys.",
 )
 SELECTOR_RULE: Final = cel_rule(
     "(has(self.matchLabels) && self.matchLabels.size() > 0) "
@@ -81,7 +84,7 @@ class NodeSelectorEntry(
     ] = {}
     match_expressions: Annotated[
         tuple[Term, ...],
-        field_meta("What else must be so of its labels.", maxItems=TERMS_MAX),
+        field_meta("Requirements that a node's labels must all meet.", maxItems=TERMS_MAX),
     ] = ()
 
 
@@ -111,4 +114,6 @@ def _check_sizes(read: NodeSelectorEntry, origin: Origin, path: FieldPath) -> No
     )
     for field, count, limit in sizes:
         if count > limit:
-            raise origin.fault((*path, *field), f"{count} are more than {limit}; write fewer.")
+            raise origin.fault(
+                (*path, *field), f"{count} entries exceed the limit of {limit}; remove some."
+            )

@@ -74,7 +74,7 @@ def check_simulation(entry: SimulationEntry, *, origin: Origin) -> None:
     _check_access(entry, origin)
     for name, number in msgspec.to_builtins(entry.limits).items():
         if number < 1:
-            raise origin.fault((SECTION, "limits", name), f"{number} is too few; write 1 or more.")
+            raise origin.fault((SECTION, "limits", name), f"must be at least 1, got {number}.")
     timeout_s(entry, origin=origin)
 
 
@@ -84,10 +84,12 @@ def timeout_s(entry: SimulationEntry, *, origin: Origin) -> float:
     try:
         found = parse_duration_ns(text) / SECOND_NS
     except MalformedDurationError as error:
-        reason = f'"{text}" is no duration; write it like 500ms, 10s or 1m.'
+        reason = f'"{text}" is not a valid duration; use a value such as 500ms, 10s or 1m.'
         raise origin.fault((SECTION, "requestTimeout"), reason) from error
     if found <= 0:
-        raise origin.fault((SECTION, "requestTimeout"), f'"{text}" is no time at all; write more.')
+        raise origin.fault(
+            (SECTION, "requestTimeout"), f'must be positive, for example 10s; got "{text}".'
+        )
     return found
 
 
@@ -96,17 +98,17 @@ def _check_access(entry: SimulationEntry, origin: Origin) -> None:
     tls = entry.tls
     for name, text in (("certFile", tls.cert_file), ("keyFile", tls.key_file)):
         if not text:
-            reason = "callers have to be known, which takes TLS; name the PEM file."
+            reason = "client authentication requires TLS; set the path of the PEM file."
             raise origin.fault((SECTION, "tls", name), reason)
     if not tls.client_ca_file and not entry.token_review.enabled:
         reason = (
-            "no caller could show who it is; name the authorities of client certificates, or write "
+            "no authentication method is configured; set a CA bundle for client certificates, or "
             "`tokenReview: {enabled: true}`."
         )
         raise origin.fault((SECTION, "tls", "clientCAFile"), reason)
     if not entry.identities or not all(entry.identities):
         reason = (
-            "nobody may call; list common names, SANs or user names, such as cluster-autoscaler or "
+            "no client is authorized; list common names, SANs or user names, such as cluster-autoscaler or "
             "system:serviceaccount:kube-system:cluster-autoscaler."
         )
         raise origin.fault((SECTION, "identities"), reason)

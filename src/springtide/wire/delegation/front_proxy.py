@@ -56,7 +56,7 @@ def read_front_proxy(config_map: bytes) -> FrontProxy | None:
     try:
         data = _CONFIG_MAP.decode(config_map).data
     except msgspec.DecodeError as error:
-        raise MalformedObjectError("data", f"it holds no texts: {error}") from error
+        raise MalformedObjectError("data", f"expected a map of strings: {error}") from error
     ca_bundle = data.get(_CA_KEY, "")
     if not ca_bundle.strip():
         return None
@@ -109,7 +109,7 @@ def _names(data: Mapping[str, str], key: str, default: Names) -> Names:
     try:
         return _LIST.decode(text.encode())
     except msgspec.DecodeError as error:
-        raise MalformedObjectError(f"data.{key}", f"it is no list of texts: {error}") from error
+        raise MalformedObjectError(f"data.{key}", f"expected a list of strings: {error}") from error
 
 
 def _lower(names: Names) -> Names:

@@ -12,7 +12,7 @@ from springtide.wire.extender.result import MetaVictims
 
 Name: TypeAlias = Annotated[str, Meta(min_length=1)]
 Quantity: TypeAlias = Annotated[
-    str | int | float, Meta(description="A quantity of Kubernetes, such as 500m or 2Gi.")
+    str | int | float, Meta(description="A Kubernetes quantity, such as 500m or 2Gi.")
 ]
 
 
@@ -60,8 +60,8 @@ class NodeSent(Struct, frozen=True):
     """A Kubernetes Node, returned unchanged if it is feasible."""
 
     metadata: ObjectMeta
-    spec: Annotated[dict[str, Any], Meta(description="Not looked at.")] = {}
-    status: Annotated[dict[str, Any], Meta(description="Not looked at.")] = {}
+    spec: Annotated[dict[str, Any], Meta(description="Ignored.")] = {}
+    status: Annotated[dict[str, Any], Meta(description="Ignored.")] = {}
 
 
 class NodesSent(Struct, frozen=True):

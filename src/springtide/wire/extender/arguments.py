@@ -11,7 +11,7 @@ import msgspec
 
 from springtide.model.pod import Pod
 from springtide.wire.errors import DocumentError, MalformedObjectError
-from springtide.wire.extender import go_json as reading
+from springtide.wire.extender import go_json
 from springtide.wire.extender.go_json import is_null
 from springtide.wire.extender.json_scanner import Buffer, JsonScanError, JsonScanner
 from springtide.wire.extender.result import MetaPod, MetaVictims
@@ -67,7 +67,7 @@ class _Node(msgspec.Struct, frozen=True, gc=False):
 _NODE: Final = msgspec.json.Decoder(_Node)
 _Named = list[tuple[str, msgspec.Raw]]
 
-_value: Final = partial(reading.decode_member, complain=MalformedArgumentsError)
+_value: Final = partial(go_json.decode_member, complain=MalformedArgumentsError)
 
 
 def read_filter_arguments(data: Buffer, parts: DecodeCache) -> FilterArguments:
@@ -88,7 +88,7 @@ def read_filter_incrementally(
     if len(data) > step_bytes:
         try:
             return (yield from _scan(data, parts, step_bytes))
-        except (JsonScanError, MalformedArgumentsError, *reading.DECODE_ERRORS):
+        except (JsonScanError, MalformedArgumentsError, *go_json.DECODE_ERRORS):
             pass  # The full decode below reports the error.
     return _read_at_once(data, parts)
 
@@ -107,7 +107,7 @@ def _scan(
         yield
     names = members.get("nodenames")
     if named is None or (names is not None and not is_null(names)):
-        raise JsonScanError("whole nodes are what is gone through")
+        raise JsonScanError("only requests with node objects are scanned")
     pod = members.get("pod")
     is_given = pod is not None and not is_null(pod)
     return FilterArguments(
@@ -140,7 +140,9 @@ def _read_at_once(data: Buffer, parts: DecodeCache) -> FilterArguments:
     pod = _pod(members.get("pod"), parts)
     nodes, names = members.get("nodes"), _value(members, "NodeNames", tuple[str, ...])
     if nodes is not None and names is not None:
-        raise MalformedArgumentsError("Nodes and NodeNames exclude each other: send one of them")
+        raise MalformedArgumentsError(
+            "Nodes and NodeNames are mutually exclusive: send one of them"
+        )
     if nodes is None:
         return FilterArguments(pod=pod, names=names or (), has_nodes=names is not None)
     objects = _objects(nodes)
@@ -174,18 +176,16 @@ def read_preemption(data: Buffer, parts: DecodeCache) -> PreemptionArguments:
 
 
 def _victims(raw: msgspec.Raw) -> MetaVictims:
-    members = reading.decode_object(
-        raw, "a node's entry of victims", complain=MalformedArgumentsError
-    )
+    members = go_json.decode_object(raw, "a node's victim list", complain=MalformedArgumentsError)
     pods = _value(members, "Pods", tuple[msgspec.Raw, ...]) or ()
     return MetaVictims(tuple(map(_victim, pods)), _value(members, "NumPDBViolations", int) or 0)
 
 
 def _victim(raw: msgspec.Raw) -> MetaPod:
     """Read a victim, which is sent as a UID or as a whole pod."""
-    members = reading.decode_object(raw, "a victim", complain=MalformedArgumentsError)
+    members = go_json.decode_object(raw, "a victim", complain=MalformedArgumentsError)
     if "metadata" in members:
-        members = reading.decode_object(
+        members = go_json.decode_object(
             members["metadata"], "metadata", complain=MalformedArgumentsError
         )
     uid = _value(members, "UID", str)
@@ -196,11 +196,11 @@ def _victim(raw: msgspec.Raw) -> MetaPod:
 
 def _members(data: Buffer) -> dict[str, msgspec.Raw]:
     try:
-        return reading.decode_object(data, BODY, complain=MalformedArgumentsError)
+        return go_json.decode_object(data, BODY, complain=MalformedArgumentsError)
     except MalformedArgumentsError:
         # Bodies may be large, so check for trailing data only after a failure.
-        first = reading.first_value(data, BODY, complain=_syntax_error)
-        return reading.decode_object(first, BODY, complain=MalformedArgumentsError)
+        first = go_json.first_value(data, BODY, complain=_syntax_error)
+        return go_json.decode_object(first, BODY, complain=MalformedArgumentsError)
 
 
 def _syntax_error(reason: str) -> MalformedArgumentsError:
@@ -217,20 +217,20 @@ def _pod(raw: msgspec.Raw | None, parts: DecodeCache) -> Pod:
         raise MalformedArgumentsError(NO_POD)
     try:
         return decode_pod(raw, parts)
-    except (MalformedObjectError, *reading.DECODE_ERRORS) as error:
+    except (MalformedObjectError, *go_json.DECODE_ERRORS) as error:
         raise MalformedArgumentsError(f"Pod cannot be read: {error}") from error
 
 
 def _objects(nodes: msgspec.Raw) -> tuple[msgspec.Raw, ...]:
-    listed = reading.decode_object(nodes, "Nodes", complain=MalformedArgumentsError)
+    listed = go_json.decode_object(nodes, "Nodes", complain=MalformedArgumentsError)
     return _value(listed, "items", tuple[msgspec.Raw, ...]) or ()
 
 
 def _name(node: msgspec.Raw) -> str:
     try:
         name = _NODE.decode(node).metadata.name
-    except reading.DECODE_ERRORS as error:
-        raise MalformedArgumentsError(f"a node of Nodes cannot be read: {error}") from error
+    except go_json.DECODE_ERRORS as error:
+        raise MalformedArgumentsError(f"a node in Nodes cannot be read: {error}") from error
     if not name:
-        raise MalformedArgumentsError("a node of Nodes has no name")
+        raise MalformedArgumentsError("a node in Nodes has no name")
     return name

@@ -16,7 +16,7 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import Resources
 from springtide.wire.errors import DocumentError
-from springtide.wire.extender import go_json as reading
+from springtide.wire.extender import go_json
 from springtide.wire.k8s.decode_cache import decode_untyped
 
 IGNORED_ANNOTATIONS: Final = (
@@ -52,7 +52,7 @@ class ExtenderFilterResponse(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
 
-_value: Final = partial(reading.decode_member, complain=MalformedFilterResponseError)
+_value: Final = partial(go_json.decode_member, complain=MalformedFilterResponseError)
 
 
 class _Metadata(msgspec.Struct, frozen=True):
@@ -68,9 +68,9 @@ def read_filter_response(data: bytes, *, by_name: bool) -> ExtenderFilterRespons
 
     `by_name` is whether the request sent node names instead of objects.
     """
-    what = "the answer"
-    first = reading.first_value(data, what, complain=MalformedFilterResponseError)
-    members = reading.decode_object(first, what, complain=MalformedFilterResponseError)
+    what = "the response"
+    first = go_json.first_value(data, what, complain=MalformedFilterResponseError)
+    members = go_json.decode_object(first, what, complain=MalformedFilterResponseError)
     return ExtenderFilterResponse(
         kept=_feasible_nodes(members, by_name=by_name),
         failed=_value(members, "FailedNodes", dict[str, str]) or {},
@@ -87,7 +87,7 @@ def _feasible_nodes(members: Mapping[str, msgspec.Raw], *, by_name: bool) -> tup
     nodes = members.get("nodes")
     if nodes is None:
         return ()
-    listed = reading.decode_object(nodes, "Nodes", complain=MalformedFilterResponseError)
+    listed = go_json.decode_object(nodes, "Nodes", complain=MalformedFilterResponseError)
     items = _value(listed, "items", tuple[_Node, ...]) or ()
     return tuple(node.metadata.name for node in items)
 

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from springtide.wire.errors import DocumentError
+from springtide.wire.extender.go_json import DECODE_ERRORS
 from springtide.wire.json_errors import end_of_first
 
 Buffer = bytes | bytearray
@@ -17,7 +18,6 @@ Buffer = bytes | bytearray
 _SPACE: Final = re.compile(rb"[ \t\r\n]*")
 _RAW: Final = msgspec.json.Decoder(msgspec.Raw)
 _KEY: Final = msgspec.json.Decoder(str)
-_DECODE_ERRORS: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
 
 class JsonScanError(DocumentError):
@@ -70,13 +70,13 @@ class JsonScanner:
         rest = self._view[self._at :]
         try:
             _RAW.decode(rest)
-        except _DECODE_ERRORS as error:
+        except DECODE_ERRORS as error:
             end = end_of_first(error)
             if end is None:
                 raise JsonScanError(str(error)) from error
             self._at += end
             return msgspec.Raw(rest[:end])
-        raise JsonScanError("the text ends within an object")
+        raise JsonScanError("unexpected end of input")
 
     def takes_null(self) -> bool:
         """Consume a null if one is next, and return whether it was."""
@@ -103,5 +103,5 @@ class JsonScanner:
 def _decode_key(key: msgspec.Raw) -> str:
     try:
         return _KEY.decode(key).lower()
-    except _DECODE_ERRORS as error:
-        raise JsonScanError("a key is no text") from error
+    except DECODE_ERRORS as error:
+        raise JsonScanError("a key is not a string") from error

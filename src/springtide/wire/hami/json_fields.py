@@ -15,7 +15,7 @@ from springtide.wire.hami.numbers import INT32_MAX, INT64_MAX, quoted
 
 KindT = TypeVar("KindT", str, bool)
 
-_NAMES: Final = {str: "a text", bool: "a boolean", int: "a whole number", float: "a number"}
+_NAMES: Final = {str: "a string", bool: "a boolean", int: "an integer", float: "a number"}
 
 
 class JsonFields:
@@ -153,7 +153,7 @@ def describe_value(value: object) -> str:
         case bool():
             return "true" if value else "false"
         case str():
-            return f"the text {quoted(value[:40])}"
+            return f"the string {quoted(value[:40])}"
         case int() | float():
             return f"the number {value!r}"
         case list():

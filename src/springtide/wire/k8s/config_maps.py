@@ -30,7 +30,7 @@ def decode_config_map(data: bytes | msgspec.Raw) -> ConfigMap:
     read = decode_typed(data, _CONFIG_MAP)
     metadata = read.metadata
     if not metadata.name:
-        raise MalformedObjectError("metadata.name", "the ConfigMap has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the ConfigMap has no name; set one.")
     return ConfigMap(
         namespace=metadata.namespace,
         name=metadata.name,

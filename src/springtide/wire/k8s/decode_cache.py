@@ -176,7 +176,7 @@ def _malformed_quantity(read: Quantities, path: str) -> MalformedObjectError:
         except quantity.MalformedQuantityError as error:
             return MalformedObjectError(
                 f'{path}["{name}"]',
-                f'"{error.text}" is not a quantity; write one like 500m or 16Gi.',
+                f'"{error.text}" is not a quantity; use a value such as 500m or 16Gi.',
             )
     raise AssertionError("called for a map without a malformed quantity")
 

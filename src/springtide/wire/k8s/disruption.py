@@ -31,7 +31,7 @@ def to_budget(read: PodDisruptionBudget) -> DisruptionBudget:
     """Convert a PodDisruptionBudget, or raise MalformedObjectError."""
     metadata = read.metadata
     if not metadata.name:
-        raise MalformedObjectError("metadata.name", "the budget has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the budget has no name; set one.")
     return DisruptionBudget(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,

@@ -53,7 +53,7 @@ class DraCollector:
         metadata = read.metadata
         name = metadata.name
         if not name:
-            raise MalformedObjectError("metadata.name", "the object has no name; give it one.")
+            raise MalformedObjectError("metadata.name", "the object has no name; set one.")
         namespaced = f"{metadata.namespace or DEFAULT_NAMESPACE}/{name}"
         match read:
             case dra_schema.ResourceClaim():
@@ -133,7 +133,7 @@ def _claim_request(read: dra_schema.ClaimRequest, *, path: str) -> ClaimRequest:
         )
         return FirstAvailableRequest(read.name, alternatives)
     if read.exactly is None and not read.device_class_name:
-        reason = "it asks for nothing; give it `exactly` or `firstAvailable`."
+        reason = "the request is empty; set `exactly` or `firstAvailable`."
         raise MalformedObjectError(path, reason)
     exactly = read if read.exactly is None else read.exactly
     inner = path if read.exactly is None else f"{path}.exactly"
@@ -143,10 +143,10 @@ def _claim_request(read: dra_schema.ClaimRequest, *, path: str) -> ClaimRequest:
 def _request(read: dra_schema.DeviceRequest, name: str, *, path: str) -> ClaimDeviceRequest:
     mode = read.allocation_mode or EXACT_COUNT
     if mode not in _MODES:
-        reason = f'"{mode}" is not allowed; give {EXACT_COUNT} or {ALL}.'
+        reason = f'"{mode}" is not allowed; use {EXACT_COUNT} or {ALL}.'
         raise MalformedObjectError(f"{path}.allocationMode", reason)
     if read.count < 0:
-        reason = f"{read.count} is not allowed; give a number above 0."
+        reason = f"{read.count} is not allowed; use a positive integer."
         raise MalformedObjectError(f"{path}.count", reason)
     requested = read.capacity.requests if read.capacity is not None else None
     return ClaimDeviceRequest(
@@ -164,7 +164,7 @@ def _request(read: dra_schema.DeviceRequest, name: str, *, path: str) -> ClaimDe
 def _constraint(read: dra_schema.Constraint, *, path: str) -> DeviceConstraint:
     attribute = read.match_attribute or read.distinct_attribute
     if not attribute or (read.match_attribute and read.distinct_attribute):
-        reason = "give it one of `matchAttribute` and `distinctAttribute`."
+        reason = "set exactly one of `matchAttribute` and `distinctAttribute`."
         raise MalformedObjectError(path, reason)
     return DeviceConstraint(
         attribute=attribute, is_distinct=read.match_attribute is None, requests=read.requests

@@ -39,7 +39,7 @@ def decode_lease(data: bytes | msgspec.Raw) -> Lease:
     read = decode_typed(data, _LEASE)
     metadata, spec = read.metadata, read.spec
     if not metadata.name:
-        raise MalformedObjectError("metadata.name", "the lease has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the lease has no name; set one.")
     return Lease(
         namespace=metadata.namespace,
         name=metadata.name,

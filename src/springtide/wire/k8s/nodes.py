@@ -15,7 +15,7 @@ def to_node(read: schema.Node, parts: DecodeCache) -> Node:
     """Convert a Node, or raise MalformedObjectError."""
     metadata, spec, status = read.metadata, read.spec, read.status
     if not metadata.name:
-        raise MalformedObjectError("metadata.name", "the node has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the node has no name; set one.")
     return Node(
         name=metadata.name,
         uid=metadata.uid,

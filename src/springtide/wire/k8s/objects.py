@@ -53,7 +53,7 @@ PODS_MAX: Final = 300_000
 """The limit on the pods of one input, including those that workloads would create."""
 NODES_MAX: Final = 30_000
 _LIMITS: Final = {"Pod": PODS_MAX, "Node": NODES_MAX}
-_LEFT_OUT: Final = "The object is left out."
+_LEFT_OUT: Final = "The object is skipped."
 _NAMES_SHOWN: Final = 3
 
 
@@ -278,7 +278,7 @@ class ObjectCollector:
             self.problem(source, name, error, is_blocking=True)
             return
         if not is_new:
-            reason = "it is given twice, and the first one counts. Remove one of them."
+            reason = "duplicate object; the first one is used. Remove one of them."
             self.problem(source, name, MalformedObjectError("", reason))
             return
         self.sources[name] = source

@@ -85,26 +85,26 @@ def _validate_constraint(read: schema.TopologySpreadConstraint, *, path: str) ->
     """Raise MalformedObjectError if the API server would reject the constraint."""
     _require_key(read.topology_key, path=path)
     if read.max_skew <= 0:
-        reason = f"{read.max_skew} is not allowed; give a number above 0."
+        reason = f"{read.max_skew} is not allowed; use a positive integer."
         raise MalformedObjectError(f"{path}.maxSkew", reason)
     if read.when_unsatisfiable not in {HARD, SOFT}:
-        reason = f"{read.when_unsatisfiable!r} is not allowed; give {HARD} or {SOFT}."
+        reason = f"{read.when_unsatisfiable!r} is not allowed; use {HARD} or {SOFT}."
         raise MalformedObjectError(f"{path}.whenUnsatisfiable", reason)
     if read.min_domains is not None and read.min_domains <= 0:
-        reason = f"{read.min_domains} is not allowed; give a number above 0."
+        reason = f"{read.min_domains} is not allowed; use a positive integer."
         raise MalformedObjectError(f"{path}.minDomains", reason)
     for field, policy in (
         ("nodeAffinityPolicy", read.node_affinity_policy),
         ("nodeTaintsPolicy", read.node_taints_policy),
     ):
         if policy not in {None, "", HONOR, IGNORE}:
-            reason = f"{policy!r} is not allowed; give {HONOR} or {IGNORE}."
+            reason = f"{policy!r} is not allowed; use {HONOR} or {IGNORE}."
             raise MalformedObjectError(f"{path}.{field}", reason)
 
 
 def _require_key(topology_key: str, *, path: str) -> None:
     if not topology_key:
-        reason = "it is empty; give the node label whose values are the domains."
+        reason = "must not be empty; specify the node label that defines the topology domains."
         raise MalformedObjectError(f"{path}.topologyKey", reason)
 
 

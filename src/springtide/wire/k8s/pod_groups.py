@@ -17,7 +17,7 @@ from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 from springtide.wire.k8s.schema import ApiStruct, Metadata
 
 APIS: Final = ("scheduling.k8s.io", "scheduling.x-k8s.io", "scheduling.volcano.sh")
-ONE_POLICY: Final = "give exactly one of basic and gang."
+ONE_POLICY: Final = "set exactly one of basic and gang."
 
 
 class GangPolicy(ApiStruct, frozen=True):
@@ -79,7 +79,7 @@ class PodGroupCollector:
     def keep(self, read: GangObject) -> bool:
         """Add an object; return False for a duplicate, or raise MalformedObjectError."""
         if not read.metadata.name:
-            raise MalformedObjectError("metadata.name", "the object has no name; give it one.")
+            raise MalformedObjectError("metadata.name", "the object has no name; set one.")
         if isinstance(read, Workload):
             return self._keep_workload(read)
         group = to_pod_group(read)
@@ -101,7 +101,9 @@ def to_pod_group(read: PodGroup) -> gang.PodGroup:
     """Convert a PodGroup, or raise MalformedObjectError."""
     spec, minimum, tasks = read.spec, None, dict[str, int]()
     if not read.api_version:
-        raise MalformedObjectError("apiVersion", f"it is missing; give one of {', '.join(APIS)}.")
+        raise MalformedObjectError(
+            "apiVersion", f"required field is missing; use one of {', '.join(APIS)}."
+        )
     api = GangApi(read.api_version.rpartition("/")[0])
     match api:
         case GangApi.WORKLOAD:
@@ -128,7 +130,7 @@ def _inline_groups(read: Workload) -> Iterator[gang.PodGroup]:
     for index, each in enumerate(read.spec.pod_groups):
         path = f"spec.podGroups[{index}]"
         if not each.name:
-            raise MalformedObjectError(f"{path}.name", "the group has no name; give it one.")
+            raise MalformedObjectError(f"{path}.name", "the group has no name; set one.")
         yield gang.PodGroup(
             api=GangApi.WORKLOAD,
             namespace=_namespace(read.metadata),
@@ -145,7 +147,9 @@ def _policy_minimum(policy: SchedulingPolicy | None, path: str) -> int | None:
         return None
     count = policy.gang.min_count
     if count is None:
-        raise MalformedObjectError(f"{path}.gang.minCount", "it is missing; give 1 or more.")
+        raise MalformedObjectError(
+            f"{path}.gang.minCount", "required field is missing; use 1 or more."
+        )
     return _at_least(1, count, f"{path}.gang.minCount")
 
 
@@ -155,9 +159,7 @@ def _minimum(count: int | None, path: str) -> int | None:
 
 def _at_least(least: int, count: int, path: str) -> int:
     if count < least:
-        raise MalformedObjectError(
-            path, f"{count} pods cannot be the minimum; give {least} or more."
-        )
+        raise MalformedObjectError(path, f"must be at least {least}, got {count}.")
     return count
 
 

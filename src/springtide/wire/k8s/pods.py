@@ -39,7 +39,7 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
     """Convert a Pod, or raise MalformedObjectError."""
     metadata, status = read.metadata, read.status or _NO_STATUS
     if not metadata.name:
-        raise MalformedObjectError("metadata.name", "the pod has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the pod has no name; set one.")
     namespace = metadata.namespace or DEFAULT_NAMESPACE
     spec = to_spec(read.spec, parts, is_manifest=is_manifest)
     if is_manifest:

@@ -38,7 +38,7 @@ def to_quota(read: ResourceQuota, parts: DecodeCache) -> NamespaceQuota:
     """Convert a ResourceQuota, or raise MalformedObjectError."""
     metadata = read.metadata
     if not metadata.name:
-        raise MalformedObjectError("metadata.name", "the quota has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the quota has no name; set one.")
     hard = parts.quantities(read.spec.hard, "spec.hard")
     return NamespaceQuota(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,

@@ -64,10 +64,12 @@ def to_device_class(read: dra_schema.DeviceClass) -> DeviceClass:
 def to_taint_rule(read: dra_schema.DeviceTaintRule) -> TaintRule:
     spec = read.spec
     if spec.taint is None:
-        raise MalformedObjectError("spec.taint", "this field is required and missing; add it.")
+        raise MalformedObjectError("spec.taint", "required field is missing; add it.")
     selected = spec.device_selector or dra_schema.TaintSelector()
     if selected.device_class_name or selected.selectors:
-        reason = "classes and expressions are not read here; select by driver, pool or device."
+        reason = (
+            "device classes and CEL selectors are not supported; select by driver, pool or device."
+        )
         raise MalformedObjectError("spec.deviceSelector", reason)
     return TaintRule(
         name=read.metadata.name,
@@ -83,7 +85,7 @@ def to_selectors(read: Iterable[dra_schema.Selector], *, path: str) -> tuple[str
     expressions = []
     for index, each in enumerate(read):
         if each.cel is None or not each.cel.expression:
-            reason = "it selects by nothing that is known; give it `cel.expression`."
+            reason = "unsupported or empty selector; set `cel.expression`."
             raise MalformedObjectError(f"{path}[{index}]", reason)
         expressions.append(each.cel.expression)
     return tuple(expressions)
@@ -109,7 +111,7 @@ def _scope(read: dra_schema.ResourceSliceSpec | dra_schema.BasicDevice) -> NodeS
 
 def _device(read: dra_schema.Device, driver: str, *, path: str) -> SliceDevice:
     if not read.name:
-        raise MalformedObjectError(f"{path}.name", "the device has no name; give it one.")
+        raise MalformedObjectError(f"{path}.name", "the device has no name; set one.")
     details = read if read.basic is None else read.basic
     path = path if read.basic is None else f"{path}.basic"
     attributes = (
@@ -147,7 +149,7 @@ def _value(read: dra_schema.Attribute, path: str) -> AttributeValue | None:
     version = None if read.version is None else VersionAttribute(read.version)
     given = [each for each in (read.number, read.flag, read.string, version) if each is not None]
     if len(given) > 1:
-        raise MalformedObjectError(path, "it has values of several types; give it one.")
+        raise MalformedObjectError(path, "the attribute has values of several types; set only one.")
     return given[0] if given else None
 
 
@@ -195,5 +197,5 @@ def to_amount(read: dra_schema.Amount, path: str) -> Quantity:
     try:
         return quantity.from_json(read)
     except quantity.MalformedQuantityError as error:
-        reason = f'"{error.text}" is not a quantity; write one like 500m or 16Gi.'
+        reason = f'"{error.text}" is not a quantity; use a value such as 500m or 16Gi.'
         raise MalformedObjectError(path, reason) from error

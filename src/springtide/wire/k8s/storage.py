@@ -7,7 +7,6 @@ field. Invalid objects raise MalformedObjectError.
 from collections.abc import Callable, Mapping
 from typing import Final, TypeVar, assert_never
 
-from springtide.base import quantity
 from springtide.base.quantity import Quantity
 from springtide.base.selectors import LabelSelector, NodeSelectorTerm, label_selector
 from springtide.model.storage import (
@@ -25,6 +24,7 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema, storage_schema
 from springtide.wire.k8s.decode_cache import parse_resources
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
+from springtide.wire.k8s.resource_slices import to_amount
 
 STORAGE: Final = "storage"
 BIND_COMPLETED: Final = "pv.kubernetes.io/bind-completed"
@@ -48,7 +48,7 @@ class StorageCollector:
         """Add an object and return False for a duplicate."""
         metadata = read.metadata
         if not metadata.name:
-            raise MalformedObjectError("metadata.name", "the object has no name; give it one.")
+            raise MalformedObjectError("metadata.name", "the object has no name; set one.")
         namespaced = f"{metadata.namespace or DEFAULT_NAMESPACE}/{metadata.name}"
         match read:
             case storage_schema.PersistentVolumeClaim():
@@ -192,13 +192,7 @@ def _storage(read: schema.Quantities | None, path: str) -> Quantity | None:
 
 
 def _amount(read: str | float | None, path: str) -> Quantity | None:
-    if read is None:
-        return None
-    try:
-        return quantity.from_json(read)
-    except quantity.MalformedQuantityError as error:
-        reason = f'"{error.text}" is not a quantity; write one like 500m or 16Gi.'
-        raise MalformedObjectError(path, reason) from error
+    return None if read is None else to_amount(read, path)
 
 
 def _selector(read: storage_schema.LabelSelector | None) -> LabelSelector | None:

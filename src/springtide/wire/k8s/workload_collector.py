@@ -22,7 +22,7 @@ from springtide.wire.k8s.workloads import (
 
 _GROUPS = {kind: group for group, kind in DECODERS}
 _NAMESPACE = re.compile(r"[a-z0-9-]*")
-CONFLICT = "it is given twice with different specs, and the first one counts. Remove one of them."
+CONFLICT = "duplicate object with a different spec; the first one is used. Remove one of them."
 
 
 class WorkloadCollector:
@@ -40,7 +40,7 @@ class WorkloadCollector:
         """
         kind, metadata = kind_of(read), read.metadata
         if not metadata.name:
-            raise MalformedObjectError("metadata.name", f"the {kind} has no name; give it one.")
+            raise MalformedObjectError("metadata.name", f"the {kind} has no name; set one.")
         if not _NAMESPACE.fullmatch(metadata.namespace):
             reason = "this is not a valid namespace; use lower-case letters, digits and dashes."
             raise MalformedObjectError("metadata.namespace", reason)

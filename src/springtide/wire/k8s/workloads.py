@@ -80,7 +80,7 @@ class WorkloadEntry(msgspec.Struct, frozen=True, gc=False):
 def to_daemon_set(read: schema.DaemonSet, parts: DecodeCache) -> DaemonSet:
     """Convert a DaemonSet, or raise MalformedObjectError."""
     if not read.metadata.name:
-        raise MalformedObjectError("metadata.name", "the DaemonSet has no name; give it one.")
+        raise MalformedObjectError("metadata.name", "the DaemonSet has no name; set one.")
     template = read.spec.template
     namespace = namespace_of(read.metadata)
     spec = to_spec(template.spec, parts, path=TEMPLATE_PATH, is_manifest=True)

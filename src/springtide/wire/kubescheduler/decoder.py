@@ -121,7 +121,7 @@ def _yaml(text: str) -> tuple[Any, list[SchedulerConfigError]]:
 
 def _yaml_text(error: MalformedDocumentError) -> str:
     """Format a YAML error as Go does, which omits the position for line 1."""
-    what = error.reason.removeprefix("this is not YAML: ").removesuffix(".")
+    what = error.reason.removeprefix("invalid YAML: ").removesuffix(".")
     return f"yaml: {what}" if error.line == 1 else f"yaml: line {error.line}: {what}"
 
 

@@ -22,7 +22,7 @@ def read(data: bytes, *, origin: Origin) -> LoadedSchedulerConfig:
     try:
         configuration = from_json(convert_to_v1(data), is_yaml=origin.document is not None)
     except SchedulerConfigError as error:
-        raise origin.fault(error.path, f"kube-scheduler refuses this: {error.text}") from error
+        raise origin.fault(error.path, f"kube-scheduler would reject this: {error.text}") from error
     found = validate_configuration(configuration)
     if found:
         _raise_violations(found, origin)
@@ -33,14 +33,14 @@ def _raise_violations(found: tuple[ConfigViolation, ...], origin: Origin) -> NoR
     """Raise one error with all violations, located at the first."""
     first, *others = found
     also = "".join(f"; {each.text}" for each in others)
-    raise origin.fault(first.path, f"kube-scheduler refuses this: {first.reason}{also}")
+    raise origin.fault(first.path, f"kube-scheduler would reject this: {first.reason}{also}")
 
 
 def startup_error(
     given: LoadedSchedulerConfig, path: tuple[str | int, ...], text: str
 ) -> InvalidDocumentError:
     """Return the error for a configuration that kube-scheduler fails to start with."""
-    return given.origin.fault(path, f"kube-scheduler does not start with this: {text}")
+    return given.origin.fault(path, f"kube-scheduler would fail to start: {text}")
 
 
 def convert_to_v1(data: bytes) -> bytes:

@@ -11,7 +11,7 @@ import msgspec
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.wire.errors import DocumentError, MalformedObjectError
-from springtide.wire.extender import go_json as reading
+from springtide.wire.extender import go_json
 from springtide.wire.extender.json_scanner import Buffer
 from springtide.wire.k8s import DecodeCache, decode_pod
 
@@ -71,7 +71,7 @@ def read_filter_request(
     pod, objects = _split(data)
     if len(objects) > nodes_max:
         raise InvalidRequestError(
-            f"Nodes has {len(objects)} nodes, at most {nodes_max} are taken at once"
+            f"Nodes has {len(objects)} nodes; the limit per request is {nodes_max}"
         )
     nodes = tuple(_node(each, index) for index, each in enumerate(objects))
     _require_unique_names(nodes)
@@ -91,7 +91,7 @@ def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
     if end > 0:
         try:
             found = _NODE.decode(head[: end + 1] + b"}").metadata
-        except reading.DECODE_ERRORS:
+        except go_json.DECODE_ERRORS:
             pass
         else:
             if found.name:
@@ -103,10 +103,10 @@ def read_node(raw: msgspec.Raw | bytes, where: str) -> Node:
     """Decode a node's name, labels and annotations, or raise MalformedRequestError."""
     try:
         metadata = _metadata(raw)
-    except reading.DECODE_ERRORS as error:
+    except go_json.DECODE_ERRORS as error:
         raise MalformedRequestError(f"{where} cannot be read: {error}") from error
     if not metadata.name:
-        raise InvalidRequestError(f"{where} has no name: give it one in metadata.name")
+        raise InvalidRequestError(f"{where} has no name: set metadata.name")
     return Node(
         name=metadata.name,
         labels=metadata.labels or {},
@@ -118,7 +118,7 @@ def read_pod(raw: msgspec.Raw | bytes, where: str, parts: DecodeCache) -> Pod:
     """Decode a pod without admission defaults, or raise MalformedRequestError."""
     try:
         return decode_pod(raw, parts)
-    except (MalformedObjectError, *reading.DECODE_ERRORS) as error:
+    except (MalformedObjectError, *go_json.DECODE_ERRORS) as error:
         raise MalformedRequestError(f"{where} cannot be read: {error}") from error
 
 
@@ -126,24 +126,24 @@ def _split(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
     """Return the pod and the nodes."""
     try:
         found = _QUICK.decode(data)
-    except reading.DECODE_ERRORS:
+    except go_json.DECODE_ERRORS:
         return _split_case_insensitive(data)
     return found.pod, found.nodes.items or ()
 
 
 def _split_case_insensitive(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
-    first = reading.first_value(data, "the body", complain=MalformedRequestError)
-    members = reading.decode_object(first, "the body", complain=MalformedRequestError)
+    first = go_json.first_value(data, "the body", complain=MalformedRequestError)
+    members = go_json.decode_object(first, "the body", complain=MalformedRequestError)
     if "pod" not in members:
-        raise InvalidRequestError("Pod is missing: send the pod that is to be placed")
+        raise InvalidRequestError("Pod is missing: send the pod to place")
     if "nodenames" in members:
         raise InvalidRequestError(
-            "NodeNames names nodes that exist; a simulation is sent whole nodes in Nodes, and those only"
+            "NodeNames is not supported in a simulation: send full Node objects in Nodes"
         )
     if "nodes" not in members:
-        raise InvalidRequestError("Nodes is missing: send the nodes that the pod may go to")
-    listed = reading.decode_object(members["nodes"], "Nodes", complain=MalformedRequestError)
-    items = reading.decode_member(
+        raise InvalidRequestError("Nodes is missing: send the candidate nodes")
+    listed = go_json.decode_object(members["nodes"], "Nodes", complain=MalformedRequestError)
+    items = go_json.decode_member(
         listed, "items", tuple[msgspec.Raw, ...], complain=MalformedRequestError
     )
     return members["pod"], items or ()
@@ -154,8 +154,8 @@ def _node(raw: msgspec.Raw, index: int) -> Node:
 
 
 def _pod(raw: msgspec.Raw, parts: DecodeCache) -> Pod:
-    if reading.is_null(raw):
-        raise InvalidRequestError("Pod is missing: send the pod that is to be placed")
+    if go_json.is_null(raw):
+        raise InvalidRequestError("Pod is missing: send the pod to place")
     return read_pod(raw, "Pod", parts)
 
 

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Meta, Raw
 
 from springtide.wire.errors import DocumentError
+from springtide.wire.extender.go_json import DECODE_ERRORS
 from springtide.wire.extender.json_scanner import Buffer
 from springtide.wire.validation import to_object_error
 
@@ -20,13 +21,13 @@ OperationId = Annotated[
     Meta(
         min_length=1,
         max_length=128,
-        description="Names this change. The same id with the same body gets the first answer again; "
-        "with another body it is a conflict.",
+        description="Idempotency key. Repeating it with the same body returns the original response; "
+        "a different body is a conflict.",
     ),
 ]
 Count = Annotated[int, Meta(ge=1)]
-Node = Annotated[Raw, Meta(description="A Node object, as the API server has it.")]
-Pod = Annotated[Raw, Meta(description="A Pod object, as the API server has it.")]
+Node = Annotated[Raw, Meta(description="A Kubernetes Node object.")]
+Pod = Annotated[Raw, Meta(description="A Kubernetes Pod object.")]
 
 
 class DynamicFields(StrEnum):
@@ -82,7 +83,7 @@ class Change(_Body, frozen=True, kw_only=True):
 
     operation_id: OperationId
     if_revision: Annotated[
-        int | None, Meta(description="The change is made at this revision only.")
+        int | None, Meta(description="Apply the change only at this session revision.")
     ] = None
 
 
@@ -177,20 +178,17 @@ def read_body(data: Buffer, of: type[RequestT]) -> RequestT:
         # Embedded objects may be large, so decode them only to locate an error.
         found = to_object_error(error, _plain(data))
         raise InvalidBodyError(found.field, found.reason) from error
-    except _DECODE_ERRORS as error:
+    except DECODE_ERRORS as error:
         raise _unreadable(error) from error
-
-
-_DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
 def _plain(data: Buffer) -> object:
     """Decode to plain data; a syntax error may follow the first validation error."""
     try:
         return msgspec.json.decode(data)
-    except _DECODE_ERRORS as error:
+    except DECODE_ERRORS as error:
         raise _unreadable(error) from error
 
 
 def _unreadable(error: Exception) -> InvalidBodyError:
-    return InvalidBodyError("", f"this is not JSON: {error}; send one JSON object.")
+    return InvalidBodyError("", f"invalid JSON: {error}; send one JSON object.")

@@ -43,7 +43,7 @@ def read_simulated_pods(text: str, parts: DecodeCache) -> tuple[Pod, ...] | str:
     except (msgspec.MsgspecError, RecursionError) as error:
         return str(error)
     if len(read) > PODS_MAX:
-        return f"{len(read)} pods are more than {PODS_MAX}"
+        return f"{len(read)} pods exceed the limit of {PODS_MAX}"
     try:
         pods = tuple(_pod(each, index, parts) for index, each in enumerate(read))
     except MalformedObjectError as error:
@@ -55,7 +55,7 @@ def read_simulated_pods(text: str, parts: DecodeCache) -> tuple[Pod, ...] | str:
 
 def _pod(read: SimulatedPodEntry, index: int, parts: DecodeCache) -> Pod:
     if not read.uid and not read.name:
-        raise MalformedObjectError(f"[{index}]", "the pod has neither uid nor name; give it one.")
+        raise MalformedObjectError(f"[{index}]", "the pod has neither uid nor name; set one.")
     return Pod(
         namespace=read.namespace,
         name=read.name or read.uid,

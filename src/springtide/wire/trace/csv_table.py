@@ -51,7 +51,7 @@ class CsvRow:
         """Return a cell that must not be empty."""
         text = self.text(column)
         if not text.strip():
-            raise self.fault(column, "the cell is empty; write a name.")
+            raise self.fault(column, "the cell is empty; enter a name.")
         return text
 
     def amount(self, column: str, *, at_most: int = AMOUNT_MAX) -> int:
@@ -61,7 +61,7 @@ class CsvRow:
             number = float(text.replace(",", "."))
             if number.is_integer() and number <= at_most:
                 return int(number)
-        reason = f"{quote_cell(text)} is no whole number from 0 to {at_most:,}; correct the cell."
+        reason = f"{quote_cell(text)} is not an integer from 0 to {at_most:,}; correct the cell."
         raise self.fault(column, reason)
 
     def optional(self, column: str) -> int | None:
@@ -92,13 +92,13 @@ def read_rows(
             continue
         extra = [*cells[width:], *(cells[index] for index in unnamed if index < len(cells))]
         if len(cells) < width or any(extra):
-            reason = f"there are {len(cells)} cells under {len(columns)} columns;"
-            remedy = f"separate cells by one {delimiter!r} each, and quote those that hold one."
+            reason = f"the row has {len(cells)} cells for {len(columns)} columns;"
+            remedy = f"separate cells with {delimiter!r}, and quote cells that contain it."
             raise MalformedDocumentError(source, line=line, reason=reason, remedy=remedy)
         is_empty = False
         yield CsvRow(cells, columns=columns, source=source, line=line)
     if is_empty:
-        reason = "the table has no rows; was the file cut off?"
+        reason = "the table has no rows; check whether the file is truncated."
         raise InvalidDocumentError(source, line=line, field="", reason=reason)
 
 
@@ -151,11 +151,11 @@ def _records(
             if any(cells[1:]) or (any(cells) and not cells[0].startswith(("#", "```"))):
                 yield skipped + reader.line_num, cells
     except csv.Error as error:
-        remedy = "close each quote that is opened, and write a quote inside a cell twice."
+        remedy = "close all quotes, and double any quote inside a cell."
         raise MalformedDocumentError(
             source,
             line=skipped + reader.line_num,
-            reason=f"this is no CSV: {error};",
+            reason=f"invalid CSV: {error};",
             remedy=remedy,
         ) from error
 
@@ -177,11 +177,9 @@ def _columns(
         # Other columns are ignored, unless they may be a misspelling.
         if name not in required and name not in optional and closest_match(name, absent):
             known = ", ".join([*required, *optional])
-            raise fault(
-                quote_cell(name), f"no such column is known; leave it out, or name one of {known}."
-            )
+            raise fault(quote_cell(name), f"unknown column; remove it, or use one of {known}.")
         if header.count(name) > 1:
-            raise fault(name, "the column stands there twice; leave one of them out.")
+            raise fault(name, "duplicate column; remove one of them.")
     return columns
 
 
@@ -199,6 +197,6 @@ class UniqueNames:
             raise row.fault(self._column, "this looks like a row of totals; remove or rename it.")
         first = self._lines.setdefault(name, row.line)
         if first != row.line:
-            reason = f"{quote_cell(name)} stands on line {first} already; rename one of them."
+            reason = f"{quote_cell(name)} already appears on line {first}; rename one of them."
             raise row.fault(self._column, reason)
         return name

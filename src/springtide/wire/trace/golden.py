@@ -62,7 +62,7 @@ def read_placements(data: bytes, *, source: str) -> Mapping[str, tuple[TracePlac
 def _numbered(table: Iterator[CsvRow], column: str) -> Iterator[CsvRow]:
     for index, row in enumerate(table):
         if row.amount(column) != index:
-            reason = f"{row.text(column)} stands where {index} is due; restore the order of rows."
+            reason = f"expected {index}, got {row.text(column)}; restore the row order."
             raise row.fault(column, reason)
         yield row
 
@@ -73,7 +73,9 @@ def _placement(row: CsvRow, policy: str) -> TracePlacement | None:
         return None
     matched = _CELL.fullmatch(cell)
     if matched is None:
-        reason = f"{quote_cell(cell)} is no placement; write node, node:0-3 or - for nowhere."
+        reason = (
+            f"{quote_cell(cell)} is not a placement; use node, node:0-3, or - if unschedulable."
+        )
         raise row.fault(policy, reason)
     gpus = matched["gpus"]
     return TracePlacement(

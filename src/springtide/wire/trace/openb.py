@@ -49,13 +49,13 @@ def _gpu_milli(row: CsvRow, gpus: int) -> int:
     milli = row.amount("gpu_milli", at_most=GPU_MILLI)
     match gpus:
         case 0 if milli:
-            reason = f"{milli} thousandths of no GPU are asked; set num_gpu to 1 or this to 0."
+            reason = f"{milli} is requested without a GPU; set num_gpu to 1 or gpu_milli to 0."
         case 0:
             return milli
         case _ if not milli:
-            reason = "nothing of a GPU is asked; set this to at least 1 or num_gpu to 0."
+            reason = "the GPU request is empty; set gpu_milli to at least 1 or num_gpu to 0."
         case _ if gpus > 1 and milli < GPU_MILLI:
-            reason = f"a pod of {gpus} GPUs takes them whole; set this to {GPU_MILLI}."
+            reason = f"a pod with {gpus} GPUs must use whole GPUs; set gpu_milli to {GPU_MILLI}."
         case _:
             return milli
     raise row.fault("gpu_milli", reason)
@@ -67,7 +67,7 @@ def _models(row: CsvRow) -> tuple[str, ...]:
         return ()
     models = tuple(each.strip() for each in text.split("|"))
     if not all(models):
-        reason = "a model between two bars is missing; write models as in T4|P100."
+        reason = "a model name is empty; use a list such as T4|P100."
         raise row.fault("gpu_spec", reason)
     return models
 

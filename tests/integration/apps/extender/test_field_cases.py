@@ -117,7 +117,7 @@ def test_fc_043_a_filter_call_with_both_forms_of_nodes_is_refused_before_any_wor
         async with running_extender(FailingCluster(world.store)) as extender:
             answered = await extender.post("/filter", both)
 
-            assert "Nodes and NodeNames exclude each other" in answered["Error"]
+            assert "Nodes and NodeNames are mutually exclusive" in answered["Error"]
             assert_nothing_is_held(extender)
 
     run(work())

@@ -38,27 +38,30 @@ def document(**fields: Any) -> str:
 @pytest.mark.parametrize(
     ("fields", "words"),
     [
-        ({"kind": "Extender"}, "kind: this is no ExtenderConfiguration"),
+        ({"kind": "Extender"}, "kind: expected ExtenderConfiguration"),
         (
             {"schedulrName": "x"},
-            'schedulrName: there is no such field; did you mean "schedulerName"?',
+            'schedulrName: unknown field; did you mean "schedulerName"?',
         ),
         (
             {"tls": {"certfile": "x"}},
-            'tls.certfile: there is no such field; did you mean "certFile"?',
+            'tls.certfile: unknown field; did you mean "certFile"?',
         ),
         ({"nodeLockTimeout": "5 minutes"}, "nodeLockTimeout: "),
         ({"nodeLockTimeout": "-1s"}, "nodeLockTimeout: "),
         (
             {"reservationWrittenAt": "Filter"},
-            'reservationWrittenAt: "Filter" is not one of the choices; did you mean "filter"?',
+            'reservationWrittenAt: "Filter" is not a supported value; did you mean "filter"?',
         ),
-        ({"limits": {"bodyMib": 0}}, "limits.bodyMib: 0 is too few"),
+        ({"limits": {"bodyMib": 0}}, "limits.bodyMib: must be at least 1, got 0"),
         ({"nodeSchedulerPolicy": "spred"}, "nodeSchedulerPolicy: "),
         ({"gpuSchedulerPolicy": "spred"}, "gpuSchedulerPolicy: "),
         ({"leaderElection": {"enabled": True}}, "leaderElection.name: "),
         ({"deviceConfig": {"nvidia": {"defaultMemory": "much"}}}, "nvidia.defaultMemory"),
-        ({"deviceConfig": {}, "deviceConfigFile": "x"}, "deviceConfigFile: deviceConfig is given"),
+        (
+            {"deviceConfig": {}, "deviceConfigFile": "x"},
+            "deviceConfigFile: deviceConfig and deviceConfigFile are mutually exclusive",
+        ),
         ({"tls": {"clientCAFile": "x"}}, "clientCAFile needs TLS"),
         ({"tls": {"certFile": "x", "keyFile": "y"}}, "x cannot be read"),
         ({"access": {"whyEnabled": False}}, "access.mode: the other access fields have no effect"),

@@ -59,19 +59,19 @@ def written(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
 @pytest.mark.parametrize(
     ("fields", "words"),
     [
-        ({}, "simulation.tls.certFile: callers have to be known"),
-        ({"tls": {"certFile": "x"}}, "simulation.tls.keyFile: callers have to be known"),
+        ({}, "simulation.tls.certFile: client authentication requires TLS"),
+        ({"tls": {"certFile": "x"}}, "simulation.tls.keyFile: client authentication requires TLS"),
         (
             {"tls": {"certFile": "x", "keyFile": "y"}},
-            "simulation.tls.clientCAFile: no caller could show who it is",
+            "simulation.tls.clientCAFile: no authentication method is configured",
         ),
-        ({"tls": TLS}, "simulation.identities: nobody may call"),
-        ({"tls": TLS, "identities": [""]}, "simulation.identities: nobody may call"),
+        ({"tls": TLS}, "simulation.identities: no client is authorized"),
+        ({"tls": TLS, "identities": [""]}, "simulation.identities: no client is authorized"),
         ({"tls": TLS, "identities": ["a"]}, "x cannot be read"),
         ({"tls": TLS, "identities": ["a"], "requestTimeout": "soon"}, "simulation.requestTimeout: "),
         ({"tls": TLS, "identities": ["a"], "requestTimeout": "0s"}, "simulation.requestTimeout: "),
-        ({"tls": TLS, "identities": ["a"], "limits": {"burst": 0}}, "simulation.limits.burst: 0 is too few"),
-        ({"identity": ["a"]}, 'simulation.identity: there is no such field; did you mean "identities"?'),
+        ({"tls": TLS, "identities": ["a"], "limits": {"burst": 0}}, "simulation.limits.burst: must be at least 1, got 0"),
+        ({"identity": ["a"]}, 'simulation.identity: unknown field; did you mean "identities"?'),
         ({"tls": TLS, "identities": ["a"], "profileFiles": ["/nowhere"]}, "/nowhere"),
     ],
 )  # fmt: skip

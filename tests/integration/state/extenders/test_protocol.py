@@ -223,13 +223,17 @@ ROWS = {
             outcome=f'Post "{{a}}/filter": {words}',
         )
         for name, body, words in (
-            ("empty", b"", "the answer is empty"),
+            ("empty", b"", "the response is empty"),
             (
                 "no JSON",
                 b"<html>",
-                "the answer is not JSON: JSON is malformed: invalid character (byte 0)",
+                "the response is not JSON: JSON is malformed: invalid character (byte 0)",
             ),
-            ("broken off", b'{"NodeNames": [', "the answer is not JSON: Input data was truncated"),
+            (
+                "broken off",
+                b'{"NodeNames": [',
+                "the response is not JSON: Input data was truncated",
+            ),
         )
     },
 }

@@ -290,7 +290,7 @@ def test_pods_of_a_trace_go_if_wanted(tmp_path: Path, capsys: Captured) -> None:
         ({"pods": PODS_CSV.replace("500", "5oo", 1)}, "pods.csv, line 2: gpu_milli"),
         ({"nodes": "sn,cpu_milli\n"}, "nodes.csv"),
         ({"nodes": ""}, "the file is empty"),
-        ({"pods": PODS_CSV.replace("b,1000", "a,1000")}, "stands on line 2 already"),
+        ({"pods": PODS_CSV.replace("b,1000", "a,1000")}, "already appears on line 2"),
     ],
 )
 def test_a_faulty_trace_ends_with_file_line_and_column(

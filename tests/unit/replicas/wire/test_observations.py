@@ -28,8 +28,8 @@ def test_members_may_be_listed_in_any_order() -> None:
     [
         (b"", "no JSON"),
         (b"\xff", "no JSON"),
-        (b"true", "a map belongs"),
-        (b"2.5", "a map belongs"),
+        (b"true", "expected a map"),
+        (b"2.5", "expected a map"),
         (b"-1", "cannot be"),
         (b'{"replicas": 1000001}', "cannot be"),
         (b'{"nodes": []}', "replicas"),

@@ -56,7 +56,7 @@ def test_a_node_without_cards_has_no_inventory(annotations: dict[str, str]) -> N
     [
         (
             {REGISTER: '[{"id":"a","devmem":1.5}]'},
-            f"{REGISTER}: [0].devmem is the number 1.5, not a whole number",
+            f"{REGISTER}: [0].devmem is the number 1.5, not an integer",
         ),
         (
             {REGISTER: '[{"id":"a"}]', PAIR_SCORES: "{}"},

@@ -63,7 +63,7 @@ def test_loops_within_loops_end() -> None:
         selectors.matches(nested(5), DEVICE)
 
     assert answer
-    assert str(caught.value) == "it is too expensive: it loops too often"
+    assert str(caught.value) == "it is too expensive: iteration limit exceeded"
 
 
 @pytest.mark.parametrize(

@@ -106,14 +106,14 @@ def test_an_unknown_profile_is_reported() -> None:
 @pytest.mark.parametrize(
     ("fields", "field", "reason"),
     [
-        ("maxsize: 5", "maxsize", 'there is no such field; did you mean "maxSize"?'),
-        ("homogeneity: strict", "homogeneity", '"strict" is not one of the choices; did you mean'),
-        ("size: '3'", "size", "this is a text where a whole number belongs; correct it."),
-        ("minSize: -1", "minSize", "-1 is below 0"),
-        ("size: -1", "size", "-1 is below 0"),
-        ("minSize: 9", "minSize", "9 is above maxSize, 4"),
-        ("price: -1", "price", "-1.0 is below 0"),
-        ("providerIdPattern: '['", "providerIdPattern", "this is not a regular expression"),
+        ("maxsize: 5", "maxsize", 'unknown field; did you mean "maxSize"?'),
+        ("homogeneity: strict", "homogeneity", '"strict" is not a supported value; did you mean'),
+        ("size: '3'", "size", "expected an integer, got a string; correct it."),
+        ("minSize: -1", "minSize", "-1 is negative"),
+        ("size: -1", "size", "-1 is negative"),
+        ("minSize: 9", "minSize", "9 exceeds maxSize (4)"),
+        ("price: -1", "price", "-1.0 is negative"),
+        ("providerIdPattern: '['", "providerIdPattern", "invalid regular expression"),
         ("nodeSelector: {}", "nodeSelector", "this selects every node"),
         (
             "nodeSelector: {matchExpressions: [{key: a, operator: Maybe}]}",
@@ -122,14 +122,18 @@ def test_an_unknown_profile_is_reported() -> None:
         ),
         ("template: {labels: {a: 5}}", 'template.labels["a"]', "put it in quotes"),
         ("template: {capacity: {cpu: 1x}}", 'template.capacity["cpu"]', '"1x" is not a quantity'),
-        ("template: {capacity: {cpu: -1}}", 'template.capacity["cpu"]', "-1 is below 0"),
-        ("template: {taints: [{key: a}]}", "template.taints[0].effect", "required and missing"),
+        ("template: {capacity: {cpu: -1}}", 'template.capacity["cpu"]', "-1 is negative"),
+        (
+            "template: {taints: [{key: a}]}",
+            "template.taints[0].effect",
+            "required field is missing",
+        ),
         (
             "template: {taints: [{key: a, effect: NoScedule}]}",
             "template.taints[0].effect",
             'did you mean "NoSchedule"?',
         ),
-        ("template: []", "template", "this is a list where a map belongs; correct it."),
+        ("template: []", "template", "expected a map, got a list; correct it."),
         ("name: ''", "name", "the name is empty"),
         ("template: {taint: []}", "template.taint", 'did you mean "taints"?'),
     ],
@@ -151,7 +155,7 @@ def test_a_group_without_a_maximum_is_refused() -> None:
 
 
 def test_a_group_that_nothing_belongs_to_is_refused() -> None:
-    assert "nothing says which nodes belong to it" in fault("{name: a, maxSize: 1}").reason
+    assert "the group selects no nodes" in fault("{name: a, maxSize: 1}").reason
 
 
 def test_a_name_given_twice_is_refused_with_its_line() -> None:
@@ -165,7 +169,7 @@ def test_a_name_given_twice_is_refused_with_its_line() -> None:
 def test_a_name_given_twice_in_two_documents_is_refused() -> None:
     text = HEAD + "- {name: a, maxSize: 1, providerIdPattern: x}\n"
 
-    with pytest.raises(InvalidDocumentError, match="is given twice"):
+    with pytest.raises(InvalidDocumentError, match="is duplicated"):
         decode([InputSource("a.yaml", text.encode()), InputSource("b.yaml", text.encode())])
 
 

@@ -163,23 +163,23 @@ def test_durations_are_those_of_kubernetes(text: str, seconds: float) -> None:
     ("entry", "field", "reason"),
     [
         ({"count": 0}, "count", "0 is not between 1 and 1024"),
-        ({"memoryMiB": -1}, "memoryMiB", "-1 is below 0"),
-        ({"slots": -1}, "slots", "-1 is below 0"),
+        ({"memoryMiB": -1}, "memoryMiB", "-1 is negative"),
+        ({"slots": -1}, "slots", "-1 is negative"),
         ({"numa": [0, 0, 1]}, "numa", "3 values for 2 devices"),
-        ({"numa": [-2]}, "numa", "a NUMA node is below -1"),
-        ({"numa": 0}, "numa", "this is a whole number where a list belongs"),
-        ({"mode": "mgi"}, "mode", '"mgi" is not one of the choices; did you mean "mig"?'),
-        ({"mode": "mig"}, "migGeometries", "mode mig needs at least one instance shape"),
-        ({"migGeometries": [GEOMETRY]}, "migGeometries", "belong to mode mig, and mode is"),
+        ({"numa": [-2]}, "numa", "a NUMA node is out of range"),
+        ({"numa": 0}, "numa", "expected a list, got an integer"),
+        ({"mode": "mgi"}, "mode", '"mgi" is not a supported value; did you mean "mig"?'),
+        ({"mode": "mig"}, "migGeometries", "mode mig needs at least one MIG profile"),
+        ({"migGeometries": [GEOMETRY]}, "migGeometries", "require mode mig, but mode is"),
         (
             {"mode": "mig", "migGeometries": [{**GEOMETRY, "placements": []}]},
             "migGeometries[0]",
-            "correct the shape",
+            "invalid MIG profile",
         ),
-        ({"links": [[0, 1]]}, "links", "not a table of 2 rows with 2 scores each"),
+        ({"links": [[0, 1]]}, "links", "expected 2 rows with 2 scores each"),
         ({"vendor": ""}, "vendor", "the vendor is empty"),
         ({"type": ""}, "type", "the type is empty"),
-        ({"memory": 1}, "memory", 'there is no such field; did you mean "memoryMiB"?'),
+        ({"memory": 1}, "memory", 'unknown field; did you mean "memoryMiB"?'),
     ],
 )
 def test_what_cannot_be_is_refused_with_the_field(
@@ -245,5 +245,5 @@ def test_two_profiles_for_one_node_with_the_same_devices_may_stand() -> None:
 
 
 def test_a_profile_given_twice_is_refused() -> None:
-    with pytest.raises(InvalidDocumentError, match=r'metadata\.name: "a100" is given twice'):
+    with pytest.raises(InvalidDocumentError, match=r'metadata\.name: "a100" is duplicated'):
         read(document(), document())

@@ -364,31 +364,31 @@ REQUEST = "spec.devices.requests[0]"
 @pytest.mark.parametrize(
     ("broken", "field", "remedy"),
     [
-        (sliced({"name": ""}), "spec.devices[0].name", "give it one"),
+        (sliced({"name": ""}), "spec.devices[0].name", "set one"),
         (
             sliced({"name": "d", "attributes": {"a": {"int": 1, "bool": True}}}),
             'spec.devices[0].attributes["a"]',
-            "give it one",
+            "set only one",
         ),
         (
             sliced({"name": "d", "capacity": {"memory": {"value": "much"}}}),
             'spec.devices[0].capacity["memory"].value',
-            "write one like",
+            "use a value such as",
         ),
         (
             sliced({"name": 5}),
             "spec.devices[0].name",
-            "this is a whole number where a text belongs; put it in quotes",
+            "expected a string, got an integer; put it in quotes",
         ),
         (
             sliced(sharedCounters=[{"name": "s", "counters": {"c": {"value": "x"}}}]),
             'spec.sharedCounters[0].counters["c"]',
-            "write one like",
+            "use a value such as",
         ),
         (
             made("DeviceClass", spec={"selectors": [{}]}),
             "spec.selectors[0]",
-            "give it `cel.expression`",
+            "set `cel.expression`",
         ),
         (made("DeviceTaintRule", spec={}), "spec.taint", "add it"),
         (
@@ -399,23 +399,23 @@ REQUEST = "spec.devices.requests[0]"
             "spec.deviceSelector",
             "select by driver, pool or device",
         ),
-        (claimed({"name": "r"}), REQUEST, "give it `exactly` or `firstAvailable`"),
+        (claimed({"name": "r"}), REQUEST, "set `exactly` or `firstAvailable`"),
         (
             claimed({"name": "r", "exactly": {"allocationMode": "Some"}}),
             f"{REQUEST}.exactly.allocationMode",
-            "give ExactCount or All",
+            "use ExactCount or All",
         ),
         (
             claimed({"name": "r", "exactly": {"count": -1}}),
             f"{REQUEST}.exactly.count",
-            "give a number above 0",
+            "use a positive integer",
         ),
         (
             claimed(constraints=[{"requests": ["r"]}]),
             "spec.devices.constraints[0]",
-            "give it one of",
+            "set exactly one of",
         ),
-        (made("ResourceClaim", name=""), "metadata.name", "give it one"),
+        (made("ResourceClaim", name=""), "metadata.name", "set one"),
     ],
 )
 def test_a_broken_object_is_left_out_and_no_other(

@@ -70,6 +70,6 @@ def test_a_malformed_amount_is_named() -> None:
 
 def test_a_label_that_is_no_text_is_named() -> None:
     with pytest.raises(
-        MalformedObjectError, match=r'metadata\.labels\["b"\]: this is a whole number'
+        MalformedObjectError, match=r'metadata\.labels\["b"\]: expected a string, got an integer'
     ):
         node(metadata={"name": "n", "labels": {"a": "x", "b": 5}})

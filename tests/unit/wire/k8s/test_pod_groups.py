@@ -119,7 +119,7 @@ def test_of_a_group_given_twice_the_first_counts() -> None:
     found = read(*(thing("PodGroup", VOLCANO, {"minMember": count}) for count in (4, 3)))
 
     assert [each.minimum for each in found.pod_groups] == [4]
-    assert "given twice" in found.problems[0].message
+    assert "duplicate object" in found.problems[0].message
 
 
 @pytest.mark.parametrize(
@@ -169,7 +169,7 @@ def test_a_malformed_group_is_left_out_with_its_field(version: str, spec: Json, 
     assert [each.name for each in found.pod_groups] == ["good"]
     (problem,) = found.problems
     assert (problem.object, problem.field) == ("PodGroup/team/train", field)
-    assert problem.message.endswith("The object is left out.")
+    assert problem.message.endswith("The object is skipped.")
 
 
 @pytest.mark.parametrize(

@@ -292,7 +292,7 @@ def test_a_malformed_quantity_is_named_with_its_path() -> None:
     found = fault({"containers": [container(), container(resources=resources)]})
 
     assert found.field == 'spec.containers[1].resources.limits["cpu"]'
-    assert found.reason == '"100x" is not a quantity; write one like 500m or 16Gi.'
+    assert found.reason == '"100x" is not a quantity; use a value such as 500m or 16Gi.'
 
 
 def test_a_quantity_of_the_wrong_type_is_named_with_its_path() -> None:
@@ -301,7 +301,7 @@ def test_a_quantity_of_the_wrong_type_is_named_with_its_path() -> None:
     found = fault({"containers": [container(resources=resources)]})
 
     assert found.field == 'spec.containers[0].resources.limits["cpu"]'
-    assert found.reason == "this is a list where a number or a text belongs; correct it."
+    assert found.reason == "expected a number or a string, got a list; correct it."
 
 
 def test_a_number_beyond_all_bounds_is_named() -> None:
@@ -316,7 +316,7 @@ def test_a_text_without_quotes_is_told_to_get_them() -> None:
     found = fault({"nodeName": 5})
 
     assert found.field == "spec.nodeName"
-    assert found.reason == "this is a whole number where a text belongs; put it in quotes."
+    assert found.reason == "expected a string, got an integer; put it in quotes."
 
 
 def test_a_missing_field_is_named() -> None:
@@ -326,7 +326,7 @@ def test_a_missing_field_is_named() -> None:
     found = fault({"affinity": affinity})
 
     assert found.field.endswith(".nodeSelectorTerms[0].matchExpressions[0].key")
-    assert found.reason == "this field is required and missing; add it."
+    assert found.reason == "required field is missing; add it."
 
 
 def test_a_status_that_repeats_the_spec_is_no_resize() -> None:
@@ -504,16 +504,16 @@ def test_spread_constraints_are_read_with_what_they_leave_out() -> None:
 @pytest.mark.parametrize(
     ("given", "field", "reason"),
     [
-        ({"maxSkew": 0}, "maxSkew", "0 is not allowed; give a number above 0."),
+        ({"maxSkew": 0}, "maxSkew", "0 is not allowed; use a positive integer."),
         (
             {"whenUnsatisfiable": "Never"},
             "whenUnsatisfiable",
-            "'Never' is not allowed; give DoNotSchedule or ScheduleAnyway.",
+            "'Never' is not allowed; use DoNotSchedule or ScheduleAnyway.",
         ),
         (
             {"topologyKey": ""},
             "topologyKey",
-            "it is empty; give the node label whose values are the domains.",
+            "must not be empty; specify the node label that defines the topology domains.",
         ),
     ],
 )

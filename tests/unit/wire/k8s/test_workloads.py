@@ -211,7 +211,7 @@ def test_a_cron_job_is_ignored_with_a_note() -> None:
     found = read({"kind": "CronJob", "apiVersion": "batch/v1", "metadata": {"name": "c"}})
 
     assert found.ignored == {"CronJob": 1}
-    assert found.notes == ("1 CronJob is not looked at; to plan for what it starts, give the Job.",)
+    assert found.notes == ("1 CronJob is ignored; to plan for a run, pass its Job.",)
 
 
 def test_a_daemon_set_is_told_apart_with_the_tolerations_of_its_controller() -> None:

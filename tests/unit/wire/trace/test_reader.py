@@ -90,26 +90,32 @@ def test_what_spreadsheets_save_is_read(encoding: str, end: str) -> None:
     ("text", "message"),
     [
         ("", "pods.csv, line 1: name: the column is missing; the first line must name name,"),
-        (PODS, "pods.csv, line 1: the table has no rows; was the file cut off?"),
+        (PODS, "pods.csv, line 1: the table has no rows; check whether the file is truncated."),
         ("name,cpu_milli,memory_mib,num_gpu\np,1,1,0\n", "line 1: gpu_milli: the column is miss"),
-        (PODS.replace("\n", ",gpuspec\n"), "line 1: 'gpuspec': no such column is known; leave it"),
-        (PODS.replace("\n", ",name\n"), "line 1: name: the column stands there twice; leave one"),
-        (PODS + "p,1,1,0\n", "line 2: there are 4 cells under 5 columns; separate cells by"),
-        (PODS + "\np,1.5,1,0,0\n", "line 3: cpu_milli: '1.5' is no whole number from 0 to 1,099,"),
-        (PODS + "p,1,,0,0\n", "line 2: memory_mib: '' is no whole number"),
-        (PODS + "p,-1,1,0,0\n", "line 2: cpu_milli: '-1' is no whole number"),
-        (PODS + "p,9999999999999,1,0,0\n", "line 2: cpu_milli: '9999999999999' is no whole"),
-        (PODS + "p," + "9" * 5000 + ",1,0,0\n", "9999…' is no whole number"),
-        (PODS + "p,1,1,1,1001\n", "line 2: gpu_milli: '1001' is no whole number from 0 to 1,000;"),
-        (PODS + "p,1,1,65,1000\n", "line 2: num_gpu: '65' is no whole number from 0 to 64;"),
-        (PODS + "p,1,1,2,500\n", "line 2: gpu_milli: a pod of 2 GPUs takes them whole; set this"),
-        (PODS + "p,1,1,1,0\n", "line 2: gpu_milli: nothing of a GPU is asked; set this to at lea"),
-        (PODS + "p,1,1,0,500\n", "line 2: gpu_milli: 500 thousandths of no GPU are asked; set"),
-        (PODS + " ,1,1,0,0\n", "line 2: name: the cell is empty; write a name."),
-        (PODS + "p,1,1,0,0\np,1,1,0,0\n", "line 3: name: 'p' stands on line 2 already; rename"),
-        (FULL + "p,1,1,1,5,T4|,,,,,\n", "line 2: gpu_spec: a model between two bars is missing;"),
-        (FULL + "p,1,1,1,5,,,,x,,\n", "line 2: creation_time: 'x' is no whole number"),
-        (PODS + '"p,1,1,0,0\n', "line 2: this is no CSV: unexpected end of data; close each quote"),
+        (PODS.replace("\n", ",gpuspec\n"), "line 1: 'gpuspec': unknown column; remove it"),
+        (PODS.replace("\n", ",name\n"), "line 1: name: duplicate column; remove one"),
+        (PODS + "p,1,1,0\n", "line 2: the row has 4 cells for 5 columns; separate cells with"),
+        (PODS + "\np,1.5,1,0,0\n", "line 3: cpu_milli: '1.5' is not an integer from 0 to 1,099,"),
+        (PODS + "p,1,,0,0\n", "line 2: memory_mib: '' is not an integer"),
+        (PODS + "p,-1,1,0,0\n", "line 2: cpu_milli: '-1' is not an integer"),
+        (PODS + "p,9999999999999,1,0,0\n", "line 2: cpu_milli: '9999999999999' is not an integer"),
+        (PODS + "p," + "9" * 5000 + ",1,0,0\n", "9999…' is not an integer"),
+        (PODS + "p,1,1,1,1001\n", "line 2: gpu_milli: '1001' is not an integer from 0 to 1,000;"),
+        (PODS + "p,1,1,65,1000\n", "line 2: num_gpu: '65' is not an integer from 0 to 64;"),
+        (
+            PODS + "p,1,1,2,500\n",
+            "line 2: gpu_milli: a pod with 2 GPUs must use whole GPUs; set gpu_milli",
+        ),
+        (
+            PODS + "p,1,1,1,0\n",
+            "line 2: gpu_milli: the GPU request is empty; set gpu_milli to at lea",
+        ),
+        (PODS + "p,1,1,0,500\n", "line 2: gpu_milli: 500 is requested without a GPU; set"),
+        (PODS + " ,1,1,0,0\n", "line 2: name: the cell is empty; enter a name."),
+        (PODS + "p,1,1,0,0\np,1,1,0,0\n", "line 3: name: 'p' already appears on line 2; rename"),
+        (FULL + "p,1,1,1,5,T4|,,,,,\n", "line 2: gpu_spec: a model name is empty;"),
+        (FULL + "p,1,1,1,5,,,,x,,\n", "line 2: creation_time: 'x' is not an integer"),
+        (PODS + '"p,1,1,0,0\n', "line 2: invalid CSV: unexpected end of data; close all quotes"),
     ],
 )
 def test_a_fault_names_file_line_column_and_remedy(text: str, message: str) -> None:
@@ -145,10 +151,10 @@ def test_the_recorded_placements_of_the_public_trace_are_read_whole() -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("seq,fgd\n0,n\n2,n\n", "line 3: seq: 2 stands where 1 is due; restore the order of rows."),
-        ("seq,fgd\n0,\n", "line 2: fgd: '' is no placement; write node, node:0-3 or -"),
-        ("seq,fgd\n0,n:x\n", "line 2: fgd: 'n:x' is no placement"),
-        ("seq,best\n0,n\n", "line 1: 'best': no such column is known; leave it out, or name one"),
+        ("seq,fgd\n0,n\n2,n\n", "line 3: seq: expected 1, got 2; restore the row order."),
+        ("seq,fgd\n0,\n", "line 2: fgd: '' is not a placement; use node, node:0-3, or -"),
+        ("seq,fgd\n0,n:x\n", "line 2: fgd: 'n:x' is not a placement"),
+        ("seq,best\n0,n\n", "line 1: 'best': unknown column; remove it, or use one"),
     ],
 )
 def test_a_broken_recording_is_told_with_its_place(text: str, message: str) -> None:
@@ -163,7 +169,7 @@ def test_a_node_ranks_once() -> None:
         read_ranks(b"rank,sn\n0,n\n1,n\n", source="ranks.csv")
 
     assert str(caught.value) == (
-        "ranks.csv, line 3: sn: 'n' stands on line 2 already; rename one of them."
+        "ranks.csv, line 3: sn: 'n' already appears on line 2; rename one of them."
     )
 
 
@@ -184,8 +190,8 @@ def test_spreadsheet_and_pandas_exports_are_read(text: str, delimiter: str) -> N
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (f"Title\n{PODS}p,1.000,2,0,0\n", "line 3: cpu_milli: '1.000' is no whole number"),
-        (f"{PODS}p,1,000,2,0,0\n", "line 2: there are 6 cells under 5 columns"),
+        (f"Title\n{PODS}p,1.000,2,0,0\n", "line 3: cpu_milli: '1.000' is not an integer"),
+        (f"{PODS}p,1,000,2,0,0\n", "line 2: the row has 6 cells for 5 columns"),
         (f"{PODS}p,1,2,0,0\nTotal,1,2,0,0\n", "line 3: name: this looks like a row of totals"),
         (f"a,1,2,0,0\n{PODS}p,1,2,0,0\n", "line 1: a row comes before the header"),
     ],

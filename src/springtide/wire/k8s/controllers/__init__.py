@@ -2,6 +2,6 @@
 
 `table` describes each custom workload kind, and `custom` evaluates a row with help from `trainer`
 and `kserve`, whose templates come from runtime objects. `ownership` finds the existing pods,
-`missing` computes the rest, and `expansion` creates them. `unknown` detects unsupported workloads.
+`missing` computes the rest, and `expansion` creates them.
 Only `table` loads at start-up.
 """

@@ -73,7 +73,7 @@ def find_missing(
             state = _desired_state(entry, runtimes)
             roles = tuple(_missing_roles(entry, state, existing, parts, caveats))
         except MalformedObjectError as error:
-            caveats = [Caveat(error.field, f"{error.reason} The object is left out.")]
+            caveats = [Caveat(error.field, f"{error.reason} The object is skipped.")]
         else:
             if roles:
                 caveats.extend(state.caveats)

@@ -24,7 +24,7 @@ def resolve(root: Field, row: WorkloadKind) -> Field:
         spec = root["spec"].mapping() | {"rayClusterSpec": None}
         return Field(root.mapping() | {"spec": spec})
     if not head.mapping():
-        raise MalformedObjectError(head.path, "this field is required and missing; add it.")
+        raise MalformedObjectError(head.path, "required field is missing; add it.")
     if not cluster["enableInTreeAutoscaling"].typed(bool, default=False):
         return root
     resources = cluster["autoscalerOptions.resources"].requirements() or _AUTOSCALER_RESOURCES

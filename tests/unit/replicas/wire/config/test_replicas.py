@@ -332,7 +332,7 @@ REFUSED: dict[str, tuple[dict[str, Any], str, str]] = {
         'metrics.selectors["zone"]',
         "put it in quotes",
     ),
-    "a list": ({"policies": []}, "policies", "a map belongs"),
+    "a list": ({"policies": []}, "policies", "expected a map"),
     "a misspelt function": (
         custom(functions=[{"name": "rates", "range": "1m"}]),
         "policies.custom[0].functions[0].name",
