@@ -68,8 +68,8 @@ def test_a_user_shows_its_password_and_again_when_etcd_forgot_the_token(tmp_path
     ("user", "password", "words"),
     [
         ("chat", "wrong", "Correct the password"),
-        ("nobody", "nobody-password", "a role with these keys"),
-        ("", "", "Give user and passwordFile"),
+        ("nobody", "nobody-password", "a role for these keys"),
+        ("", "", "Set user and passwordFile"),
     ],
 )
 def test_who_may_not_is_told_so_with_the_remedy(

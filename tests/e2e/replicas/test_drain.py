@@ -103,7 +103,7 @@ def test_f_13_a_check_that_fails_or_hangs_protects_and_none_does_not(place: Shar
         for each in (broken, hanging):
             (told,) = [news["message"] for news in each.logged("complaint")]
             assert told.startswith("The stateful check failed: "), told
-            assert told.endswith(" This member stays until it says no."), told
+            assert told.endswith(" This member stays Ready until it returns false."), told
         assert fleet.records() == [1, 2, 3]
         assert is_serving(fleet[1].status())
 

@@ -67,7 +67,7 @@ def test_it_grows_and_drains_and_spares_who_must_serve(
         until_running(world, [1, 2, 3, 4])
 
         publish_metrics(api, expect=2, generation=4, members=4, serving=ALL)
-        executor.until_it_says("expected are 2, the highest that must serve is 4")
+        executor.until_it_says("expected 2, floor 4")
         publish_metrics(api, expect=2, generation=4, members=4, serving={1, 2, 3})
         executor.until(phase="Steady", observed=3)
         until_running(world, [1, 2, 3])
@@ -115,7 +115,10 @@ def test_what_was_applied_outlives_a_kill_and_an_older_generation_is_refused(
         eventually(lambda: executor.events("refused"), bool)
 
         until_running(world, [1, 2])
-        assert "Generation 7 is older than 8" in executor.events("refused")[0]["message"]
+        assert (
+            "Generation 7 is older than the applied generation 8"
+            in executor.events("refused")[0]["message"]
+        )
         assert executor.metric("hpa_executor_refused_total") >= 1
 
 
@@ -147,7 +150,7 @@ def test_without_prometheus_nobody_is_started_or_stopped(
         until_running(world, [1, 2])
         publish_metrics(api, expect=1, generation=9, members=2)
         api.fails_with = DOWN
-        status = executor.until_it_says("How many members are wanted is unknown")
+        status = executor.until_it_says("The desired count is unknown")
 
         assert "down" in status["why"]
         until_running(world, [1, 2])
@@ -165,7 +168,7 @@ def test_a_member_that_does_not_end_is_killed_only_where_that_is_configured(
         patient.until(phase="Steady", observed=2)
         until_running(world, [1, 2])
         publish_metrics(api, expect=1, generation=2, members=2, serving={1})
-        patient.until_it_says("and still runs. Look at it, or set forceAfter.")
+        patient.until_it_says("after the stop request. Inspect it, or set forceAfter.")
         until_running(world, [1, 2])
     with ExecutorProcess(tmp_path, api, stubborn, grace="500ms", forceAfter="1s") as forcing:
         forcing.start()

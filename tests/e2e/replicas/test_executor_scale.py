@@ -87,7 +87,7 @@ def test_a_scale_that_is_not_there_is_told(
     }  # fmt: skip
     with ExecutorProcess(tmp_path, api, scale) as executor:
         executor.start()
-        found = executor.until_it_says("It cannot be seen which members there are")
+        found = executor.until_it_says("The members cannot be observed")
 
         assert "statefulsets nobody" in found["why"]
         assert b"members failed" in executor.page("/readyz")

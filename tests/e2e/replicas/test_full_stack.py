@@ -142,14 +142,12 @@ def test_f_21_nobody_leaves_while_members_are_cut_off_and_all_is_compared_afterw
     )
     during = chat.replicas()
     chain.cut(is_cut=False)
-    why = eventually(
-        lambda: chat.leader()[1].get("why", ""), lambda said: "There was an outage" in said
-    )
+    why = eventually(lambda: chat.leader()[1].get("why", ""), lambda said: "an outage" in said)
     chat.settles(3)
 
     assert len(cut_off) == 4
     assert during == (4, 4, 4)
-    assert "The load needs 3, and 4 are expected." in why
+    assert "The load needs 3 replicas; the desired count was 4." in why
 
 
 def test_f_15_a_killed_member_keeps_its_place_until_it_drained_or_is_released(
@@ -180,11 +178,11 @@ def test_f_15_a_killed_member_keeps_its_place_until_it_drained_or_is_released(
     released = chat.command("release-protection", "3", "--operator=test")
     chat.settles(2)
 
-    assert "Number 3 is gone and may hold state: chat-2 did not drain." in [
+    assert "Index 3 was lost and may hold state: chat-2 did not drain." in [
         each["message"] for each in told
     ]
     assert floor == "3"
-    assert "test released number 3" in released
+    assert "test released index 3" in released
     assert codes[before:] == [FORCED, FORCED, 0]
 
 

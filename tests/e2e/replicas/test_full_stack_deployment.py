@@ -76,7 +76,9 @@ def test_after_a_wrong_victim_a_deployment_is_frozen_until_somebody_thaws_it(
     town.apply("--allow-scale-down")
     town.settles(number)
     town.load = DOWN * (number - 1) - 20
-    frozen = eventually(lambda: town.leader()[1].get("why", ""), lambda why: "So nothing" in why)
+    frozen = eventually(
+        lambda: town.leader()[1].get("why", ""), lambda why: "Scale-down is blocked" in why
+    )
     assert_stable(town, number, for_s=6)
     held = town.leader()[1]["round"]["expect"]
     town.command("thaw", "--operator=test")
@@ -86,7 +88,7 @@ def test_after_a_wrong_victim_a_deployment_is_frozen_until_somebody_thaws_it(
 
     assert taken.ready == "1"
     assert any(taken.pod in each["message"] for each in said["complaints"])
-    assert f"{taken.pod} was taken away while it served" in frozen
+    assert f"{taken.pod} was deleted while serving" in frozen
     assert held == number
 
 

@@ -147,11 +147,11 @@ def test_kubectl_is_told_what_to_wait_for(kubectl: Kubectl) -> None:
 
     assert refused.returncode == 1
     assert (
-        'admission webhook "replicas.guard.springtide.io" denied the request: HoldsState: StatefulSet '
-        "default/chat cannot be scaled to 8: replica 12 still holds state, and fewer replicas would delete it. "
-        "Wait until 9 to 12 are drained; if nothing of what they held is left to save, release their "
-        "protection with `springtide replicas release-protection 12`, or let a user change it who is exempt in the configuration "
-        "of the guard."
+        'admission webhook "replicas.guard.springtide.io" denied the request: HoldsState: '
+        "StatefulSet default/chat cannot be scaled to 8: replica 12 still holds state, and "
+        "scaling down would delete it. Wait until 9 to 12 are drained. If the state cannot be "
+        "saved, run `springtide replicas release-protection 12`, or make the change as a user who "
+        "is exempt in the guard's configuration."
     ) in refused.stderr
     assert "Wait until it is drained" in edited.stderr
     assert (raised.returncode, raised.stderr) == (0, "")
@@ -180,8 +180,9 @@ def test_h_12_a_maximum_below_what_holds_state_is_refused(
 
     assert (
         'admission webhook "autoscalers.guard.springtide.io" denied the request: HoldsState: '
-        "HorizontalPodAutoscaler default/chat cannot have a maximum of 8 for StatefulSet default/chat: replica 12 "
-        "still holds state, and an autoscaler removes at once what is above its maximum."
+        "HorizontalPodAutoscaler default/chat cannot have a maximum of 8 for StatefulSet "
+        "default/chat: replica 12 still holds state, and the HPA immediately deletes replicas "
+        "above its maximum."
     ) in lowered.stderr
     assert (enough.returncode, enough.stderr) == (0, "")
     assert "cannot have a maximum of 11" in made

@@ -80,13 +80,13 @@ def run(*options: str) -> subprocess.CompletedProcess[str]:
     ("parts", "field", "remedy"),
     [
         ({}, "store", "store.etcd or store.kubernetes"),
-        ({"store": {"etcd": {"endpoints": ["etcd:2379"]}}}, "store.etcd.endpoints[0]", "write it like"),
+        ({"store": {"etcd": {"endpoints": ["etcd:2379"]}}}, "store.etcd.endpoints[0]", "use the form"),
         (
             {"store": {"etcd": {"endpoints": ["http://e:1"], "memberTtl": "1s"}}},
             "store.etcd.memberTtl",
-            "write at least 2s",
+            "use at least 2s",
         ),
-        ({"controller": {"leaseTtl": "1500ms"}}, "controller.leaseTtl", "write at least 2s"),
+        ({"controller": {"leaseTtl": "1500ms"}}, "controller.leaseTtl", "use at least 2s"),
         ({"replicas": {"min": 9, "max": 2}}, "replicas.min", "lower it"),
         ({"scheduel": {}}, "scheduel", "schedule"),
     ],

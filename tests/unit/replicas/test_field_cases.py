@@ -46,7 +46,7 @@ from tests.support.harness.members import (
 ROOT: Final = Path(__file__).resolve().parents[3]
 QUICK: Final = RoundSchedule(start_delay_ms=2_000, period_ms=2_000, scaling_delay_ms=2_000)
 NONE: Final = PolicyFallback()
-AWAY: Final = UnknownValue(UnknownReason.TRANSPORT, "Prometheus could not be asked: refused.")
+AWAY: Final = UnknownValue(UnknownReason.TRANSPORT, "The Prometheus request failed: refused.")
 
 
 def policy(name: str, fallback: PolicyFallback = NONE) -> MetricPolicy:
@@ -142,7 +142,7 @@ def test_fc_067_what_is_decided_without_a_metric_says_which_one_is_missing(
     (found,) = loops((policy("cpu"), policy("external")), 3, {"cpu": cpu, "external": None})
 
     assert found.replicas == replicas
-    assert "external is unknown (transport): Prometheus could not be asked" in found.why
+    assert "external is unknown (transport): The Prometheus request failed" in found.why
 
 
 def test_fc_068_an_empty_answer_changes_nothing_until_samples_are_back() -> None:
@@ -241,7 +241,7 @@ def test_fc_075_a_fallback_is_a_floor_that_starts_after_repeated_failure(
     *_, found = loops(policies, 8, {"cpu": cpu, "external": None}, count=failures)
 
     assert found.replicas == replicas
-    assert ("so 5 replicas stand for it" in found.why) == (failures == 3)
+    assert ("using its fallback of 5 replicas" in found.why) == (failures == 3)
 
 
 def test_fc_075_members_shrink_to_the_fallback_while_one_metric_stays_away() -> None:

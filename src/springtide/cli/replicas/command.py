@@ -10,61 +10,60 @@ from springtide.cli.options import SuggestingGroup
 from springtide.cli.replicas.manifest_command import manifest
 from springtide.cli.replicas.member_commands import MEMBER_COMMANDS
 
-HELP: Final = """Replicas of stateful services."""
-ADAPTER_HELP: Final = """Serve metrics of replicas to the cluster's autoscalers, from Prometheus.
+HELP: Final = "Scale stateful services safely."
+ADAPTER_HELP: Final = """Serve replica metrics from Prometheus to HorizontalPodAutoscalers.
 
-An aggregated API server of external.metrics.k8s.io (and custom.metrics.k8s.io): a HorizontalPodAutoscaler asks
-for the replicas that are wanted and for the highest one that holds state. Where that is in doubt it is
-answered with an error, by which the autoscaler holds.
+Runs an aggregated API server for external.metrics.k8s.io and, optionally, custom.metrics.k8s.io.
+It serves the desired replica count and the highest index that holds state. If a value is
+uncertain it returns an error, which makes the HPA hold.
 
 \b
   springtide replicas adapter --config adapter.yaml
   springtide replicas adapter --config adapter.yaml --kubeconfig ~/.kube/config
 
-Exit codes: 0 told to stop, 2 wrong usage or configuration, 3 the cluster cannot be reached.
+Exit codes: 0 stopped by a signal, 2 invalid usage or configuration, 3 cluster unreachable.
 """
-EXECUTE_HELP: Final = """Start and stop members outside Kubernetes, as many as are wanted.
+EXECUTE_HELP: Final = """Start and stop members outside Kubernetes to match the desired count.
 
-Members are processes of this machine or units of systemd, started and stopped by their number; or their number
-is told to a command, a webhook or the scale of a workload. Nobody is stopped who must keep serving, or while
-that is unknown.
+Manages local processes or systemd units by index, or passes the count to a command, a webhook or
+a workload's scale subresource. It never stops a member that is Ready or whose state is unknown.
 
 \b
   springtide replicas execute --config executor.yaml
 
-Exit codes: 0 told to stop, 2 wrong usage or configuration, 3 the cluster cannot be reached.
+Exit codes: 0 stopped by a signal, 2 invalid usage or configuration, 3 cluster unreachable.
 """
 
 
-GUARD_HELP: Final = """Keep replicas that hold state from being scaled away by hand.
+GUARD_HELP: Final = """Run a validating webhook that blocks manual scale-down of replicas with state.
 
-A validating webhook. Whoever lowers the replicas of a guarded workload, or the maximum of its
-HorizontalPodAutoscaler, below the highest replica that still holds state is refused with a sentence that
-says what to wait for. Where that is not known, nothing is lowered, and raising is always let pass.
+Rejects lowering a guarded workload's replicas, or its HPA's maxReplicas, below the highest index
+that holds state. If that index is unknown, every decrease is rejected. Increases are always allowed.
 
 \b
   springtide replicas guard --config guard.yaml
   springtide replicas guard --config guard.yaml --kubeconfig ~/.kube/config
 
-Exit codes: 0 told to stop, 2 wrong usage or configuration, 3 the cluster cannot be reached.
+Exit codes: 0 stopped by a signal, 2 invalid usage or configuration, 3 cluster unreachable.
 """
 
 
 @click.group(
-    "replicas", cls=SuggestingGroup, help=HELP, short_help="Replicas of stateful services."
+    "replicas", cls=SuggestingGroup, help=HELP, short_help="Scale stateful services safely."
 )
 def replicas() -> None:
     """Group the commands."""
 
 
-@replicas.command(
-    "adapter", help=ADAPTER_HELP, short_help="Serve metrics of replicas to autoscalers."
-)
-@click.option("--config", required=True, metavar="FILE", help="A ReplicasAdapterConfiguration.")
+@replicas.command("adapter", help=ADAPTER_HELP, short_help="Serve replica metrics to HPAs.")
+@click.option("--config", required=True, metavar="FILE", help="ReplicasAdapterConfiguration file.")
 @click.option(
-    "--kubeconfig", default="", metavar="FILE", help="The cluster; without it, the one of this pod."
+    "--kubeconfig",
+    default="",
+    metavar="FILE",
+    help="Kubeconfig file. Defaults to the in-cluster configuration.",
 )
-@click.option("--context", default="", metavar="NAME", help="The context of the kubeconfig.")
+@click.option("--context", default="", metavar="NAME", help="Kubeconfig context to use.")
 def adapter(*, config: str, kubeconfig: str, context: str) -> None:
     from springtide.cli.replicas import adapter as adapter_server  # noqa: PLC0415
 
@@ -79,19 +78,22 @@ for _each in MEMBER_COMMANDS:
 @replicas.command(
     "execute", help=EXECUTE_HELP, short_help="Start and stop members outside Kubernetes."
 )
-@click.option("--config", required=True, metavar="FILE", help="A ReplicasExecutorConfiguration.")
+@click.option("--config", required=True, metavar="FILE", help="ReplicasExecutorConfiguration file.")
 def execute(*, config: str) -> None:
     from springtide.cli.replicas import executor  # noqa: PLC0415
 
     executor.serve(config)
 
 
-@replicas.command("guard", help=GUARD_HELP, short_help="Keep replicas with state from being cut.")
-@click.option("--config", required=True, metavar="FILE", help="A ReplicasGuardConfiguration.")
+@replicas.command("guard", help=GUARD_HELP, short_help="Block unsafe manual scale-down.")
+@click.option("--config", required=True, metavar="FILE", help="ReplicasGuardConfiguration file.")
 @click.option(
-    "--kubeconfig", default="", metavar="FILE", help="The cluster; without it, the one of this pod."
+    "--kubeconfig",
+    default="",
+    metavar="FILE",
+    help="Kubeconfig file. Defaults to the in-cluster configuration.",
 )
-@click.option("--context", default="", metavar="NAME", help="The context of the kubeconfig.")
+@click.option("--context", default="", metavar="NAME", help="Kubeconfig context to use.")
 def guard(*, config: str, kubeconfig: str, context: str) -> None:
     from springtide.cli.replicas import guard as guard_server  # noqa: PLC0415
 

@@ -6,18 +6,18 @@ import click
 
 from springtide.cli.options import SuggestingChoice
 
-HELP: Final = """Print the Kubernetes objects that a workload needs, from its ReplicasConfiguration.
+HELP: Final = """Generate a workload's Kubernetes objects from its ReplicasConfiguration.
 
-An autoscaler that sets exactly the number that is wanted and does not shrink until it is allowed to, rights of
-the members, a PodMonitor, alerts and a disruption budget; with --patch what the workload's own pods need. What
-is installed is held against it with --workload and --hpa, each fault with its field and the remedy.
+Prints an HPA that applies the desired count exactly (with scale-down disabled by default), RBAC
+objects, a PodMonitor, alerts and a PodDisruptionBudget. --patch prints the pod template changes
+instead. Objects passed with --workload and --hpa are validated against the configuration.
 
 \b
   springtide replicas manifest --config chat.yaml --workload statefulset.yaml | kubectl apply -f -
   springtide replicas manifest --config chat.yaml --workload statefulset.yaml --patch > patch.yaml
   springtide replicas manifest --config chat.yaml --workload statefulset.yaml --hpa hpa.yaml --check
 
-Exit codes: 0 printed, or nothing is wrong, 2 wrong usage or configuration, or something installed is wrong.
+Exit codes: 0 success, 2 invalid usage, configuration or installed object.
 """
 KINDS: Final = (
     "ServiceAccount",
@@ -35,40 +35,42 @@ PERIOD_S_MAX: Final = 1800
 REPLICAS_MAX: Final = 2**31 - 1
 
 
-@click.command("manifest", help=HELP, short_help="Print the Kubernetes objects of a workload.")
-@click.option("--config", required=True, metavar="FILE", help="A ReplicasConfiguration.")
+@click.command("manifest", help=HELP, short_help="Generate a workload's Kubernetes objects.")
+@click.option("--config", required=True, metavar="FILE", help="ReplicasConfiguration file.")
 @click.option(
     "--workload",
     default="",
     metavar="FILE",
-    help="The StatefulSet or Deployment, alone or among others: says what no other option does, and is checked.",
+    help="Manifest with the StatefulSet or Deployment. Supplies defaults and is validated.",
 )
+@click.option("--hpa", default="", metavar="FILE", help="Manifest with installed HPAs to validate.")
 @click.option(
-    "--hpa", default="", metavar="FILE", help="The autoscalers that are installed, to be checked."
-)
-@click.option(
-    "-n", "--namespace", default="", show_default="the workload's", help="The namespace of all."
+    "-n",
+    "--namespace",
+    default="",
+    show_default="from the workload",
+    help="Namespace of the generated objects.",
 )
 @click.option(
     "-l",
     "--selector",
     default="",
-    show_default="the workload's",
-    help="Which pods are the workload's, as kubectl reads -l.",
+    show_default="from the workload",
+    help="Label selector for the workload's pods.",
 )
 @click.option(
     "--service-account",
     default="",
     metavar="NAME",
-    show_default="the workload's, or its name",
-    help="Whom the members run as.",
+    show_default="from the workload, or its name",
+    help="Service account of the members.",
 )
 @click.option(
     "--container",
     default="",
     metavar="NAME",
-    show_default="the workload's first",
-    help="The container of the member.",
+    show_default="the first container",
+    help="Container that runs the member.",
 )
 @click.option(
     "--app-container",
@@ -87,44 +89,42 @@ REPLICAS_MAX: Final = 2**31 - 1
 @click.option(
     "--ordinals-start",
     type=click.IntRange(0, REPLICAS_MAX),
-    show_default="what the workload says, or 0",
-    help="The ordinal from which a StatefulSet counts its pods.",
+    show_default="from the workload, or 0",
+    help="First pod ordinal of the StatefulSet.",
 )
 @click.option(
     "--floor",
     type=click.IntRange(0, REPLICAS_MAX),
-    help="The highest index that holds state, as hpa_stateful_index says; replicas.max must not be below it.",
+    help="Highest index that holds state (hpa_stateful_index). replicas.max must not be below it.",
 )
 @click.option(
     "--kubernetes-version",
     default="1.35",
     show_default=True,
     metavar="1.N",
-    help="The cluster's; before 1.33 autoscalers have no tolerance of their own.",
+    help="Cluster version. A per-HPA tolerance requires 1.33 or later.",
 )
 @click.option(
     "--tolerance-fallback",
     type=SuggestingChoice(FALLBACKS),
-    help="What makes numbers exact before 1.33: a tolerance of 0 for the whole cluster, or an executor "
-    "that scales in the place of an autoscaler, of which none is printed then.",
+    help="How to scale exactly before 1.33: with a cluster-wide tolerance of 0, or with an "
+    "executor instead of an HPA.",
 )
-@click.option(
-    "--allow-scale-down", is_flag=True, help="Let the autoscaler shrink the workload, too."
-)
+@click.option("--allow-scale-down", is_flag=True, help="Enable scale-down in the HPA.")
 @click.option(
     "--scale-down-window",
     type=click.IntRange(0, WINDOW_S_MAX),
     default=60,
     show_default=True,
     metavar="SECONDS",
-    help="How long a smaller number must have been asked for.",
+    help="Scale-down stabilization window of the HPA.",
 )
 @click.option(
     "--scale-down-pods",
     type=click.IntRange(1, REPLICAS_MAX),
     default=1,
     show_default=True,
-    help="How many pods may go at a time.",
+    help="Maximum number of pods removed per --scale-down-period.",
 )
 @click.option(
     "--scale-down-period",
@@ -132,20 +132,20 @@ REPLICAS_MAX: Final = 2**31 - 1
     default=30,
     show_default=True,
     metavar="SECONDS",
-    help="How long that time is.",
+    help="Period to which --scale-down-pods applies.",
 )
 @click.option(
     "--metrics-port",
     default="metrics",
     show_default=True,
     metavar="NAME",
-    help="The port of the pods that has the metrics.",
+    help="Name of the container port that serves metrics.",
 )
 @click.option(
     "--prestop-port",
     default="",
     metavar="NAME",
-    show_default="the port of the metrics",
+    show_default="the metrics port",
     help="Name or number of the port that serves /hpa/prestop.",
 )
 @click.option(
@@ -154,48 +154,49 @@ REPLICAS_MAX: Final = 2**31 - 1
     default=30,
     show_default=True,
     metavar="SECONDS",
-    help="How long a process takes to end after it has handed over.",
+    help="Time that a member needs to exit after draining.",
 )
 @click.option(
     "--monitor-label",
     multiple=True,
     metavar="KEY=VALUE",
-    help="A label for PodMonitor and PrometheusRule by which Prometheus picks them. May be repeated.",
+    help="Label by which Prometheus selects the PodMonitor and PrometheusRule. May be repeated.",
 )
 @click.option(
     "--ca-bundle",
     default="",
     metavar="FILE",
-    help="The authority of the adapter's certificate as PEM; with it the APIService is printed, too.",
+    help="PEM CA bundle for the adapter's certificate. Adds the APIService to the output.",
 )
 @click.option(
     "--without",
     multiple=True,
     type=SuggestingChoice(KINDS),
-    help="Leave out this kind of object. May be repeated.",
+    help="Omit this kind of object. May be repeated.",
 )
-@click.option("--patch", is_flag=True, help="Print the patch of the workload instead.")
-@click.option("--check", is_flag=True, help="Print nothing, only say what is wrong.")
+@click.option("--patch", is_flag=True, help="Print the workload patch instead of the objects.")
+@click.option("--check", is_flag=True, help="Validate only; print no objects.")
 @click.option(
     "-o",
     "--output",
     type=SuggestingChoice(("yaml", "json")),
     default="yaml",
     show_default=True,
-    help="How to write the objects.",
+    help="Output format.",
 )
 @click.option(
     "--output-dir",
     default="",
     metavar="DIR",
-    help="Write one file for each object into this folder, and the patch into patch below it.",
+    help="Write one file per object to DIR, and the workload patch to DIR/patch.",
 )
 def manifest(**wanted: Any) -> None:
     if wanted["patch"] and wanted["check"]:
-        raise click.UsageError("--patch and --check exclude each other: give one.")
+        raise click.UsageError("--patch and --check are mutually exclusive.")
     if wanted["output_dir"] and (wanted["patch"] or wanted["check"]):
         raise click.UsageError(
-            "--output-dir has the patch anyway: give neither --patch nor --check."
+            "--output-dir cannot be combined with --patch or --check; it already includes the "
+            "patch."
         )
     # Imported lazily to keep --help fast.
     from springtide.cli.replicas import manifest_run  # noqa: PLC0415

@@ -78,7 +78,7 @@ def _configuration(path: str) -> ManifestInput:
     (source,) = _read_one(path)
     found = yaml.load_documents(source.data, source.name)
     if len(found) != 1:
-        raise CommandError(f"{path} holds {len(found)} documents; write exactly one.", USAGE)
+        raise CommandError(f"{path} contains {len(found)} documents; expected exactly one.", USAGE)
     origin = Origin(source=source.name, document=found[0])
     document = read_document(found[0].value, origin=origin)
     settings = read_replicas(found[0].value, origin=origin)
@@ -96,7 +96,7 @@ def _configuration(path: str) -> ManifestInput:
 def _read_one(path: str) -> Sequence[InputSource]:
     found = files.read((path,), sys.stdin.buffer)
     if len(found) != 1:
-        raise CommandError(f"{path} holds {len(found)} files; name one.", USAGE)
+        raise CommandError(f"{path} contains {len(found)} files; pass a single file.", USAGE)
     return found
 
 
@@ -151,7 +151,8 @@ def _version(text: str) -> KubernetesVersion:
     matched = _VERSION.fullmatch(text)
     if matched is None:
         raise CommandError(
-            f"--kubernetes-version: {text!r} is no version; write it like 1.35, as `kubectl version` says.",
+            f"--kubernetes-version: {text!r} is not a version; use the form 1.35 (see `kubectl "
+            "version`).",
             USAGE,
         )
     return 1, int(matched["minor"])
@@ -160,10 +161,10 @@ def _version(text: str) -> KubernetesVersion:
 def _label(text: str) -> tuple[str, str]:
     key, equals, value = text.partition("=")
     found = (
-        (*label_key_errors(key), *label_value_errors(value)) if equals else ("there is no = in it",)
+        (*label_key_errors(key), *label_value_errors(value)) if equals else ("expected KEY=VALUE",)
     )
     if found:
-        raise CommandError(f"--monitor-label: {text!r} is no label: {found[0]}.", USAGE)
+        raise CommandError(f"--monitor-label: {text!r} is not a valid label: {found[0]}.", USAGE)
     return key, value
 
 
@@ -173,7 +174,7 @@ def _read_ca_bundle(path: str) -> bytes:
     (source,) = _read_one(path)
     if _PEM not in source.data:
         raise CommandError(
-            f"{path} holds no certificate; name the PEM file of the authority.", USAGE
+            f"{path} contains no certificate; pass the CA bundle in PEM format.", USAGE
         )
     return source.data
 
@@ -191,8 +192,8 @@ def _report_findings(found: Iterable[LintFinding], printed: ManifestOutput) -> N
         errors += is_error
         write_error(f"{'Error' if is_error else 'Warning'}: {each}")
     if errors:
-        what = "this is" if errors == 1 else f"these {errors} faults are"
-        raise CommandError(f"Nothing can be relied on until {what} mended.", USAGE)
+        what = "the error" if errors == 1 else f"the {errors} errors"
+        raise CommandError(f"Validation failed; fix {what} above.", USAGE)
 
 
 def _write(settings: ReplicaSettings, choices: ManifestOptions, options: Mapping[str, Any]) -> None:

@@ -117,7 +117,7 @@ async def _show(connection: MemberConnection, output: str, *, is_watched: bool) 
                 return
             if terminal.width is not None:
                 terminal.clear()
-                terminal.write("\n".join([*lines, "", "Ctrl-C ends."]))
+                terminal.write("\n".join([*lines, "", "Press Ctrl-C to exit."]))
             elif lines != before:
                 terminal.write("\n".join([*lines, ""]))
             before = lines
@@ -145,7 +145,7 @@ def _decode_status(body: bytes, connection: MemberConnection) -> StatusPage:
         return msgspec.json.decode(body, type=StatusPage)
     except msgspec.DecodeError as error:
         raise CommandError(
-            f"{connection.url} answers, but not as a member does ({error}). Correct --url.",
+            f"{connection.url} did not return a member status ({error}). Correct --url.",
             UNREACHABLE,
         ) from error
 
@@ -177,13 +177,13 @@ def _request(
 
 
 def _unreachable(connection: MemberConnection, error: HttpError) -> str:
-    return f"The member at {connection.url} cannot be asked: {error}. Start it, or correct --url."
+    return f"The member at {connection.url} cannot be reached: {error}. Start it, or correct --url."
 
 
 def _raise_for_status(status: int, text: str) -> None:
     if status != 200:  # noqa: PLR2004
         raise CommandError(
-            text or f"The member answered {status}.", _EXIT_CODES.get(status, UNREACHABLE)
+            text or f"The member returned HTTP {status}.", _EXIT_CODES.get(status, UNREACHABLE)
         )
 
 

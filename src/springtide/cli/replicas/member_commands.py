@@ -9,72 +9,79 @@ import click
 from springtide.cli.options import SuggestingChoice
 from springtide.cli.replicas.options import MemberConnection, member_options
 
-RUN_HELP: Final = """Run one member beside an application that cannot embed the library.
+RUN_HELP: Final = """Run a member as a sidecar, for applications that cannot embed the library.
 
-It joins the others in etcd or in the cluster, asks the application over HTTP whether it is ready and holds
-state, tells it what changes, and decides when it leads. It never scales anything.
+The sidecar registers in etcd or Kubernetes, calls the application's ready and stateful checks
+over HTTP, and sends it events. As leader it decides the replica count, which an HPA or an executor
+applies.
 
 \b
   springtide replicas run --config replicas.yaml --name chat-0
   springtide replicas run --config replicas.yaml          (in a pod, by POD_NAME and POD_INDEX)
 
-SIGTERM lets the member leave and waits until it holds nothing; a second one ends it at once.
+SIGTERM drains the member before it exits; a second signal exits immediately.
 
-Exit codes: 0 drained, 1 it ended while it still held something, 2 wrong usage or configuration, 3 the cluster
-cannot be reached, 4 it may not be asked.
+Exit codes: 0 drained, 1 exited before draining, 2 invalid usage or configuration, 3 store
+unreachable, 4 permission denied.
 """
-STATUS_HELP: Final = """Show Target, Ready, the round, what it goes by, and the members, as one member knows them.
+STATUS_HELP: Final = """Show a member's labels, the current round, the metric inputs and its peers.
 
 \b
   springtide replicas status
   springtide replicas status -w
   springtide replicas status --url http://10.0.0.7:9398 -o json
 
-Exit codes: 0 shown, 2 wrong usage, 3 the member cannot be asked, 4 it asks for a token.
+Exit codes: 0 success, 2 invalid usage, 3 member unreachable, 4 missing or invalid token.
 """
-MEMBERS_HELP: Final = """Show the members that may serve, those where state must live, or all."""
-CONFIGURATION_HELP: Final = """Show the settings that a member goes by."""
-ORDER_HELP: Final = """Expect so many replicas whatever the load, or let the load decide again.
+MEMBERS_HELP: Final = "List all members, or only the Ready or Target ones."
+CONFIGURATION_HELP: Final = "Show a member's active configuration."
+ORDER_HELP: Final = """Override the desired replica count, or clear the override with "none".
 
-Only the member that leads takes orders; another one says who does. Bounds hold, and windows too, unless --force.
+Only the leader accepts overrides; a follower responds with the leader's name. Replica bounds
+always apply. Stabilization windows apply unless you pass --force.
 
 \b
   springtide replicas order 6
   springtide replicas order 6 --force
   springtide replicas order none
 
-Exit codes: 0 ordered, 1 another member leads, 2 wrong usage, 3 the member cannot be asked, 4 it asks for a token.
+Exit codes: 0 success, 1 not the leader, 2 invalid usage, 3 member unreachable, 4 missing or
+invalid token.
 """
-SCHEDULE_HELP: Final = """Let the running round come later; it is never hastened."""
-SHUTDOWN_HELP: Final = """Let this member leave, as if it had no place any more."""
-RELEASE_HELP: Final = """Give up what protects a number whose state is lost, or is elsewhere.
+SCHEDULE_HELP: Final = "Postpone the current round. Its times never move earlier."
+SHUTDOWN_HELP: Final = "Drain a member as in a scale-down."
+RELEASE_HELP: Final = """Remove scale-down protection from a member index.
 
-The floor may fall then, and the pod of that number go. Who did it is logged.
+Use this when the index's state is lost or has moved. The floor can then drop and the pod can be
+deleted. The operator's name is logged.
 """
-RECOVERED_HELP: Final = """Say whether a restarted member has the state of the run before it."""
-THAW_HELP: Final = (
-    """Let a Deployment shrink again after its controller took a member that served."""
+RECOVERED_HELP: Final = "Declare whether a restarted member recovered its previous state."
+THAW_HELP: Final = "Resume scale-down of a Deployment after a serving pod was deleted."
+PRESTOP_HELP: Final = """Drain a member and wait for completion. Intended for preStop hooks.
+
+Exit codes: 0 drained, 1 timed out, 2 invalid usage, 3 member unreachable, 4 missing or invalid
+token.
+"""
+
+
+@click.command("run", help=RUN_HELP, short_help="Run a member as a sidecar.")
+@click.option("--config", required=True, metavar="FILE", help="ReplicasConfiguration file.")
+@click.option(
+    "--name", default="", envvar="POD_NAME", help="Member name. Defaults to the hostname."
 )
-PRESTOP_HELP: Final = """Let this member leave, and wait until it holds nothing: for hooks before a stop.
-
-Exit codes: 0 it holds nothing, 1 it still does, 2 wrong usage, 3 it cannot be asked, 4 it asks for a token.
-"""
-
-
-@click.command("run", help=RUN_HELP, short_help="Run one member beside its application.")
-@click.option("--config", required=True, metavar="FILE", help="A ReplicasConfiguration.")
-@click.option("--name", default="", envvar="POD_NAME", help="This member; else the host's name.")
-@click.option("--namespace", default="", envvar="POD_NAMESPACE", help="That of the pod.")
+@click.option("--namespace", default="", envvar="POD_NAMESPACE", help="Namespace of the pod.")
 @click.option("--pod-index", default="", envvar="POD_INDEX", help="The pod's ordinal.")
 @click.option(
     "--ordinals-start",
     default=None,
     envvar="ORDINALS_START",
     type=click.IntRange(min=0),
-    help="Where the workload starts to count.",
+    help="First pod ordinal of the StatefulSet.",
 )
-@click.option("--pod-ip", default="", envvar="POD_IP", help="Where others reach the application.")
-@click.option("--id", "number", default=0, help="This member's id where numbers follow the order.")
+@click.option(
+    "--pod-ip", default="", envvar="POD_IP", help="Address at which peers reach the application."
+)
+@click.option("--id", "number", default=0, help="Member ID, for ordering members without ordinals.")
 def run(
     *,
     config: str,
@@ -101,14 +108,14 @@ def run(
 
 @click.command("status", help=STATUS_HELP, short_help="Show labels, round and inputs.")
 @member_options
-@click.option("-w", "--watch", is_flag=True, help="Goes on, and shows what changes.")
+@click.option("-w", "--watch", is_flag=True, help="Watch for changes.")
 @click.option(
     "-o",
     "--output",
     type=SuggestingChoice(("table", "json", "yaml")),
     default="table",
     show_default=True,
-    help="How it is shown.",
+    help="Output format.",
 )
 def status(*, url: str, token_file: str, request_timeout: float, watch: bool, output: str) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415
@@ -117,7 +124,7 @@ def status(*, url: str, token_file: str, request_timeout: float, watch: bool, ou
     member_client.show_status(connection, output=output, is_watched=watch)
 
 
-@click.command("members", help=MEMBERS_HELP, short_help="Show who may serve.")
+@click.command("members", help=MEMBERS_HELP, short_help="List members.")
 @member_options
 @click.option("--service", default="", help="Only members of this service.")
 @click.option(
@@ -125,7 +132,7 @@ def status(*, url: str, token_file: str, request_timeout: float, watch: bool, ou
     type=SuggestingChoice(("ready", "target", "all")),
     default="all",
     show_default=True,
-    help="Which members.",
+    help="Filter members by label.",
 )
 @click.option(
     "-o",
@@ -133,7 +140,7 @@ def status(*, url: str, token_file: str, request_timeout: float, watch: bool, ou
     type=SuggestingChoice(("table", "json")),
     default="table",
     show_default=True,
-    help="How they are shown.",
+    help="Output format.",
 )
 def members(
     *, url: str, token_file: str, request_timeout: float, service: str, mode: str, output: str
@@ -144,7 +151,9 @@ def members(
     member_client.show_members(connection, output=output, service=service, mode=mode)
 
 
-@click.command("configuration", help=CONFIGURATION_HELP, short_help="Show the settings in use.")
+@click.command(
+    "configuration", help=CONFIGURATION_HELP, short_help="Show the active configuration."
+)
 @member_options
 def configuration(*, url: str, token_file: str, request_timeout: float) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415
@@ -152,13 +161,13 @@ def configuration(*, url: str, token_file: str, request_timeout: float) -> None:
     member_client.show_configuration(MemberConnection(url, token_file, request_timeout))
 
 
-@click.command("order", help=ORDER_HELP, short_help="Expect so many replicas.")
+@click.command("order", help=ORDER_HELP, short_help="Override the replica count.")
 @click.argument("number", metavar="N|none")
 @member_options
-@click.option("--force", is_flag=True, help="Does not wait for windows.")
+@click.option("--force", is_flag=True, help="Skip stabilization windows and scale-down holds.")
 def order(*, number: str, url: str, token_file: str, request_timeout: float, force: bool) -> None:
     if number != "none" and not number.isdecimal():
-        raise click.UsageError(f'"{number}" is no number of replicas; write one, or none.')
+        raise click.UsageError(f'Invalid replica count "{number}"; pass a number or none.')
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     wanted = None if number == "none" else int(number)
@@ -168,12 +177,28 @@ def order(*, number: str, url: str, token_file: str, request_timeout: float, for
 _SECONDS: Final = click.FloatRange(min=0)
 
 
-@click.command("schedule", help=SCHEDULE_HELP, short_help="Let the running round come later.")
+@click.command("schedule", help=SCHEDULE_HELP, short_help="Postpone the current round.")
 @member_options
-@click.option("--start", default=0.0, type=_SECONDS, metavar="SECONDS", help="Until it starts.")
-@click.option("--end", default=0.0, type=_SECONDS, metavar="SECONDS", help="From start to end.")
 @click.option(
-    "--scaling", default=0.0, type=_SECONDS, metavar="SECONDS", help="From end to scaling."
+    "--start",
+    default=0.0,
+    type=_SECONDS,
+    metavar="SECONDS",
+    help="Minimum delay until the round starts.",
+)
+@click.option(
+    "--end",
+    default=0.0,
+    type=_SECONDS,
+    metavar="SECONDS",
+    help="Minimum delay from the round's start to its end.",
+)
+@click.option(
+    "--scaling",
+    default=0.0,
+    type=_SECONDS,
+    metavar="SECONDS",
+    help="Minimum delay from the round's end to scaling.",
 )
 def schedule(
     *,
@@ -190,10 +215,15 @@ def schedule(
     member_client.schedule(connection, start_s=start, end_s=end, scaling_s=scaling)
 
 
-@click.command("shutdown", help=SHUTDOWN_HELP, short_help="Let this member leave.")
+@click.command("shutdown", help=SHUTDOWN_HELP, short_help="Drain a member.")
 @member_options
 @click.option(
-    "--in", "in_s", default=0.0, type=_SECONDS, metavar="SECONDS", help="Until it leaves."
+    "--in",
+    "in_s",
+    default=0.0,
+    type=_SECONDS,
+    metavar="SECONDS",
+    help="Delay before the drain starts.",
 )
 def shutdown(*, url: str, token_file: str, request_timeout: float, in_s: float) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415
@@ -202,11 +232,15 @@ def shutdown(*, url: str, token_file: str, request_timeout: float, in_s: float) 
 
 
 @click.command(
-    "release-protection", help=RELEASE_HELP, short_help="Give up what protects a number."
+    "release-protection",
+    help=RELEASE_HELP,
+    short_help="Remove scale-down protection from an index.",
 )
 @click.argument("index", type=click.IntRange(min=1))
 @member_options
-@click.option("--operator", default="", help="Who answers for it; else this user.")
+@click.option(
+    "--operator", default="", help="Name for the audit log. Defaults to the current user."
+)
 def release_protection(
     *, index: int, url: str, token_file: str, request_timeout: float, operator: str
 ) -> None:
@@ -217,19 +251,24 @@ def release_protection(
     )
 
 
-@click.command("thaw", help=THAW_HELP, short_help="Let the workload shrink again.")
+@click.command("thaw", help=THAW_HELP, short_help="Resume scale-down.")
 @member_options
-@click.option("--operator", default="", help="Who answers for it; else this user.")
+@click.option(
+    "--operator", default="", help="Name for the audit log. Defaults to the current user."
+)
 def thaw(*, url: str, token_file: str, request_timeout: float, operator: str) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     member_client.thaw(MemberConnection(url, token_file, request_timeout), operator=operator)
 
 
-@click.command("recovered", help=RECOVERED_HELP, short_help="Say what a restart recovered.")
+@click.command("recovered", help=RECOVERED_HELP, short_help="Declare the result of state recovery.")
 @member_options
 @click.option(
-    "--holds-state/--holds-nothing", required=True, default=None, help="What this run has."
+    "--holds-state/--holds-nothing",
+    required=True,
+    default=None,
+    help="Whether the member recovered any state.",
 )
 def recovered(*, url: str, token_file: str, request_timeout: float, holds_state: bool) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415
@@ -239,7 +278,7 @@ def recovered(*, url: str, token_file: str, request_timeout: float, holds_state:
     )
 
 
-@click.command("prestop", help=PRESTOP_HELP, short_help="Leave, and wait until it is drained.")
+@click.command("prestop", help=PRESTOP_HELP, short_help="Drain a member and wait.")
 @member_options
 @click.option(
     "--timeout",
@@ -247,7 +286,7 @@ def recovered(*, url: str, token_file: str, request_timeout: float, holds_state:
     type=_SECONDS,
     metavar="SECONDS",
     show_default=True,
-    help="For how long the drain is waited for.",
+    help="Maximum time to wait for the drain.",
 )
 def prestop(*, url: str, token_file: str, request_timeout: float, timeout: float) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415

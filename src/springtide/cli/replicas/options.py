@@ -21,21 +21,21 @@ def member_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
             default=10.0,
             show_default=True,
             metavar="SECONDS",
-            help="For how long the member is waited for.",
+            help="Timeout of each request.",
         ),
         click.option(
             "--token-file",
             default="",
             metavar="FILE",
             envvar="SPRINGTIDE_REPLICAS_TOKEN_FILE",
-            help="The token that the member asks for.",
+            help="File with the member's bearer token.",
         ),
         click.option(
             "--url",
             default="http://127.0.0.1:9398",
             show_default=True,
             envvar="SPRINGTIDE_REPLICAS_URL",
-            help="The member.",
+            help="URL of the member's admin API.",
         ),
     ):
         command = option(command)

@@ -49,7 +49,10 @@ def run(config: str, here: PodEnvironment) -> None:
     except store.StoreError as error:
         raise CommandError(str(error), UNREACHABLE) from error
     if not was_drained:
-        raise CommandError("This member ended while it still held something.", NOT_DRAINED)
+        raise CommandError(
+            "The member exited before it finished draining; its state may need recovery.",
+            NOT_DRAINED,
+        )
 
 
 async def _run(config: str, loaded: Configured, here: PodEnvironment, log: Log) -> bool:

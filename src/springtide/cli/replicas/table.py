@@ -29,7 +29,7 @@ def status_lines(page: StatusPage, *, now_s: float, width: int | None) -> list[s
     if page.members:
         lines += ["", *members_table(page.members, width=width)]
     if page.complaints:
-        lines += ["", click.style("Complaints, the latest last:", bold=True)]
+        lines += ["", click.style("Problems (oldest first):", bold=True)]
         for each in page.complaints:
             rendered = f"{_ago(each.at, now_s)} ago: {each.message}"
             lines += paragraph(rendered, width=width, indent="  ")
@@ -52,7 +52,9 @@ def members_table(members: Sequence[MemberPage], *, width: int | None) -> list[s
 
 
 def _head(page: StatusPage) -> list[str]:
-    role = "leads" if page.is_leader else f"follows {page.leader}" if page.leader else "no leader"
+    role = (
+        "leader" if page.is_leader else f"follower of {page.leader}" if page.leader else "no leader"
+    )
     index = "no index" if page.index is None else f"index {page.index}"
     facts = [
         click.style(page.name, bold=True),
@@ -73,7 +75,7 @@ def _head(page: StatusPage) -> list[str]:
 def _round(page: StatusPage, now_s: float) -> list[str]:
     found = page.round
     if found is None:
-        return ["Round     none yet: the leader writes the first one after a whole pull"]
+        return ["Round     none yet: the leader starts one after polling all metrics"]
     change = f"{found.current} → {found.expect}" if found.current != found.expect else found.expect
     lines = [f"Round     {found.generation}   {_phase(found)}   {change} replicas"]
     times = (("start", found.start), ("end", found.end), ("scaling", found.scaling))
@@ -89,20 +91,18 @@ def _numbers(page: StatusPage) -> list[str]:
         f"floor {_number(page.stateful_index)}",
         f"highest protected {page.floor or '-'}",
     ]
-    lines = ["Shown     " + "   ".join(facts)]
+    lines = ["Exported  " + "   ".join(facts)]
     age = page.status_age_seconds
     confirmed = "never confirmed" if age is None else f"confirmed {_duration(age)} ago"
     facts = [confirmed]
     if page.clock_offset_seconds is not None and abs(page.clock_offset_seconds) >= 1:
-        facts.append(f"Prometheus' clock is {page.clock_offset_seconds:+.1f} s off")
+        facts.append(f"clock offset to Prometheus {page.clock_offset_seconds:+.1f} s")
     if page.drain_overdue_seconds:
         facts.append(
-            click.style(
-                f"holds state {_duration(page.drain_overdue_seconds)} past its time", fg="yellow"
-            )
+            click.style(f"drain overdue by {_duration(page.drain_overdue_seconds)}", fg="yellow")
         )
     if not page.has_stateful_check:
-        facts.append(click.style("no stateful check: nothing protects it", fg="yellow"))
+        facts.append(click.style("no stateful check: state is unprotected", fg="yellow"))
     lines.append("Status    " + "   ".join(facts))
     return lines
 
@@ -111,10 +111,10 @@ def _reason(page: StatusPage, width: int | None) -> list[str]:
     why = page.why or (page.round.reason if page.round is not None else "")
     lines = []
     if page.ordered is not None:
-        lines.append(f"Order     {page.ordered} replicas")
+        lines.append(f"Override  {page.ordered} replicas")
     if page.suggested_up is not None or page.suggested_down is not None:
         up, down = _number(page.suggested_up), _number(page.suggested_down)
-        lines.append(f"Load      needs at least {up}; {down} would do")
+        lines.append(f"Suggested up {up}   down {down}")
     if why:
         lines += _labeled_paragraph("Why", why, width)
     return lines
@@ -147,17 +147,17 @@ def _inputs(inputs: Sequence[InputPage], now_s: float, width: int | None) -> lis
         ]
         for each in inputs
     ]
-    headers = ["INPUT", "VALUE", "UP", "DOWN", "AGE", "COUNTS"]
+    headers = ["INPUT", "VALUE", "UP", "DOWN", "AGE", "VALID"]
     return table(headers, rows, width=width)
 
 
 def _validity(each: InputPage) -> str:
     if not each.at:
-        return "not asked by this member"
+        return "not polled by this member"
     if each.up_unknown and each.down_unknown:
         return f"no ({each.down_unknown}): {each.why}"
     if each.down_unknown:
-        return f"to grow only ({each.down_unknown}): {each.why}"
+        return f"scale-up only ({each.down_unknown}): {each.why}"
     return "yes" if each.is_checked else "yes, unchecked"
 
 

@@ -235,7 +235,7 @@ def _evaluate(
                 now_ms=due.steady_ms,
                 calm_ms=due.steady_ms + left_ms,
             )
-            message = f"The windows of older fleets let through {legacy.replicas}."
+            message = f"The legacy windows allow {legacy.replicas} replicas."
             return replace(state, growing=legacy.windows), legacy.replicas, message
         case _:
             assert_never(knobs.window_mode)

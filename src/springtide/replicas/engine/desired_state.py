@@ -24,8 +24,8 @@ class WorkloadSamples(msgspec.Struct, frozen=True, kw_only=True):
 
 def desired_from_samples(heard: WorkloadSamples) -> DesiredState:
     generation, why_generation = _largest(heard, heard.generation, "the generation", least=0)
-    expect, why_expect = _largest(heard, heard.expected, "what is expected", least=1)
-    floor, why_floor = _largest(heard, heard.index, "who must serve", least=0)
+    expect, why_expect = _largest(heard, heard.expected, "the desired count", least=1)
+    floor, why_floor = _largest(heard, heard.index, "the stateful index", least=0)
     is_known = floor is not None
     return DesiredState(
         generation=generation,
@@ -41,15 +41,15 @@ def _largest(
     metrics: WorkloadSamples, table: SampleTable, what: str, *, least: int
 ) -> tuple[int | None, str]:
     if len(table.names) > 1:
-        return None, f"{what} is there by several names: {', '.join(table.names)}"
+        return None, f"{what} exists under several names: {', '.join(table.names)}"
     if table.is_partial:
         return None, f"the samples of {what} may be incomplete"
     counted = _fresh_samples(metrics, table)
     if not counted:
-        return None, f"there is no sample of {what} that is new and a number"
+        return None, f"{what} has no fresh numeric sample"
     largest = max(number for number, _ in counted)
     if largest < least:
-        return None, f"{what} is {largest}, which is no number of members"
+        return None, f"{what} is {largest}, which is not a valid member count"
     return largest, ""
 
 

@@ -83,7 +83,7 @@ def evaluate(
 
 def _demand(suggestion: ReplicaSuggestion, counts: ReplicaCounts) -> StageResult:
     if counts.ordered is not None:
-        message = f"An operator ordered {counts.ordered}."
+        message = f"A manual override requests {counts.ordered}."
         return StageResult(EvaluationStage.DEMAND, counts.ordered, message)
     replicas = choose_replicas(suggestion, counts.expect)
     return StageResult(EvaluationStage.DEMAND, replicas, _explain_demand(suggestion, counts.expect))
@@ -92,44 +92,44 @@ def _demand(suggestion: ReplicaSuggestion, counts: ReplicaCounts) -> StageResult
 def _explain_demand(suggestion: ReplicaSuggestion, expect: int) -> str:
     up, down = suggestion.up, suggestion.down
     if up is not None and up > expect:
-        return f"The load needs {up}, and {expect} are expected."
+        return f"The load needs {up} replicas; the desired count was {expect}."
     if down is None:
-        return f"Nobody can tell whether fewer would do, so {expect} stay."
+        return f"Scale-down inputs are unknown; keeping {expect}."
     if down < expect:
-        return f"The load needs {down}, and {expect} are expected."
-    return f"The load lies between both thresholds of {expect}, so they stay."
+        return f"The load needs {down} replicas; the desired count was {expect}."
+    return f"The load is between the thresholds; keeping {expect}."
 
 
 def _step(raw: int, counts: ReplicaCounts, limits: ReplicaLimits) -> StageResult:
     reached = limit_step(raw, current=counts.current, limits=limits)
     if reached == raw:
-        return StageResult(EvaluationStage.STEP, raw, "One step reaches it.")
+        return StageResult(EvaluationStage.STEP, raw, "Within the step limit.")
     step = abs(reached - counts.current)
     return StageResult(
         EvaluationStage.STEP,
         reached,
-        f"One step is {step}, which from {counts.current} is {reached}.",
+        f"The step limit of {step} allows going from {counts.current} to {reached}.",
     )
 
 
 def _bounds(raw: int, floor: int, limits: ReplicaLimits) -> StageResult:
     reached = apply_bounds(raw, floor=floor, limits=limits)
     if reached == raw:
-        message = "That is within the bounds."
+        message = "Within the bounds."
     elif reached < raw:
-        message = f"At most {limits.most} are allowed."
+        message = f"Capped at the maximum of {limits.most}."
     elif reached == floor:
-        message = f"At least {floor} must stay, because something stands on them."
+        message = f"Raised to the floor of {floor}."
     else:
-        message = f"At least {limits.least} must be."
+        message = f"Raised to the minimum of {limits.least}."
     return StageResult(EvaluationStage.BOUNDS, reached, message)
 
 
 def _explain_windows(raw: int, kept: int, windows: StabilizationWindows) -> str:
     if kept == raw:
-        return f"So it is {kept}."
+        return f"Result: {kept}."
     window_ms = windows.up_ms if raw > kept else windows.down_ms
-    return f"It was not asked for through a window of {window_ms / 1000:g} s, so {kept} it is."
+    return f"The {window_ms / 1000:g} s stabilization window holds the count at {kept}."
 
 
 def limit_step(raw: int, *, current: int, limits: ReplicaLimits) -> int:

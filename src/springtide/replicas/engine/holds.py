@@ -30,7 +30,7 @@ def apply_holds(
     kept = replicas if is_forced else max(replicas, min(standing.expect, limits.most))
     if not holds or kept == replicas:
         return HoldResult(replicas, holds)
-    return HoldResult(kept, (*holds, f"So nothing shrinks, and {kept} stay."))
+    return HoldResult(kept, (*holds, f"Scale-down is blocked; keeping {kept}."))
 
 
 def gap_holds(live: Collection[int]) -> tuple[str, ...]:
@@ -38,15 +38,15 @@ def gap_holds(live: Collection[int]) -> tuple[str, ...]:
     missing = sorted(set(range(1, max(live, default=0))) - set(live))
     if not missing:
         return ()
-    message = f"{_members(missing)} not there, below {max(live)}, which is"
-    return (f"{message}: see why before anybody leaves.",)
+    message = f"{_members(missing)} missing below live member {max(live)}"
+    return (f"{message}; scale-down waits until the gap is closed.",)
 
 
 def clock_holds(offset_ms: int, *, offset_ms_max: int = CLOCK_OFFSET_MS_MAX) -> tuple[str, ...]:
     """Return a hold if the clock skew is too large."""
     if abs(offset_ms) <= offset_ms_max:
         return ()
-    return (f"Our clock is {abs(offset_ms) / 1000:g} s from that of others; set it.",)
+    return (f"The local clock is off by {abs(offset_ms) / 1000:g} s; synchronize it.",)
 
 
 def format_indexes(numbers: Collection[int]) -> str:

@@ -100,7 +100,7 @@ def finish_round(status: ScalingStatus, *, now_ms: int) -> ScalingStatus:
 
 def cancel_round(status: ScalingStatus, *, now_ms: int) -> ScalingStatus:
     """Return a round that keeps the current count and completes immediately."""
-    why = f"It stayed unknown whether fewer are safe, so the {status.current} that run are kept."
+    why = f"Scale-down cancelled because its inputs stayed unknown; keeping {status.current}."
     decision = RoundDecision(current=status.current, expect=status.current, why=why)
     return start_round(status, decision, RoundSchedule(), now_ms=now_ms)
 

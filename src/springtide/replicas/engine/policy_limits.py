@@ -130,8 +130,8 @@ def _limit_direction(
         kept[rule.policy] = stabilized.windows
         if suggested is not None and stabilized.replicas != suggested:
             limited[rule.policy] = stabilized.replicas
-            limits = f"by its own limits for {stabilized.replicas} now"
-            messages.append(f"{rule.policy} asks for {suggested}, and {limits}.")
+            limits = f"its own limits allow {stabilized.replicas}"
+            messages.append(f"{rule.policy} suggests {suggested}, but {limits}.")
     return _DirectionResult(limited, kept, tuple(messages))
 
 

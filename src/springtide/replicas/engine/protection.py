@@ -150,11 +150,11 @@ def _on_recovered(
 def _on_released(state: ProtectionState, event: Released) -> Transition:
     existing = state.records.get(event.index)
     if existing is None:
-        message = f"{event.operator} released number {event.index}, which nothing protected."
+        message = f"{event.operator} released index {event.index}, which was not protected."
         return state, (Audit(message),)
     state, commands = _delete(state, event.index, existing.boot)
     message = (
-        f"{event.operator} released number {event.index}, which {existing.member} may have held."
+        f"{event.operator} released index {event.index}, which was protected for {existing.member}."
     )
     return state, (Audit(message), *commands)
 

@@ -74,7 +74,7 @@ def step(state: ProviderChain, event: Event) -> tuple[ProviderChain, tuple[CallP
             suggestion, complaints = _validate(state.suggestion, name, up, down)
         case ProviderFailed(name=name, why=why):
             suggestion = ReplicaSuggestion(state.suggestion.up, None)
-            complaints = (f"Provider {name} failed, so nothing shrinks: {why}.",)
+            complaints = (f"Provider {name} failed, so scale-down is blocked: {why}.",)
         case _:
             assert_never(event)
     state = replace(
@@ -94,8 +94,8 @@ def _validate(
     before: ReplicaSuggestion, name: str, up: object, down: object
 ) -> tuple[ReplicaSuggestion, tuple[str, ...]]:
     complaints = tuple(
-        f"Provider {name} answered {value!r} to {way}; a whole number from zero belongs."
-        for way, value in (("grow to", up), ("shrink to", down))
+        f"Provider {name} returned {value!r} for {way}; expected a non-negative integer."
+        for way, value in (("scale-up", up), ("scale-down", down))
         if not _is_valid(value)
     )
     up_kept = up if _is_valid(up) else before.up

@@ -45,7 +45,8 @@ def apply_fallbacks(
         ),
         failures=counted,
         words=tuple(
-            f"{name} failed {counted[name]} times in a row, so {replicas} replicas stand for it."
+            f"{name} failed {counted[name]} times in a row; using its fallback of {replicas} "
+            "replicas."
             for name, replicas in active.items()
         ),
     )
@@ -97,7 +98,7 @@ def describe_unknowns(
     for policy in policies:
         found = judged.get(policy.name)
         if found is None:
-            messages.append(f"{policy.name} has no answer yet.")
+            messages.append(f"{policy.name} has no result yet.")
         elif isinstance(found.down, UnknownValue):
             messages.append(f"{policy.name} is unknown ({found.down.label}): {found.down.words}")
     return messages

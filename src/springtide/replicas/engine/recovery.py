@@ -47,10 +47,8 @@ class RecoveryState(msgspec.Struct, frozen=True, kw_only=True):
         if self.mismatch:
             return (self.mismatch,)
         if self.equal_since_ms is None:
-            return ("There was an outage, and what is there was not compared with the status yet.",)
-        return (
-            "There was an outage, and all has agreed with the status since less than a window.",
-        )
+            return ("The workload has not been compared with the status since an outage.",)
+        return ("After an outage, the workload must match the status for a full window.",)
 
 
 class SourceUnavailable(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -122,10 +120,10 @@ def _differences_of_members(config: RecoveryConfig, survey: DistributionSeen) ->
     found = []
     if survey.replicas is not None and survey.replicas != max(exported, survey.floor):
         message = f"The workload is set to {survey.replicas} replicas"
-        found.append(f"{message}, and {max(exported, survey.floor)} belong there.")
+        found.append(f"{message}; expected {max(exported, survey.floor)}.")
     missing = set(range(1, min(exported, survey.status.expect) + 1)) - survey.members
     if missing:
-        found.append(f"Nobody lives under {format_indexes(missing)}.")
+        found.append(f"Indexes without a live member: {format_indexes(missing)}.")
     return found
 
 
@@ -134,11 +132,11 @@ def _differences_of_owners(config: RecoveryConfig, survey: DistributionSeen) -> 
     owning = _expected_targets(config, survey)
     unexpected = survey.owners - set(range(1, owning + config.knobs.rank_slack + 1))
     if unexpected:
-        found.append(f"New state goes to {format_indexes(unexpected)}, which should not own any.")
+        found.append(f"Indexes that are Target but should not be: {format_indexes(unexpected)}.")
     exported = exported_replicas(survey.status, survey.now_ms, knobs=config.knobs)
     idle = set(range(1, min(exported, owning) + 1)) & survey.members - survey.owners
     if idle:
-        found.append(f"No new state goes to {format_indexes(idle)}, which should own some.")
+        found.append(f"Indexes that should be Target but are not: {format_indexes(idle)}.")
     return found
 
 

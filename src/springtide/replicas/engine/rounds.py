@@ -120,9 +120,9 @@ def _on_status(config: RoundConfig, state: RoundState, event: StatusSeen) -> Tra
     problem = status_problem(seen, limits=config.limits, now_ms=event.now_ms)
     is_gone = state.revision == ABSENT
     if not problem and known is not None and not is_gone and seen.generation < known.generation:
-        problem = f"Its generation is {seen.generation}, after {known.generation}."
+        problem = f"Its generation went back from {known.generation} to {seen.generation}."
     if problem:
-        message = f"The stored status is not followed: {problem} The last good one still holds."
+        message = f"The stored status is invalid: {problem} Using the last valid one."
         rejected = max(state.refused_generation, seen.generation)
         state = replace(state, revision=event.revision, is_reading=False)
         return replace(state, refused_generation=rejected), (ReportProblem(message),)
@@ -136,7 +136,7 @@ def _on_status(config: RoundConfig, state: RoundState, event: StatusSeen) -> Tra
 def _on_unreadable(state: RoundState, event: StatusUnreadable) -> Transition:
     if event.revision < state.revision:
         return state, ()
-    message = f"The stored status cannot be read: {event.why} The last good one still holds."
+    message = f"The stored status cannot be read: {event.why} Using the last valid one."
     primed: tuple[Command, ...] = ()
     if state.is_reading and state.status is not None:
         primed = (PrimeWindows(state.status.expect),)
@@ -164,7 +164,7 @@ def _on_decision(config: RoundConfig, state: RoundState, event: Decided) -> Tran
 def _seed_status(state: RoundState, event: Decided) -> Transition:
     """Write the initial status from the member count, regardless of load."""
     observed = max(1, event.observed)
-    why = f"There was no status, and {observed} members are there."
+    why = f"Initial status from {observed} observed members."
     decision = RoundDecision(current=observed, expect=observed, why=why)
     first = start_round(None, decision, RoundSchedule(), now_ms=event.now_ms)
     first = replace(first, generation=_generation_after(None, event.now_ms))

@@ -12,11 +12,11 @@ AHEAD_MS_MAX: Final = 24 * 3600 * 1000
 def status_problem(status: ScalingStatus, *, limits: ReplicaLimits, now_ms: int) -> str:
     """Return why the status is invalid, or an empty string."""
     if not 1 <= status.expect <= 2 * limits.most:
-        return f"It expects {status.expect} replicas; from 1 to {2 * limits.most} can be."
+        return f"It expects {status.expect} replicas; the valid range is 1 to {2 * limits.most}."
     if status.current < 0:
-        return f"It says that {status.current} replicas run; fewer than none cannot."
+        return f"Its current replica count is negative ({status.current})."
     if not status.start_ms <= status.end_ms <= status.scaling_ms:
         return "Its round starts after its end, or ends after the scaling."
     if status.scaling_ms > now_ms + AHEAD_MS_MAX:
-        return "Its round lies more than a day ahead."
+        return "Its round is more than a day ahead."
     return ""

@@ -106,16 +106,18 @@ def is_retryable(verdict: PolicyValue) -> bool:
 def _query_failure(result: QueryRejected | HttpFailed | Unreadable | Unreachable) -> UnknownValue:
     match result:
         case Unreachable(why=why):
-            return UnknownValue(UnknownReason.TRANSPORT, f"Prometheus could not be asked: {why}.")
+            return UnknownValue(UnknownReason.TRANSPORT, f"The Prometheus request failed: {why}.")
         case HttpFailed(status=status):
-            words = f"What answers in Prometheus' place says HTTP {status}; check its address."
+            words = (
+                f"The server returned HTTP {status} without a Prometheus response; check the URL."
+            )
             return UnknownValue(UnknownReason.HTTP, words, str(status))
         case QueryRejected(kind=kind, message=message):
             return UnknownValue(
-                UnknownReason.API, f"Prometheus refuses the query: {message}.", kind
+                UnknownReason.API, f"Prometheus rejected the query: {message}.", kind
             )
         case Unreadable(why=why):
-            return UnknownValue(UnknownReason.PARSE, f"The answer cannot be read: {why}.")
+            return UnknownValue(UnknownReason.PARSE, f"The response cannot be read: {why}.")
         case _:
             assert_never(result)
 
@@ -127,10 +129,10 @@ def _value(policy: MetricPolicy, rows: QueryRows) -> PolicyValue:
             return Decimal(0)
         return UnknownValue(UnknownReason.NO_DATA, "No series matches; check the metric's name.")
     if len(values) > 1 and policy.multi is MultiSeriesMode.ERROR:
-        message = f"{len(values)} series match where one total belongs; aggregate them."
+        message = f"Expected one total, got {len(values)} series; aggregate them."
         return UnknownValue(UnknownReason.AMBIGUOUS, message)
     if not all(each.is_finite() for each in values):
-        return UnknownValue(UnknownReason.NAN, "The value is no number.")
+        return UnknownValue(UnknownReason.NAN, "The value is not a finite number.")
     return total(values) if policy.multi is MultiSeriesMode.SUM else max(values)
 
 
@@ -155,10 +157,10 @@ def _check_range(validity: Validity, value: Decimal) -> Iterator[UnknownValue]:
         for each in (validity.value_min, validity.value_max)
     )
     if value < 0:
-        yield UnknownValue(UnknownReason.NEGATIVE, f"The total is {value}, below zero.")
+        yield UnknownValue(UnknownReason.NEGATIVE, f"The total is negative ({value}).")
     if (least is not None and value < least) or (most is not None and value > most):
         yield UnknownValue(
-            UnknownReason.BOUNDS, f"The total {value} is out of the bounds set for it."
+            UnknownReason.BOUNDS, f"The total {value} is outside valueMin and valueMax."
         )
 
 
@@ -169,16 +171,18 @@ def _check_freshness(
     is_missing = age_s is None and rows.count is not None and policy.is_aged
     if is_missing or (age_s is not None and not _is_fresh(age_s, policy.validity)):
         age = "unknown" if age_s is None else f"{age_s:f} s"
-        message = f"The oldest member's data has an age of {age}; allowed are"
+        message = f"The age of the oldest member data is {age}; the limit is"
         yield UnknownValue(
             UnknownReason.STALE, f"{message} {policy.validity.data_age_max_ms / 1000:g} s."
         )
     if context.received_ago_ms > context.received_ago_max_ms:
         ago_s = context.received_ago_ms / 1000
-        yield UnknownValue(UnknownReason.STALE, f"The answer came {ago_s:g} s ago.")
+        yield UnknownValue(UnknownReason.STALE, f"The last result is {ago_s:g} s old.")
     skew_ms = abs(rows.at_ms - context.now_ms) if rows.at_ms is not None else 0
     if skew_ms > policy.validity.clock_skew_max_ms:
-        message = f"Prometheus' clock and ours are {skew_ms / 1000:g} s apart; set them."
+        message = (
+            f"The local and Prometheus clocks are {skew_ms / 1000:g} s apart; synchronize them."
+        )
         yield UnknownValue(UnknownReason.CLOCK, message)
 
 
@@ -200,10 +204,12 @@ def _check_coverage(
         yield UnknownValue(UnknownReason.COVERAGE, message)
     do_block = validity.do_warnings_block_up if is_up else validity.do_warnings_block_down
     if rows.warnings and do_block:
-        message = f"Prometheus warns that parts may be missing: {rows.warnings[0]}."
+        message = f"Prometheus warns that data may be missing: {rows.warnings[0]}."
         yield UnknownValue(UnknownReason.WARNING, message)
 
 
 def _check_zero(validity: Validity, value: Decimal) -> Iterator[UnknownValue]:
     if value == 0 and validity.is_zero_unknown:
-        yield UnknownValue(UnknownReason.ZERO, "The total is zero, which living members never use.")
+        yield UnknownValue(
+            UnknownReason.ZERO, "The total is zero, which this policy treats as unknown."
+        )

@@ -49,8 +49,8 @@ class VictimState(msgspec.Struct, frozen=True, kw_only=True):
         """The reasons that block scale-down, if any."""
         if not self.wrong:
             return ()
-        message = f"{', '.join(self.wrong)} was taken away while it served"
-        return (f"{message}: see why, and let the workload shrink again.",)
+        message = f"{', '.join(self.wrong)} was deleted while serving"
+        return (f"{message}; investigate, then run `springtide replicas thaw`.",)
 
 
 class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -169,7 +169,7 @@ def _leaving(state: VictimState, seen: PodsSeen) -> int:
 
 
 def _wrong_victim_message(pod: str) -> str:
-    return f"{pod} served, and its controller took it away; nothing shrinks from now on."
+    return f"{pod} was deleted while serving; scale-down is now frozen."
 
 
 def _update_costs(state: VictimState, seen: PodsSeen) -> tuple[VictimState, tuple[SetCost, ...]]:

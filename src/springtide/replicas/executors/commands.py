@@ -29,20 +29,20 @@ class CommandExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 class CommandExecutor:
     def __init__(self, called: CommandExecutorConfig) -> None:
-        self._called = called
+        self._config = called
 
     async def observe(self) -> MemberObservation:
-        command = self._called.observe
+        command = self._config.observe
         try:
-            finished = await run(command, environ=self._environ, timeout_s=self._called.timeout_s)
+            finished = await run(command, environ=self._environ, timeout_s=self._config.timeout_s)
         except (ActionFailedError, OutcomeUnknownError) as error:
             raise ObservationError(str(error)) from error
         if finished.code:
-            raise ObservationError(f"{command[0]} ended with {finished.code}{finished.words}.")
+            raise ObservationError(f"{command[0]} exited with {finished.code}{finished.words}.")
         try:
             return read_observation(finished.output)
         except MalformedObjectError as error:
-            raise ObservationError(f"What {command[0]} prints cannot be read: {error}") from error
+            raise ObservationError(f"The output of {command[0]} cannot be read: {error}") from error
 
     async def scale(self, order: ScaleRequest) -> None:
         environ = {
@@ -52,13 +52,13 @@ class CommandExecutor:
             "HPA_CURRENT": str(order.current),
             "HPA_KEEP": ",".join(map(str, order.keep)),
         }
-        command = self._called.command
-        finished = await run(command, environ=environ, timeout_s=self._called.timeout_s)
+        command = self._config.command
+        finished = await run(command, environ=environ, timeout_s=self._config.timeout_s)
         if finished.code < 0 or finished.code == EX_TEMPFAIL:
-            raise OutcomeUnknownError(f"{command[0]} ended with {finished.code}{finished.words}.")
+            raise OutcomeUnknownError(f"{command[0]} exited with {finished.code}{finished.words}.")
         if finished.code:
-            raise ActionFailedError(f"{command[0]} ended with {finished.code}{finished.words}.")
+            raise ActionFailedError(f"{command[0]} exited with {finished.code}{finished.words}.")
 
     @property
     def _environ(self) -> dict[str, str]:
-        return {"HPA_WORKLOAD": self._called.workload}
+        return {"HPA_WORKLOAD": self._config.workload}

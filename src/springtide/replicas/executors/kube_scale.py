@@ -68,7 +68,7 @@ class KubeScaleExecutor:
     async def observe(self) -> MemberObservation:
         """Derive the members and their states from `spec.replicas` and `status.replicas`."""
         try:
-            response = await self._sent(ApiRequest(method="GET", path=self._place.path))
+            response = await self._send(ApiRequest(method="GET", path=self._place.path))
             scale = _SCALE.decode(response.body)
         except ClusterError as error:
             raise ObservationError(str(error)) from error
@@ -95,13 +95,13 @@ class KubeScaleExecutor:
             method="PATCH", path=self._place.path, body=body, content_type=MERGE_PATCH
         )
         try:
-            await self._sent(request)
+            await self._send(request)
         except (ClusterUnreachableError, ApiServerError) as error:
             raise OutcomeUnknownError(str(error)) from error
         except ClusterError as error:
             raise ActionFailedError(str(error)) from error
 
-    async def _sent(self, request: ApiRequest) -> ApiResponse:
+    async def _send(self, request: ApiRequest) -> ApiResponse:
         response = await self._api.send(request)
         if response.status != _OK:
             what = f"the scale of {self._place.resource} {self._place.name}"

@@ -57,7 +57,7 @@ class ProcessExecutor:
             found = [self._node(index) for index in indexes]
         except OSError as error:
             why = f"{self._pool.folder} cannot be read: {error.strerror or error}."
-            raise ObservationError(f"{why} Give the executor the right to.") from error
+            raise ObservationError(f"{why} Check the directory's permissions.") from error
         nodes = tuple(each for each in found if each is not None)
         return MemberObservation(replicas=len(nodes), nodes=nodes)
 
@@ -107,7 +107,8 @@ class ProcessExecutor:
         if code:
             why = os.strerror(code)
             raise ActionFailedError(
-                f"{command[0]} cannot be run for member {index}: {why}. Correct command."
+                f"{command[0]} cannot be run for member {index}: {why}. Correct "
+                "executor.process.command."
             )
 
     async def _ended(self, process: asyncio.subprocess.Process, index: int) -> int:
@@ -117,9 +118,7 @@ class ProcessExecutor:
                 return await process.wait()
         except TimeoutError as error:
             took = f"{self._pool.timeout_s:g} s"
-            raise OutcomeUnknownError(
-                f"Member {index} did not begin to run within {took}."
-            ) from error
+            raise OutcomeUnknownError(f"Member {index} did not start within {took}.") from error
         finally:
             if process.returncode is None:
                 process.kill()
@@ -150,7 +149,7 @@ class ProcessExecutor:
         if identity is None:
             if pid_files.is_locked(self._lock(index)):
                 raise ActionFailedError(
-                    f"Member {index} is only being started. It is stopped when it runs."
+                    f"Member {index} is still starting; it will be stopped once it runs."
                 )
             return
         if pid_files.is_running(identity) and number is not signal.SIGKILL:

@@ -28,7 +28,8 @@ def lock_state_directory(folder: Path) -> Iterator[None]:
     except BlockingIOError as error:
         os.close(lock)
         raise StateDirectoryError(
-            f"Another executor has {folder}. End it, or give each workload its own stateDirectory."
+            f"Another executor has locked {folder}. Stop it, or give each workload its own "
+            "stateDirectory."
         ) from error
     try:
         yield

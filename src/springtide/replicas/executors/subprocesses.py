@@ -58,7 +58,7 @@ async def run(
             return await _communicate(process)
     except TimeoutError as error:
         raise OutcomeUnknownError(
-            f"{command[0]} did not end within {timeout_s:g} s and was killed."
+            f"{command[0]} timed out after {timeout_s:g} s and was killed."
         ) from error
     finally:
         if process.returncode is None:

@@ -45,7 +45,7 @@ class SystemdExecutor:
     async def observe(self) -> MemberObservation:
         pattern = self._units.unit("*")
         try:
-            output = await self._called("show", "--property=Id,ActiveState,Job", "--", pattern)
+            output = await self._systemctl("show", "--property=Id,ActiveState,Job", "--", pattern)
         except ActionFailedError as error:
             raise ObservationError(str(error)) from error
         blocks = output.decode(errors="replace").strip().split("\n\n")
@@ -55,21 +55,21 @@ class SystemdExecutor:
 
     async def start(self, index: int) -> None:
         """Start the unit and wait for the job to finish."""
-        await self._called("start", "--", self._units.unit(str(index)))
+        await self._systemctl("start", "--", self._units.unit(str(index)))
 
     async def stop(self, index: int) -> None:
-        await self._called("stop", "--no-block", "--", self._units.unit(str(index)))
+        await self._systemctl("stop", "--no-block", "--", self._units.unit(str(index)))
 
     async def kill(self, index: int) -> None:
-        await self._called("kill", "--signal=SIGKILL", "--", self._units.unit(str(index)))
+        await self._systemctl("kill", "--signal=SIGKILL", "--", self._units.unit(str(index)))
 
-    async def _called(self, *arguments: str) -> bytes:
+    async def _systemctl(self, *arguments: str) -> bytes:
         scope = ("--user",) if self._units.is_of_user else ()
         command = (PROGRAM, *scope, "--no-ask-password", *arguments)
         finished = await run(command, environ=self._units.environ, timeout_s=self._units.timeout_s)
         if finished.code:
             what = f"{PROGRAM} {arguments[0]} {arguments[-1]}"
-            raise ActionFailedError(f"{what} ended with {finished.code}{finished.words}.")
+            raise ActionFailedError(f"{what} exited with {finished.code}{finished.words}.")
         return finished.output
 
     def _node(self, block: str) -> MemberInstance | None:

@@ -83,15 +83,15 @@ class WebhookExecutor(HttpClientOwner):
     async def observe(self) -> MemberObservation:
         url = self._hook.observe_url
         try:
-            status, body = await self._sent("GET", url)
+            status, body = await self._send("GET", url)
         except ExecutorError as error:
             raise ObservationError(str(error)) from error
         if status not in _SUCCESS:
-            raise ObservationError(f"{url} answered with code {status}.")
+            raise ObservationError(f"{url} returned HTTP {status}.")
         try:
             observation = read_observation(body)
         except MalformedObjectError as error:
-            raise ObservationError(f"What {url} answers cannot be read: {error}") from error
+            raise ObservationError(f"The response from {url} cannot be read: {error}") from error
         self._used_counts.add(len(observation.members))
         if (pending := self._pending) is not None:
             before, pending.gap = pending.gap, abs(pending.desired - len(observation.members))
@@ -103,13 +103,13 @@ class WebhookExecutor(HttpClientOwner):
         hook = self._hook
         body = _Body(hook.workload, order.generation, order.desired, order.current, order.keep)
         pending = self._pending = self._order_for(order)
-        status, _ = await self._sent(
+        status, _ = await self._send(
             "POST", hook.url, body=msgspec.json.encode(body), key=pending.key
         )
         if status in _SUCCESS:
             pending.accepted += 1
             return
-        what = f"{hook.url} answered with code {status}."
+        what = f"{hook.url} returned HTTP {status}."
         if status in _REJECTED and status not in _AMBIGUOUS:
             raise ActionFailedError(what)
         raise OutcomeUnknownError(what)
@@ -131,7 +131,7 @@ class WebhookExecutor(HttpClientOwner):
             key=key, desired=order.desired, gap=abs(order.desired - order.current)
         )
 
-    async def _sent(
+    async def _send(
         self, method: str, url: str, *, body: bytes | None = None, key: str = ""
     ) -> tuple[int, bytes]:
         try:
@@ -145,12 +145,12 @@ class WebhookExecutor(HttpClientOwner):
                 return await self._answered(method, url, headers, body)
         except TimeoutError as error:
             took = f"{self._hook.timeout_s:g} s"
-            raise OutcomeUnknownError(f"{url} gave no whole answer within {took}.") from error
+            raise OutcomeUnknownError(f"{url} timed out after {took}.") from error
         except (httpx2.ConnectError, httpx2.InvalidURL, httpx2.UnsupportedProtocol) as error:
             raise ActionFailedError(f"{url} cannot be reached: {describe_error(error)}.") from error
         except (httpx2.RequestError, OSError) as error:
             raise OutcomeUnknownError(
-                f"The connection to {url} broke: {describe_error(error)}."
+                f"The connection to {url} failed: {describe_error(error)}."
             ) from error
 
     async def _answered(
@@ -164,6 +164,6 @@ class WebhookExecutor(HttpClientOwner):
                 kept += part
                 if len(kept) > RESPONSE_BYTES_MAX:
                     raise OutcomeUnknownError(
-                        f"{url} answered more than {RESPONSE_BYTES_MAX >> 20} MiB."
+                        f"{url} returned more than {RESPONSE_BYTES_MAX >> 20} MiB."
                     )
             return response.status_code, bytes(kept)

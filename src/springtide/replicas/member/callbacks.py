@@ -15,8 +15,10 @@ from springtide.base.errors import SpringtideError
 from springtide.replicas.engine.label_messages import CheckResult
 
 CALLBACK_S_MAX: Final = 5.0
-READY_CHECK_FAILED: Final = "The ready check {why}. This member does not serve until it says yes."
-STATEFUL_CHECK_FAILED: Final = "The stateful check {why}. This member stays until it says no."
+READY_CHECK_FAILED: Final = "The ready check {why}. This member is not Ready until it returns true."
+STATEFUL_CHECK_FAILED: Final = (
+    "The stateful check {why}. This member stays Ready until it returns false."
+)
 
 CheckFunction: TypeAlias = Callable[[], bool | Awaitable[bool]]
 
@@ -44,7 +46,7 @@ class Callback(msgspec.Struct, frozen=True):
                     result = self.function(*arguments)
                 return await result if inspect.isawaitable(result) else result
         except TimeoutError:
-            return Failed(f"no answer within {self.timeout_s:g} s")
+            return Failed(f"timed out after {self.timeout_s:g} s")
         except Exception as error:  # noqa: BLE001 - whatever the application raises, it gave no answer
             return Failed(str(error) if isinstance(error, SpringtideError) else repr(error))
 
@@ -74,13 +76,13 @@ class ApplicationChecks:
 
     async def ready(self) -> CheckResult:
         """Run the ready check; a failure counts as NO."""
-        found = await self._asked(self._ready, READY_CHECK_FAILED)
+        found = await self._request(self._ready, READY_CHECK_FAILED)
         return CheckResult.NO if found is CheckResult.UNKNOWN else found
 
     async def stateful(self) -> CheckResult:
-        return await self._asked(self._stateful, STATEFUL_CHECK_FAILED)
+        return await self._request(self._stateful, STATEFUL_CHECK_FAILED)
 
-    async def _asked(self, callback: Callback | None, template: str) -> CheckResult:
+    async def _request(self, callback: Callback | None, template: str) -> CheckResult:
         if callback is None:
             return CheckResult.ABSENT
         result = await callback.call()
@@ -96,4 +98,4 @@ class ApplicationChecks:
 def _describe_failure(result: object) -> str:
     if isinstance(result, Failed):
         return f"failed: {result.why}"
-    return f"said {result!r:.100}, which is neither true nor false"
+    return f"returned {result!r:.100} instead of a boolean"

@@ -76,9 +76,9 @@ class ControllerComponents:
         }
         async with asyncio.TaskGroup() as group:
             for name, work in works.items():
-                group.create_task(self._kept(name, work))
+                group.create_task(self._supervise(name, work))
 
-    async def _kept(self, name: str, work: Callable[[], Awaitable[Never]]) -> Never:
+    async def _supervise(self, name: str, work: Callable[[], Awaitable[Never]]) -> Never:
         """Run a component; after an exception, log it and restart with the state intact."""
         delays_s = backoff_delays(RESTART_S_MIN, RESTART_S_MAX)
         while True:

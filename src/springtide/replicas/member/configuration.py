@@ -52,11 +52,11 @@ class MemberConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_configuration(config: str) -> MemberConfiguration:
-    """Read a file, or standard input for `-`; raises FileFault or DocumentFault."""
+    """Read a file, or standard input for `-`; raises FileError or DocumentError."""
     source = files.read((config,), sys.stdin.buffer if config == _STDIN else io.BytesIO())[0]
     found = yaml.load_documents(source.data, source.name)
     if len(found) != 1:
-        reason = f"the file holds {len(found)} documents; write exactly one."
+        reason = f"the file contains {len(found)} documents; expected exactly one."
         raise Origin(source=source.name).fault((), reason)
     return _validate(found[0].value, Origin(source=source.name, document=found[0]))
 

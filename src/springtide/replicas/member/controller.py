@@ -221,15 +221,15 @@ class ReplicaController:
         before = self._context.settings
         if _immutable_settings(settings) != _immutable_settings(before):
             raise ValueError(
-                "The workload, the way of election and that of numbers stay as they are; "
-                "start anew to change them."
+                "workload, election and indexAllocation cannot be reloaded; restart the member to "
+                "change them."
             )
         if (settings.knobs.mode is ControllerMode.OBSERVE) != (
             before.knobs.mode is ControllerMode.OBSERVE
         ):
             # Observe mode uses different store keys, which are fixed at start.
             raise ValueError(
-                "Whether members only observe stays as it is; start anew to change it."
+                "Observe mode cannot be switched by a reload; restart the member to change it."
             )
         self._call_hooks(self._hooks.cleanup)
         self._context.settings = settings
@@ -308,9 +308,9 @@ class ReplicaController:
                     )
             if self._is_drained():
                 self._drained.set()
-            await self._until_stirred()
+            await self._wait_for_change()
 
-    async def _until_stirred(self) -> None:
+    async def _wait_for_change(self) -> None:
         """Wait for a change or the refresh interval."""
         found = self._snapshot
         is_idle = found.phase in {None, RoundPhase.DONE} and not found.is_stopping

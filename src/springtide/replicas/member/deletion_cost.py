@@ -25,7 +25,7 @@ CHECK_INTERVAL_MS: Final = 5_000
 class DeletionCoordinator:
     def __init__(self, context: MemberContext, performing: DecisionRunner) -> None:
         self._context = context
-        self._performing = performing
+        self._runner = performing
         self._looked_ms: int | None = None
         self.wrong_victims = 0
         self.state = VictimState()
@@ -57,7 +57,7 @@ class DeletionCoordinator:
             steady_ms=steady_ms,
             cause="look",
             # Read after the pods, so that the count accounts for every deletion.
-            replicas=await self._performing.replicas(),
+            replicas=await self._runner.replicas(),
             is_leader=is_leader,
         )
         self.state, commands = victims.step(self.state, event)

@@ -203,7 +203,7 @@ class Discovery:
     def watch(self, mode: WatchMode = "all") -> None:
         """Watch all values, only the discovery's own, or none."""
         if mode not in get_args(WatchMode):
-            raise ValueError(f'"{mode}" is none of {", ".join(get_args(WatchMode))}.')
+            raise ValueError(f'"{mode}" is not one of {", ".join(get_args(WatchMode))}.')
         before, self._mode = self._mode, mode
         try:
             self.woken()

@@ -62,7 +62,7 @@ class DeterministicLock:
 
     async def renew(self, token: int) -> None:
         if not self.is_ours:
-            raise StoreConflictError("NotFirst", "Another member is first in the order of all.")
+            raise StoreConflictError("NotFirst", "Another member now leads by member order.")
 
     async def release(self, token: int) -> None:
         """There is nothing to release."""
@@ -74,8 +74,8 @@ class MemberElector:
     ) -> None:
         self._context = context
         self._lock = lock
-        self._office = office
-        self._woken = asyncio.Event()
+        self._callbacks = office
+        self._wakeup = asyncio.Event()
         self._wanted: list[Command] = []
         self._next_renewal_ms = 0
         self._is_free = False
@@ -83,17 +83,17 @@ class MemberElector:
 
     def tell(self, event: Event) -> None:
         """Apply an event. Callbacks run immediately; lock operations are queued."""
-        self._fold(event)
-        self._woken.set()
+        self._apply(event)
+        self._wakeup.set()
 
-    def _fold(self, event: Event) -> None:
+    def _apply(self, event: Event) -> None:
         self.state, commands = step(leadership_timing(self._context.settings), self.state, event)
         for command in commands:
             match command:
                 case BeginLeading(token=token):
-                    self._office.begin(token)
+                    self._callbacks.begin(token)
                 case EndLeading():
-                    self._office.end()
+                    self._callbacks.end()
                 case TryLock() | ReleaseLock():
                     self._wanted.append(command)
                 case WakeAt():
@@ -126,9 +126,9 @@ class MemberElector:
     def _tick(self) -> None:
         """Advance the clock, and retry a free lock after a failed attempt."""
         now_ms = self._context.times.steady_ms()
-        self._fold(Tick(now_ms=now_ms, cause="clock"))
+        self._apply(Tick(now_ms=now_ms, cause="clock"))
         if self._is_free and self.state.stage is LeadershipStage.FOLLOWER:
-            self._fold(LockSeen(is_free=True, now_ms=now_ms, cause="clock"))
+            self._apply(LockSeen(is_free=True, now_ms=now_ms, cause="clock"))
 
     @property
     def _is_renewal_due(self) -> bool:
@@ -143,10 +143,10 @@ class MemberElector:
             waits_s.append((self.state.try_at_ms - now_ms) / 1000)
         try:
             async with asyncio.timeout(min(waits_s)):
-                await self._woken.wait()
+                await self._wakeup.wait()
         except TimeoutError:
             pass
-        self._woken.clear()
+        self._wakeup.clear()
 
     async def _perform(self, command: Command) -> None:
         match command:
@@ -167,11 +167,11 @@ class MemberElector:
         except (StoreError, TimeoutError) as error:
             self._context.count_backend_error("acquire", str(error))
         if grant is None:
-            self._fold(NotWon(cause="lock"))
+            self._apply(NotWon(cause="lock"))
             return
         self._next_renewal_ms = sent_ms + timing.ttl_ms // RENEWALS
         won = Won(token=grant.token, asked_ms=sent_ms, now_ms=times.steady_ms(), cause="lock")
-        self._fold(won)
+        self._apply(won)
 
     async def _renew(self) -> None:
         times, timing = self._context.times, leadership_timing(self._context.settings)
@@ -182,11 +182,11 @@ class MemberElector:
                 await self._lock.renew(token)
         except StoreConflictError as error:
             self._context.log("lock_lost", why=str(error))
-            self._fold(Deposed(token=token, cause="lock"))
+            self._apply(Deposed(token=token, cause="lock"))
         except (StoreError, TimeoutError) as error:
             self._context.count_backend_error("renew", str(error))
         else:
-            self._fold(Renewed(asked_ms=sent_ms, cause="lock"))
+            self._apply(Renewed(asked_ms=sent_ms, cause="lock"))
 
     async def _release(self, token: int) -> None:
         try:

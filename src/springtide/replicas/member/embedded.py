@@ -120,7 +120,7 @@ async def start_member(
 def _check_callbacks(
     config: MemberConfiguration, metrics: Mapping[str, Observe], callbacks: Mapping[str, object]
 ) -> None:
-    """Raise InvalidDocument if a check or a metric would have no effect."""
+    """Raise InvalidDocumentError if a check or a metric would have no effect."""
     for field, callback in callbacks.items():
         if getattr(config.document.application, field) and callback is None:
             reason = "an embedded member calls no URLs; pass a function to start_member instead."

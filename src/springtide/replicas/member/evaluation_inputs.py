@@ -81,28 +81,28 @@ class EvaluationInputs:
         performing: DecisionRunner,
     ) -> None:
         self._context = context
-        self._pulls = pulls
-        self._labelling = labelling
-        self._performing = performing
+        self._poller = pulls
+        self._labels = labelling
+        self._runner = performing
         self.recovering = OutageTracker(context)
         self.coordinating = DeletionCoordinator(context, performing)
 
     async def due(self, status: ScalingStatus | None) -> EvaluationDue:
         """Build the event for an evaluation now."""
-        members = self._pulls.members
+        members = self._poller.members
         needs_replicas = status is None or self.recovering.state.is_due
-        replicas = await self._performing.replicas() if needs_replicas else None
+        replicas = await self._runner.replicas() if needs_replicas else None
         if status is not None and self.recovering.state.is_due:
             await self.recovering.survey(
                 status,
                 members,
                 numbers=member_indexes(members),
                 replicas=replicas,
-                floor=floor(self._labelling.protection.records),
+                floor=floor(self._labels.protection.records),
             )
         times = self._context.times
         return EvaluationDue(
-            judged=self._pulls.judged(),
+            judged=self._poller.judged(),
             observed=max(observed_replicas(members), replicas or 0, 1),
             now_ms=times.now_ms(),
             steady_ms=times.steady_ms(),
@@ -114,7 +114,7 @@ class EvaluationInputs:
 
     def note_metrics(self) -> None:
         """Record a metrics outage if every query failed."""
-        results = [each.came for each in self._pulls.pulls.values() if each.came is not None]
+        results = [each.came for each in self._poller.pulls.values() if each.came is not None]
         if results:
             is_unavailable = not any(isinstance(each.answer, QuerySucceeded) for each in results)
             self.recovering.note(OutageSource.METRICS, is_away=is_unavailable)
@@ -122,11 +122,11 @@ class EvaluationInputs:
     async def coordinate(self, status: ScalingStatus | None, *, is_leader: bool) -> None:
         """Run Deployment coordination, if it is enabled."""
         if status is not None and self.coordinating.is_wanted:
-            members = self._pulls.members
+            members = self._poller.members
             await self.coordinating.look(members, status.expect, is_leader=is_leader)
 
     def _holds(self, members: tuple[Member, ...]) -> tuple[str, ...]:
-        offset_ms = self._pulls.clock_offset_ms
+        offset_ms = self._poller.clock_offset_ms
         living = [each.index for each in members if each.index is not None and each.is_alive]
         has_stable_indexes = self._context.identity.has_ordinal or self._context.is_allocated
         return (
@@ -140,7 +140,7 @@ class EvaluationInputs:
         """With legacy rank slack, the floor is the leader's own rank; otherwise 0."""
         if self._context.identity.has_ordinal or self._context.settings.knobs.rank_slack == 0:
             return 0
-        return self._labelling.state.plan.index or 0
+        return self._labels.state.plan.index or 0
 
 
 def observed_replicas(members: tuple[Member, ...]) -> int:

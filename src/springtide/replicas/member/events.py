@@ -117,10 +117,13 @@ class EventDispatcher:
         """Add a listener; return a function that removes it."""
         if kind not in KINDS:
             known = ", ".join(KINDS)
-            raise ValueError(f'Nothing is called "{kind}"; write one of: {known}.')
+            raise ValueError(f'Unknown event kind "{kind}"; use one of: {known}.')
         listeners = self._listening.setdefault(kind, [])
         if len(listeners) >= LISTENERS_MAX:
-            raise ValueError(f"{LISTENERS_MAX} listen to {kind} already; end some first.")
+            raise ValueError(
+                f"The limit of {LISTENERS_MAX} listeners for {kind} is reached; unsubscribe some "
+                "first."
+            )
         listeners.append(callback)
 
         def end() -> None:

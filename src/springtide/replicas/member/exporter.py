@@ -175,7 +175,7 @@ class MemberExporter:
         if observed is None:
             return None
         samples = _labelled(observed, labels)
-        text = f"What the application says for the policy {policy.name}."
+        text = f"Application-reported value for the policy {policy.name}."
         return CollectedMetric(name=name, text=text, kind=policy.kind, samples=samples)
 
     def _observed(self, policy: MetricPolicy | None) -> list[tuple[Labels, float]] | None:
@@ -187,10 +187,10 @@ class MemberExporter:
 
 
 BUILT_IN: Final = {
-    "hpa_rule_cpu_permillage": "Thousandths of a core that this process used lately.",
-    "hpa_rule_main_thread_cpu_permillage": "Thousandths of a core that the event loop used lately.",
-    "hpa_rule_memory_bytes": "Memory that this process holds.",
-    "hpa_rule_recent_max_task_count": "The most tasks that were under way at once lately.",
+    "hpa_rule_cpu_permillage": "Recent CPU usage of this process, in millicores.",
+    "hpa_rule_main_thread_cpu_permillage": "Recent CPU usage of the event loop thread, in millicores.",
+    "hpa_rule_memory_bytes": "Resident memory of this process.",
+    "hpa_rule_recent_max_task_count": "Recent peak number of concurrent tasks.",
 }
 _READ: Final[dict[str, Callable[[BuiltInLoad], int | None]]] = {
     "hpa_rule_cpu_permillage": lambda load: load.process.cpu_permillage(),

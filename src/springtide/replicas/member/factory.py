@@ -28,8 +28,8 @@ STATEFUL_SET: Final = "StatefulSet"
 PERMILLES: Final = 1001
 RETRY_S: Final = 5.0
 NO_ORDINAL: Final = (
-    'The name "{name}" ends in no ordinal, so this member is numbered by the order of all. '
-    "Give its ordinal with --pod-index, or POD_INDEX."
+    'The name "{name}" does not end in an ordinal, so the member\'s rank is used as its index. '
+    "Set the ordinal with --pod-index or POD_INDEX."
 )
 
 
@@ -80,7 +80,7 @@ async def open_controller(
     machine: SystemServices,
     origin: Origin,
 ) -> AsyncIterator[ReplicaController]:
-    """Yield a controller that is not yet started; raises `InvalidDocument` or StoreError."""
+    """Yield a controller that is not yet started; raises `InvalidDocumentError` or StoreError."""
     async with AsyncExitStack() as stack:
         store, here = await _store(stack, document, settings, here, machine=machine, origin=origin)
         identity = resolve_identity(document, here, log=machine.log)

@@ -63,9 +63,7 @@ class Forwarding(msgspec.Struct, frozen=True, kw_only=True):
         if holds:
             return Serve()
         if hops >= self.hops_max:
-            return self._unavailable(
-                f"{key} moves while it is looked for: {hops} members passed on."
-            )
+            return self._unavailable(f"{key} is migrating: the request was forwarded {hops} times.")
         given = next((each for each in members if each.name == given_to and each.is_alive), None)
         if given is not None:
             return Forward(given, hops + 1)
@@ -75,12 +73,12 @@ class Forwarding(msgspec.Struct, frozen=True, kw_only=True):
         self, key: str, hops: int, count: int, members: Sequence[Member]
     ) -> RoutingDecision:
         if count < 1:
-            return self._unavailable("Nobody knows yet how many members are wanted.")
+            return self._unavailable("The desired member count is not known yet.")
         owner = members_by_index(members).get(owner_of(key, count))
         if owner is None:
-            return self._unavailable(f"The owner of {key} is not there.")
+            return self._unavailable(f"The owner of {key} is unavailable.")
         if owner.name == self.name:
-            return self._unavailable(f"{key} belongs here and has not come yet.")
+            return self._unavailable(f"{key} has not been transferred to this member yet.")
         return Forward(owner, hops + 1)
 
     def _unavailable(self, why: str) -> Unavailable:

@@ -11,7 +11,7 @@ PRESTOP_S: Final = 60.0
 
 async def handle_prestop(controller: ReplicaController, request: HttpRequest) -> HttpResponse:
     """Drain the member, and respond when it holds no state or the request's timeout expires."""
-    invalid = text_response(f"timeout has to be seconds from 0 to {DRAIN_S_MAX:g}.", 400)
+    invalid = text_response(f"timeout must be from 0 to {DRAIN_S_MAX:g} seconds.", 400)
     try:
         timeout_s = float(request.query.get("timeout", [""])[0] or PRESTOP_S)
     except ValueError:
@@ -20,4 +20,4 @@ async def handle_prestop(controller: ReplicaController, request: HttpRequest) ->
         return invalid
     if await drain(controller, timeout_s=timeout_s):
         return text_response("drained", 200)
-    return text_response("This member still holds something, and goes on draining.", 504)
+    return text_response("Timed out; this member is still draining.", 504)

@@ -26,10 +26,10 @@ RETRY_S_MAX: Final = 5.0
 class IndexAllocator:
     def __init__(self, context: MemberContext, labelling: LabelPublisher) -> None:
         self._context = context
-        self._labelling = labelling
+        self._labels = labelling
         self._holders: dict[int, str] = {}
         self._is_claimed = False
-        self._woken = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
     def see_members(self, members: tuple[Member, ...]) -> None:
         """Update the index, if it is the member's rank."""
@@ -41,17 +41,17 @@ class IndexAllocator:
         """Record the current holder of each index."""
         self._holders = holders
         self._is_claimed = self._is_claimed and self._context.identity.name in holders.values()
-        self._woken.set()
+        self._wakeup.set()
 
     def confirm(self) -> None:
         """Wake the loop, because the store is reachable."""
-        self._woken.set()
+        self._wakeup.set()
 
     async def run(self) -> Never:
         """Claim an index whenever this member has none, until cancelled."""
         while True:
-            await self._woken.wait()
-            self._woken.clear()
+            await self._wakeup.wait()
+            self._wakeup.clear()
             delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
             while self._context.is_allocated and not await self._is_settled():
                 delay_s = next(delays_s)
@@ -67,12 +67,12 @@ class IndexAllocator:
         index = await self._claimed()
         self._is_claimed = index is not None
         if index is not None and self._know(index):
-            await self._labelling.register()
+            await self._labels.register()
         return self._is_claimed
 
     async def _claimed(self) -> int | None:
         taken = dict(self._holders)
-        before, own = self._labelling.state.plan.index, self._context.identity.name
+        before, own = self._labels.state.plan.index, self._context.identity.name
         try:
             async with asyncio.timeout(CLAIM_S_MAX):
                 for _ in range(CLAIMS_MAX):
@@ -86,10 +86,10 @@ class IndexAllocator:
 
     def _know(self, index: int | None) -> bool:
         """Set the index; return whether it changed."""
-        if index == self._labelling.state.plan.index:
+        if index == self._labels.state.plan.index:
             return False
         self._context.log("number", index=index, allocation=self._allocation)
-        self._labelling.tell(IndexKnown(index=index, cause="members"))
+        self._labels.tell(IndexKnown(index=index, cause="members"))
         return True
 
     @property

@@ -40,12 +40,12 @@ LEAVING_S_MAX: Final = 10.0
 """How long a store outage may delay notifying the application of a lost label."""
 LABELS_AT_ONCE: Final = 8
 UNPROTECTED: Final = (
-    "No stateful check is set, so this member stops serving without anybody knowing what it holds. "
-    "Set one with set_stateful_check."
+    "No stateful check is set, so this member stops serving even if it holds state. Set one with "
+    "set_stateful_check."
 )
 UNPUBLISHED: Final = (
-    "The store did not take what changed here, and the application is told all the same. "
-    "Others see it when the store is back."
+    "A change could not be written to the store; the application is notified anyway. Peers will "
+    "see it when the store recovers."
 )
 
 
@@ -57,7 +57,7 @@ class LabelPublisher:
         )
         self.protection = ProtectionState()
         self._todo: deque[Command] = deque()
-        self._woken = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._shown = (False, False)
         self._has_target = False
         self._has_ready = False
@@ -88,7 +88,7 @@ class LabelPublisher:
             self._unready_ms = self._context.times.steady_ms()
         self._todo.extend(commands)
         self.is_idle = self.is_idle and not self._todo
-        self._woken.set()
+        self._wakeup.set()
 
     def unready_ms(self) -> int | None:
         """Return how long this member has not been Ready, or None if it is."""
@@ -109,7 +109,7 @@ class LabelPublisher:
         if index not in self.protection.records and Protect(index) not in self._todo:
             self._todo.append(Protect(index))
             self.is_idle = False
-            self._woken.set()
+            self._wakeup.set()
 
     def member(self) -> Member:
         """Return the registration to publish."""
@@ -135,7 +135,7 @@ class LabelPublisher:
             await self._until_due()
             for _ in range(LABELS_AT_ONCE):
                 await self._perform_all()
-                if not await self._look():
+                if not await self._poll():
                     break
             self.is_idle = not self._todo
 
@@ -143,10 +143,10 @@ class LabelPublisher:
         wait_s = POLL_STOPPING_S if self.state.plan.is_stopping else self._wait_s()
         try:
             async with asyncio.timeout(wait_s):
-                await self._woken.wait()
+                await self._wakeup.wait()
         except TimeoutError:
             pass
-        self._woken.clear()
+        self._wakeup.clear()
 
     def _wait_s(self) -> float:
         """Return the delay until the next poll or round deadline."""
@@ -157,7 +157,7 @@ class LabelPublisher:
         times = (status.start_ms, status.end_ms, status.scaling_ms)
         return min([POLL_S, *((each - now_ms) / 1000 for each in times if each > now_ms)])
 
-    async def _look(self) -> bool:
+    async def _poll(self) -> bool:
         """Run the relevant checks; return whether commands are pending."""
         checks, state = self._context.checks, self.state
         ready = (
@@ -170,7 +170,7 @@ class LabelPublisher:
             await self._context.complain(checks.untold.pop(0))
         now_ms = self._context.times.now_ms()
         self.tell(ChecksPolled(now_ms=now_ms, cause="look", ready=ready, stateful=stateful))
-        self._woken.clear()
+        self._wakeup.clear()
         return bool(self._todo)
 
     async def _perform_all(self) -> None:

@@ -29,7 +29,10 @@ from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.store import StatusDamaged, StatusRead
 
 WAIT_S_MAX: Final = 1.0
-OVERRIDE_LOST: Final = "The order of {ordered} replicas ended here with the lead of this member. Ask who leads for it again."
+OVERRIDE_LOST: Final = (
+    "The override of {ordered} replicas was cleared because this member lost leadership. Set it "
+    "again on the new leader."
+)
 COMMANDS_MAX: Final = 1024
 """Maximum number of steps that one event may cause."""
 
@@ -44,11 +47,11 @@ class LeaderLoop:
         evaluating: EvaluationInputs,
     ) -> None:
         self._context = context
-        self._pulls = pulls
-        self._performing = performing
-        self._evaluating = evaluating
+        self._poller = pulls
+        self._runner = performing
+        self._inputs = evaluating
         self._has_begun = False
-        self._woken = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self.has_led = False
         self.electing: MemberElector | None = None
         self.next_evaluation_ms: int | None = None
@@ -57,7 +60,7 @@ class LeaderLoop:
 
     @property
     def is_leader(self) -> bool:
-        return self._performing.token is not None
+        return self._runner.token is not None
 
     @property
     def status(self) -> ScalingStatus | None:
@@ -67,15 +70,15 @@ class LeaderLoop:
     def begin(self, token: int) -> None:
         """Start leading."""
         now_ms = self._context.times.steady_ms()
-        self._performing.token, self._has_begun, self.has_led = token, False, True
+        self._runner.token, self._has_begun, self.has_led = token, False, True
         self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
-        self._pulls.begin()
-        self._woken.set()
+        self._poller.begin()
+        self._wakeup.set()
 
     def end(self) -> None:
         """Stop leading and abandon any decision in progress."""
-        self._performing.token, self.next_evaluation_ms = None, None
-        self._woken.set()
+        self._runner.token, self.next_evaluation_ms = None, None
+        self._wakeup.set()
 
     def reload(self, before: ReplicaSettings) -> None:
         expect = self.status.expect if self.status is not None else 1
@@ -88,18 +91,18 @@ class LeaderLoop:
         )
         policies = policy_windows_after_reload(self.state.policies, before, self._context.settings)
         self.state = replace(self.state, windows=windows, policies=policies)
-        self._woken.set()
+        self._wakeup.set()
 
     async def see(self, told: StatusRead | StatusDamaged) -> None:
         """Apply a status read from the store."""
-        await self._fold(self._performing.seen(told))
+        await self._apply(self._runner.seen(told))
 
     async def order(self, event: OverrideSet | round_messages.Rescheduled) -> None:
         """Apply a manual override. A replica override triggers an evaluation immediately."""
-        await self._fold(event)
+        await self._apply(event)
         if self.is_leader and isinstance(event, OverrideSet):
             self.next_evaluation_ms = self._context.times.steady_ms()
-            self._woken.set()
+            self._wakeup.set()
 
     async def run(self) -> Never:
         was_leader = False
@@ -118,64 +121,64 @@ class LeaderLoop:
         """Clear the override and report that, because the next leader does not inherit it."""
         ordered = self.state.ordered
         if ordered is not None:
-            await self._fold(OverrideSet(replicas=None, cause="deposed"))
+            await self._apply(OverrideSet(replicas=None, cause="deposed"))
             await self._context.complain(OVERRIDE_LOST.format(ordered=ordered))
 
     async def _turn(self) -> None:
         if self.is_leader and not self._has_begun:
             self._has_begun = True
-            await self._fold(LeadershipStarted(cause="lead"))
-        elif self.is_leader and self._performing.must_read:
+            await self._apply(LeadershipStarted(cause="lead"))
+        elif self.is_leader and self._runner.must_read:
             await self._read_again()
-        await self._pulls.pull_due(is_leader=self.is_leader)
-        self._evaluating.note_metrics()
+        await self._poller.pull_due(is_leader=self.is_leader)
+        self._inputs.note_metrics()
         if not self.is_leader or self.electing is None:
-            await self._evaluating.coordinate(self.status, is_leader=False)
+            await self._inputs.coordinate(self.status, is_leader=False)
             return
         now_ms = self._context.times.steady_ms()
-        if self._pulls.is_whole:
+        if self._poller.is_whole:
             self.electing.tell(Pulled(now_ms=now_ms, cause="pull"))
-        await self._evaluating.coordinate(self.status, is_leader=True)
+        await self._inputs.coordinate(self.status, is_leader=True)
         is_due = (self.next_evaluation_ms or 0) <= now_ms
         if is_due and self.electing.state.stage is LeadershipStage.LEADING:
             self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
-            await self._fold(await self._evaluating.due(self.status))
+            await self._apply(await self._inputs.due(self.status))
 
     async def _read_again(self) -> None:
-        event = await self._performing.read()
+        event = await self._runner.read()
         if event is not None:
-            await self._fold(event)
+            await self._apply(event)
 
     async def _until_due(self) -> None:
         now_ms = self._context.times.steady_ms()
-        due = [self._pulls.due_ms(is_leader=self.is_leader)]
+        due = [self._poller.due_ms(is_leader=self.is_leader)]
         if self.is_leader:
             due.append(self.next_evaluation_ms)
         waits_s = [(each - now_ms) / 1000 for each in due if each is not None and each > now_ms]
         try:
             async with asyncio.timeout(min([WAIT_S_MAX, *waits_s])):
-                await self._woken.wait()
+                await self._wakeup.wait()
         except TimeoutError:
             pass
-        self._woken.clear()
+        self._wakeup.clear()
 
-    async def _fold(self, event: Event) -> None:
+    async def _apply(self, event: Event) -> None:
         """Apply an event, perform its commands, and feed their results back."""
         self._context.stirred.set()
         events: list[Event] = [event]
         for _ in range(COMMANDS_MAX):
             if not events:
                 return
-            self.state, commands = decision.step(self._book(), self.state, events.pop(0))
+            self.state, commands = decision.step(self._config(), self.state, events.pop(0))
             for command in commands:
-                outcome = await self._performing.perform(command)
+                outcome = await self._runner.perform(command)
                 if outcome is not None:
                     events.append(outcome)
 
-    def _book(self) -> DecisionConfig:
+    def _config(self) -> DecisionConfig:
         settings = self._context.settings
         return DecisionConfig(
-            policies=tuple(each.policy for each in self._pulls.pulls.values()),
+            policies=tuple(each.policy for each in self._poller.pulls.values()),
             course=round_config(settings),
-            providers=self._performing.providers.listed,
+            providers=self._runner.providers.listed,
         )

@@ -51,7 +51,7 @@ class NoMetrics:
 
     async def answer(self, text: str) -> QueryResult:
         del text
-        return Unreachable("no address of Prometheus is configured")
+        return Unreachable("no Prometheus URL is configured")
 
 
 class PollResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,7 +96,7 @@ class PolicyPull:
     ) -> Callable[[], None]:
         """Subscribe to a poll event; return a function that unsubscribes."""
         if moment not in get_args(PollEvent):
-            raise ValueError(f'"{moment}" is none of {", ".join(get_args(PollEvent))}.')
+            raise ValueError(f'"{moment}" is not one of {", ".join(get_args(PollEvent))}.')
         one = PolicySubscription(moment, callback, is_active)
         self.subscribed.append(one)
 
@@ -208,7 +208,7 @@ class MetricPoller:
         found = {}
         for name, pull in self.pulls.items():
             if pull.came is not None:
-                pull.judged = self._judge(pull, pull.came, now_ms)
+                pull.judged = self._validate(pull, pull.came, now_ms)
                 found[name] = pull.judged
         return found
 
@@ -221,7 +221,7 @@ class MetricPoller:
                 async with asyncio.timeout((settings.timeout_ms + MARGIN_MS) / 1000):
                     result = await self._metrics.answer(pull.query)
             except TimeoutError:
-                result = Unreachable(f"no answer within {settings.timeout_ms / 1000:g} s")
+                result = Unreachable(f"timed out after {settings.timeout_ms / 1000:g} s")
         now_ms = times.steady_ms()
         polled = PollResult(
             answer=result,
@@ -229,12 +229,12 @@ class MetricPoller:
             steady_ms=now_ms,
             members_expected=self._members_expected(),
         )
-        pull.came, pull.judged = polled, self._judge(pull, polled, now_ms)
+        pull.came, pull.judged = polled, self._validate(pull, polled, now_ms)
         pull.due_ms = next_pull_ms(
             settings, pull.judged, now_ms=sent_ms, drawn_permille=self._drawn()
         )
         self._note_clock(polled)
-        await self._tell(pull, polled)
+        await self._notify(pull, polled)
 
     def _members_expected(self) -> int:
         warmup_ms = self._context.settings.labels.init_wait_ms
@@ -242,7 +242,7 @@ class MetricPoller:
             self.members, now_ms=self._context.times.now_ms(), warmup_ms=warmup_ms
         )
 
-    def _judge(self, pull: PolicyPull, polled: PollResult, now_ms: int) -> PolicyValues:
+    def _validate(self, pull: PolicyPull, polled: PollResult, now_ms: int) -> PolicyValues:
         context = ValidityContext(
             now_ms=polled.at_ms,
             members_expected=polled.members_expected,
@@ -257,7 +257,7 @@ class MetricPoller:
             if times:
                 self.clock_offset_ms = max(times) - polled.at_ms
 
-    async def _tell(self, pull: PolicyPull, polled: PollResult) -> None:
+    async def _notify(self, pull: PolicyPull, polled: PollResult) -> None:
         judged = pull.judged
         if judged is not None and isinstance(judged.down, UnknownValue):
             pull.unknown[judged.down.label] += 1

@@ -26,7 +26,7 @@ class MemberMetric(msgspec.Struct, frozen=True, kw_only=True):
 MEMBER_METRICS: Final = (
     MemberMetric(
         name=EXPECT,
-        text="Replicas that the workload should have.",
+        text="Desired number of replicas.",
         rows=metric_rows.single(
             lambda moment: metric_rows.expected(moment, mode=ControllerMode.ACTIVE)
         ),
@@ -34,7 +34,7 @@ MEMBER_METRICS: Final = (
     ),
     MemberMetric(
         name=EXPECT_OBSERVED,
-        text="Replicas that the workload would be given, in mode observe.",
+        text="Desired number of replicas in observe mode; not applied.",
         rows=metric_rows.single(
             lambda moment: metric_rows.expected(moment, mode=ControllerMode.OBSERVE)
         ),
@@ -42,23 +42,24 @@ MEMBER_METRICS: Final = (
     ),
     MemberMetric(
         name=STATEFUL_INDEX,
-        text="The number of this member while it may serve or holds state, else 0.",
+        text="Highest member index known to be Ready or to hold state; 0 if none.",
         rows=metric_rows.single(lambda moment: moment.snapshot.stateful_index),
         has_suffix=True,
     ),
     MemberMetric(
         name=HEARTBEAT,
-        text="When this was collected, in seconds since 1970.",
+        text="Unix time of this collection.",
         rows=metric_rows.single(lambda moment: moment.now_s),
     ),
     MemberMetric(
         name="hpa_rule_controller_status",
-        text="What this member is, a bit each: leads 1, numbered by its pod 2, Ready 16, Target 32, and the phase.",
+        text="Status bit mask: leader 1, has an ordinal 2, Ready 16, Target 32, and the round "
+        "phase.",
         rows=metric_rows.single(lambda moment: moment.snapshot.mask),
     ),
     MemberMetric(
         name="hpa_scaling_target",
-        text="Whether new state belongs to this member.",
+        text="Whether this member takes new state.",
         rows=metric_rows.single(lambda moment: moment.snapshot.is_target),
     ),
     MemberMetric(
@@ -68,7 +69,7 @@ MEMBER_METRICS: Final = (
     ),
     MemberMetric(
         name="hpa_leader",
-        text="Whether this member decides.",
+        text="Whether this member is the leader.",
         rows=metric_rows.single(lambda moment: moment.snapshot.is_leader),
     ),
     MemberMetric(
@@ -78,7 +79,7 @@ MEMBER_METRICS: Final = (
     ),
     MemberMetric(
         name="hpa_status_age_seconds",
-        text="How long ago the store last confirmed the status.",
+        text="Time since the store last confirmed the status.",
         rows=metric_rows.single(
             lambda moment: moment.snapshot.status_age_s(int(moment.now_s * 1000))
         ),
@@ -90,86 +91,88 @@ MEMBER_METRICS: Final = (
     ),
     MemberMetric(
         name="hpa_drain_overdue_seconds",
-        text="For how long this member has held on to state after it should have given it up.",
+        text="Time that this member has held state past its drain deadline.",
         rows=metric_rows.single(lambda moment: moment.snapshot.overdue_ms / 1000),
     ),
     MemberMetric(
         name="hpa_stateful_check_registered",
-        text="Whether the application says if it holds state; without that nothing is protected.",
+        text="Whether a stateful check is registered; without one, state is unprotected.",
         rows=metric_rows.single(lambda moment: moment.snapshot.has_stateful_check),
     ),
     MemberMetric(
         name="hpa_clock_offset_seconds",
-        text="How far the clock of Prometheus is ahead of this member's.",
+        text="Prometheus clock minus this member's clock.",
         rows=metric_rows.single(metric_rows.clock_offset_s),
     ),
     MemberMetric(
         name="hpa_suggestion",
-        text="Replicas that the load asks for.",
+        text="Replica count suggested by the load.",
         rows=metric_rows.suggestions,
         labels=("direction",),
     ),
     MemberMetric(
         name="hpa_policy_valid",
-        text="Whether the policy's value counts in this direction.",
+        text="Whether the policy's value is valid for this direction.",
         rows=metric_rows.valid,
         labels=("policy", "direction"),
     ),
     MemberMetric(
         name="hpa_policy_value",
-        text="The policy's total at the last pull.",
+        text="The policy's total at the last poll.",
         rows=metric_rows.values,
         labels=("policy",),
     ),
     MemberMetric(
         name="hpa_policy_age_seconds",
-        text="How long ago the policy was last answered.",
+        text="Age of the policy's last result.",
         rows=metric_rows.ages,
         labels=("policy",),
     ),
     MemberMetric(
         name="hpa_policy_checked",
-        text="Whether coverage and age of the policy can be told; a query of one's own must say how.",
+        text="Whether coverage and data age are checked; a custom query needs coverageQuery and "
+        "ageQuery.",
         rows=metric_rows.checked,
         labels=("policy",),
     ),
     MemberMetric(
         name="hpa_policy_unknown_total",
-        text="Pulls whose value did not count, and why.",
+        text="Polls with an unusable value, by reason.",
         rows=metric_rows.unknown,
         labels=("policy", "reason"),
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(
         name="hpa_label_transitions_total",
-        text="How often a label of this member got a value.",
+        text="Label changes of this member.",
         rows=metric_rows.transitions,
         labels=("label", "to"),
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(
         name="hpa_backend_errors_total",
-        text="What the store did not do.",
+        text="Failed store operations.",
         rows=metric_rows.backend_errors,
         labels=("op",),
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(
         name="hpa_exit_total",
-        text="How this member ended: drained, or forced while it still served.",
+        text="Member exits by kind: drained, or forced while Ready.",
         rows=metric_rows.exits,
         labels=("kind",),
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(
         name="hpa_wrong_victim_total",
-        text="Members that were ended though another should have been.",
+        text="Serving members that a scale-down deleted.",
         rows=metric_rows.single(lambda moment: moment.snapshot.tally.wrong_victims),
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(
         name="hpa_observer_skipped_total",
-        text="Samples of observers that were skipped: failed, slow, or refused as too many or given twice.",
+        text="Skipped observer samples: failed, slow, or refused (duplicate or over the series "
+        "limit).",
         rows=metric_rows.skipped,
         labels=("policy", "reason"),
         kind=MetricKind.COUNTER,

@@ -20,9 +20,7 @@ class OutdatedVersionError(SpringtideError):
     """The object was changed or moved concurrently; reread it and retry."""
 
     def __init__(self, key: str, *, known: int, offered: int) -> None:
-        super().__init__(
-            f"{key} is known here at version {known}, and version {offered} came; read it again."
-        )
+        super().__init__(f"{key} is at version {known}, but got version {offered}; read it again.")
         self.known = known
         self.offered = offered
 

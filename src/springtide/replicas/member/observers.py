@@ -87,8 +87,8 @@ class Observers:
         """
         if inspect.iscoroutinefunction(function):
             raise ValueError(
-                f"The observer of {policy} is a coroutine function; write a plain one that reads "
-                "what is known and returns at once."
+                f"The observer of {policy} is a coroutine function; use a plain function that "
+                "returns immediately."
             )
         key = _labels(labels or {}, policy)
         observer = _Observer(function, key, is_blocking)
@@ -96,7 +96,9 @@ class Observers:
             before = self._observers.get(policy, {})
             count = sum(len(each) for each in self._observers.values())
             if key not in before and count >= OBSERVERS_MAX:
-                raise ValueError(f"There are {OBSERVERS_MAX} observers already; end some first.")
+                raise ValueError(
+                    f"The limit of {OBSERVERS_MAX} observers is reached; remove some first."
+                )
             self._observers[policy] = {**before, key: observer}
 
         def end() -> None:
@@ -185,7 +187,7 @@ def _read(observer: _Observer, policy: str) -> list[tuple[Labels, float]]:
         return []
     if inspect.iscoroutine(result):
         result.close()
-        raise TypeError(f"The observer of {policy} has to return a number, and not wait.")
+        raise TypeError(f"The observer of {policy} must return a number, not a coroutine.")
     if isinstance(result, int | float):
         result = (Observed(result),)
     # One extra sample is enough to detect that the limit is exceeded.
@@ -203,6 +205,6 @@ def _is_number(value: float) -> bool:
 def _labels(labels: Mapping[str, str], policy: str) -> Labels:
     if len(labels) > LABELS_MAX:
         raise ValueError(
-            f"The observer of {policy} has {len(labels)} labels; {LABELS_MAX} are the most."
+            f"The observer of {policy} has {len(labels)} labels; the limit is {LABELS_MAX}."
         )
     return tuple(sorted((label_name(name), str(value)) for name, value in labels.items()))

@@ -16,7 +16,9 @@ class NotLeaderError(Exception):
 
     def __init__(self, leader: str) -> None:
         super().__init__(
-            f"This member does not lead; ask {leader}." if leader else "Nobody leads at the moment."
+            f"This member is not the leader; send the request to {leader}."
+            if leader
+            else "There is currently no leader."
         )
         self.leader = leader
 

@@ -22,7 +22,7 @@ def owner_of(key: str, count: int, *, absent: Set[int] = _EMPTY) -> int:
     Keys of `absent` members go to present ones; no other key moves.
     """
     if count < 1:
-        raise ValueError(f"A key needs at least 1 member to own it, and there are {count}.")
+        raise ValueError(f"count must be at least 1, got {count}.")
     found = _hash_to_index(key, count, 0)
     if found not in absent:
         return found
@@ -30,7 +30,7 @@ def owner_of(key: str, count: int, *, absent: Set[int] = _EMPTY) -> int:
     following = (1 + (found + step) % count for step in range(count))
     present = next((each for each in chain(again, following) if each not in absent), None)
     if present is None:
-        raise ValueError(f"All of the members 1 to {count} are absent; nobody can own a key.")
+        raise ValueError(f"All members 1 to {count} are absent, so the key has no owner.")
     return present
 
 

@@ -47,10 +47,11 @@ class ProcessLoad:
         """Offset the reported CPU usage for a scaling drill; `for_s=0` ends it."""
         if abs(permillage) > FAKE_PERMILLE_MAX:
             raise ValueError(
-                f"permillage: {permillage} cannot be; write at most {FAKE_PERMILLE_MAX}, 1000 a core."
+                f"permillage: {permillage} is out of range; use at most {FAKE_PERMILLE_MAX} (1000 "
+                "per core)."
             )
         if not 0 <= for_s <= FAKE_S_MAX:
-            raise ValueError(f"for_s: {for_s:g} cannot be; write seconds from 0 to {FAKE_S_MAX:g}.")
+            raise ValueError(f"for_s: {for_s:g} is out of range; use 0 to {FAKE_S_MAX:g} seconds.")
         self._fake = (permillage, self._clock.monotonic_s() + for_s)
 
     def main_thread_permillage(self) -> int | None:

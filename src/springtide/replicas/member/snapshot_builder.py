@@ -16,8 +16,7 @@ from springtide.replicas.member.decision_runner import DecisionRunner
 from springtide.replicas.member.deletion_cost import DeletionCoordinator
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.leader import LeaderLoop
-from springtide.replicas.member.metric_poller import MetricPoller
-from springtide.replicas.member.metric_poller import policy_snapshots as policies_shown
+from springtide.replicas.member.metric_poller import MetricPoller, policy_snapshots
 from springtide.replicas.member.snapshot import Snapshot
 from springtide.replicas.member.store_watcher import StoreWatcher
 
@@ -38,18 +37,18 @@ class SnapshotBuilder:
         coordinating: DeletionCoordinator,
     ) -> None:
         self._context = context
-        self._labelling = labelling
-        self._leading = leading
-        self._following = following
-        self._pulls = pulls
-        self._performing = performing
-        self._coordinating = coordinating
+        self._labels = labelling
+        self._leader = leading
+        self._watcher = following
+        self._poller = pulls
+        self._runner = performing
+        self._coordinator = coordinating
 
     def snapshot(self) -> Snapshot:
-        context, labelling, leading = self._context, self._labelling, self._leading
+        context, labelling, leading = self._context, self._labels, self._leader
         settings, now_ms = context.settings, context.times.now_ms()
-        state, status, following = labelling.state, leading.status, self._following
-        performing = self._performing
+        state, status, following = labelling.state, leading.status, self._watcher
+        performing = self._runner
         at = None if status is None else phase(status, now_ms, knobs=settings.knobs)
         exported = exported_values(export_rules(settings), self._seat())
         recorded = floor(labelling.protection.records)
@@ -75,7 +74,7 @@ class SnapshotBuilder:
             stateful_index=self._stateful_index(exported, recorded=recorded),
             mask=exported.mask,
             overdue_ms=state.overdue_ms(now_ms),
-            clock_offset_ms=self._pulls.clock_offset_ms,
+            clock_offset_ms=self._poller.clock_offset_ms,
             leader=following.leader,
             suggestion_up=performing.shown.up,
             suggestion_down=performing.shown.down,
@@ -84,9 +83,9 @@ class SnapshotBuilder:
             ordered=leading.state.ordered,
             floor=recorded,
             complaints=tuple(context.complaints),
-            policies=policies_shown(self._pulls),
+            policies=policy_snapshots(self._poller),
             members=following.members,
-            tally=context.tally(wrong_victims=self._coordinating.wrong_victims),
+            tally=context.tally(wrong_victims=self._coordinator.wrong_victims),
         )
 
     def has_lingered(self) -> bool:
@@ -94,19 +93,19 @@ class SnapshotBuilder:
         return has_lingered(export_rules(self._context.settings), self._seat())
 
     def _seat(self) -> ExportInput:
-        times, following = self._context.times, self._following
+        times, following = self._context.times, self._watcher
         now_ms = times.now_ms()
         confirmed_ms = following.confirmed_ms
         return ExportInput(
             now_ms=now_ms,
-            labels=self._labelling.state,
-            status=self._leading.status,
+            labels=self._labels.state,
+            status=self._leader.status,
             status_age_ms=NEVER_MS if confirmed_ms is None else max(0, now_ms - confirmed_ms),
-            holds_lock=self._leading.is_leader,
-            has_led=self._leading.has_led,
+            holds_lock=self._leader.is_leader,
+            has_led=self._leader.has_led,
             has_ordinal=self._context.identity.has_ordinal,
-            unready_ms=self._labelling.unready_ms(),
-            stateful_count=self._coordinating.stateful_count(following.members),
+            unready_ms=self._labels.unready_ms(),
+            stateful_count=self._coordinator.stateful_count(following.members),
         )
 
     def _stateful_index(self, exported: ExportedValues, *, recorded: int) -> int | None:
@@ -117,12 +116,12 @@ class SnapshotBuilder:
         """
         own, pull = exported.stateful_index, self._context.settings.pull
         is_known = exported.status_age_ms <= pull.status_max_age_ms
-        if own is None or self._coordinating.is_wanted or not is_known:
+        if own is None or self._coordinator.is_wanted or not is_known:
             return own
         return max(own, recorded)
 
     def _next_evaluation_ms(self, now_ms: int) -> int | None:
-        due_ms = self._leading.next_evaluation_ms
+        due_ms = self._leader.next_evaluation_ms
         if due_ms is None:
             return None
         return now_ms + due_ms - self._context.times.steady_ms()

@@ -53,15 +53,15 @@ class StoreWatcher:
         discoveries: DiscoveryRegistry,
     ) -> None:
         self._context = context
-        self._labelling = labelling
-        self._leading = leading
-        self._electing = electing
-        self._pulls = pulls
+        self._labels = labelling
+        self._leader = leading
+        self._elector = electing
+        self._poller = pulls
         self._order = order
-        self._recovering = recovering
-        self._numbering = numbering
+        self._outages = recovering
+        self._indexing = numbering
         self._discoveries = discoveries
-        self._told: asyncio.Queue[StoreEvent] = asyncio.Queue(EVENTS_MAX)
+        self._events: asyncio.Queue[StoreEvent] = asyncio.Queue(EVENTS_MAX)
         self._losses = LossDetector(context.boot)
         self.everybody: tuple[Member, ...] = ()
         self.members: tuple[Member, ...] = ()
@@ -71,45 +71,45 @@ class StoreWatcher:
 
     async def follow(self) -> Never:
         """Queue store events until cancelled."""
-        await self._context.store.follow(self._told.put_nowait)
+        await self._context.store.follow(self._events.put_nowait)
 
     async def run(self) -> Never:
         """Process queued events until cancelled."""
         while True:
             try:
                 async with asyncio.timeout(LOSS_POLL_S if self._losses.has_suspects else None):
-                    update = await self._told.get()
+                    update = await self._events.get()
             except TimeoutError:
                 pass
             else:
                 await self._take(update)
                 self._context.stirred.set()
-            if self._told.empty() and not self.away_why:
+            if self._events.empty() and not self.away_why:
                 await self._report_losses()
 
     def stand(self) -> None:
         """Update this member's eligibility and rank in the election."""
-        plan, status = self._labelling.state.plan, self._leading.status
+        plan, status = self._labels.state.plan, self._leader.status
         is_desired = status is None or plan.index is None or plan.index <= status.expect
         is_eligible = (
             self._context.settings.is_enabled
             and not plan.is_stopping
-            and not self._was_sent_away()
+            and not self._was_shut_down()
             and (is_desired or not self._context.settings.labels.is_led)
         )
         now_ms = self._context.times.steady_ms()
-        self._electing.tell(
+        self._elector.tell(
             EligibilitySeen(
                 is_eligible=is_eligible, place=self._place(), now_ms=now_ms, cause="members"
             )
         )
 
-    def _was_sent_away(self) -> bool:
+    def _was_shut_down(self) -> bool:
         """Return whether an operator shut this member down and another can lead instead.
 
         Deterministic election ignores shutdowns, to agree with legacy members.
         """
-        labels = self._labelling.state
+        labels = self._labels.state
         if self._order.is_in_use or labels.plan.shutdown_ms is None or labels.is_target:
             return False
         own = self._context.identity.name
@@ -121,23 +121,23 @@ class StoreWatcher:
             case StoreUnavailable(why=why):
                 self.away_why = why
                 self._context.count_backend_error("follow", why)
-                self._recovering.note(OutageSource.STORE, is_away=True)
-                self._labelling.tell(StatusLost(cause="store"))
+                self._outages.note(OutageSource.STORE, is_away=True)
+                self._labels.tell(StatusLost(cause="store"))
             case Confirmed():
                 self._confirmed()
-                self._numbering.confirm()
+                self._indexing.confirm()
             case StatusRead() | StatusDamaged():
                 await self._take_status(update)
             case MembersRead(members=members):
                 await self._take_members(members)
             case RecordsRead(records=records):
                 event = RecordsSeen(records=records, cause="store")
-                self._suspect(self._labelling.tell_records(event))
+                self._suspect(self._labels.tell_records(event))
             case LockRead(token=token, holder=holder):
                 self.leader = holder
-                self._electing.see_lock(token)
+                self._elector.see_lock(token)
             case NumbersRead(holders=holders):
-                self._numbering.see_numbers(holders)
+                self._indexing.see_numbers(holders)
             case ValuesRead(values=values):
                 self._discoveries.see(values)
             case _:
@@ -148,19 +148,19 @@ class StoreWatcher:
             self._pause_losses()
         self.away_why = ""
         self.confirmed_ms = self._context.times.now_ms()
-        self._recovering.note(OutageSource.STORE, is_away=False)
+        self._outages.note(OutageSource.STORE, is_away=False)
 
     async def _take_status(self, update: StatusRead | StatusDamaged) -> None:
         self._confirmed()
-        had_status = self._leading.status is not None
-        await self._leading.see(update)
-        status = self._leading.status
+        had_status = self._leader.status is not None
+        await self._leader.see(update)
+        status = self._leader.status
         if isinstance(update, StatusRead) and update.status is None:
-            self._labelling.tell(StatusLost(cause="deleted"))
+            self._labels.tell(StatusLost(cause="deleted"))
             if had_status:
                 self._pause_losses()
         elif status is not None:
-            self._labelling.tell(StatusKnown(status=status, cause="store"))
+            self._labels.tell(StatusKnown(status=status, cause="store"))
         self.stand()
 
     async def _take_members(self, all_members: tuple[Member, ...]) -> None:
@@ -168,19 +168,19 @@ class StoreWatcher:
         target = context.settings.workload.name
         self.everybody = all_members
         self.members = tuple(each for each in all_members if each.target == target)
-        self._pulls.members = self.members
+        self._poller.members = self.members
         self._discoveries.see_members(self.members)
-        self._numbering.see_members(self.members)
+        self._indexing.see_members(self.members)
         first = first_leader(self.members)
         self._order.is_ours = first is not None and first.name == identity.name
         if self._order.is_in_use:
             self.leader = "" if first is None else first.name
-            self._electing.see_lock(ABSENT if self._order.is_ours else OTHER_LEADER_TOKEN)
+            self._elector.see_lock(ABSENT if self._order.is_ours else OTHER_LEADER_TOKEN)
         seen = MembersSeen(living=live_boots(self.members), cause="store")
-        if context.boot in self._labelling.protection.living - seen.living:
+        if context.boot in self._labels.protection.living - seen.living:
             context.log("registration_lost", is_fault=True)
             self._pause_losses()
-        self._suspect(self._labelling.tell_records(seen))
+        self._suspect(self._labels.tell_records(seen))
         self.stand()
         await context.listeners.tell(events.MembersChanged(all_members))
 
@@ -195,11 +195,10 @@ class StoreWatcher:
 
     async def _report_losses(self) -> None:
         context = self._context
-        for loss in self._losses.confirm(
-            self._labelling.protection, now_ms=context.times.steady_ms()
-        ):
+        for loss in self._losses.confirm(self._labels.protection, now_ms=context.times.steady_ms()):
             await context.complain(
-                f"Number {loss.index} is gone and may hold state: {loss.record.member} did not drain."
+                f"Index {loss.index} was lost and may hold state: {loss.record.member} did not "
+                "drain."
             )
             await context.listeners.tell(events.MemberLost(index=loss.index, record=loss.record))
 
@@ -209,7 +208,7 @@ class StoreWatcher:
         def order(member: Member) -> tuple[int, int, str]:
             return (member.index or 0, member.id, member.name)
 
-        mine = order(self._labelling.member())
+        mine = order(self._labels.member())
         candidates = (each for each in self.members if not each.is_stopping and each.is_alive)
         return sum(1 for each in candidates if order(each) < mine)
 

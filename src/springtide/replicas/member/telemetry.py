@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from opentelemetry.metrics import CallbackOptions, Meter, Observation
 
 MISSING: Final = (
-    "OpenTelemetry is not installed; install springtide with its extra otel, or export by "
-    "springtide.replicas.member.exporter."
+    "OpenTelemetry is not installed; install springtide[otel], or export with "
+    "springtide.replicas.member.collector."
 )
 Read: TypeAlias = "Callable[[], CollectedMetric | None]"
 
@@ -46,7 +46,7 @@ class Telemetry:
         for name, text in BUILT_IN.items():
             self._make(name, text, MetricKind.GAUGE, partial(exporter.built_in, name))
         for name, policy in exporter.policies.items():
-            text = f"What the application says for the policy {policy.name}."
+            text = f"Application-reported value for the policy {policy.name}."
             self._make(name, text, policy.kind, partial(exporter.custom, name))
 
     def _make(self, name: str, text: str, kind: MetricKind, read: Read) -> None:

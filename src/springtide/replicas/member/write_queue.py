@@ -54,14 +54,14 @@ class ValueWriteQueue:
     def __init__(self, context: MemberContext) -> None:
         self._context = context
         self._waiting: dict[ValueKey, Write] = {}
-        self._woken = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._is_closed = False
 
     def start(self, key: ValueKey, text: str) -> Write:
         """Queue a write, or raise StoreLimitError if it is invalid or the queue is full."""
         why = key_problem(key) or size_problem(key, text)
         if not why and key not in self._waiting and len(self._waiting) >= WAITING_MAX:
-            why = f"{WAITING_MAX} values wait to be written; wait for one of them before the next."
+            why = f"{WAITING_MAX} writes are already queued; wait for one to complete."
         if why:
             raise StoreLimitError(why)
         write = Write(key, text)
@@ -70,16 +70,18 @@ class ValueWriteQueue:
             return write
         replaced, self._waiting[key] = self._waiting.pop(key, None), write
         if replaced is not None:
-            message = f'A newer value of "{key.folder.name}/{key.subkey}" took its place.'
+            message = (
+                f'The write was replaced by a newer value of "{key.folder.name}/{key.subkey}".'
+            )
             replaced.fail(StoreConflictError(REPLACED, message))
-        self._woken.set()
+        self._wakeup.set()
         return write
 
     async def run(self) -> Never:
         """Write until cancelled."""
         while True:
-            await self._woken.wait()
-            self._woken.clear()
+            await self._wakeup.wait()
+            self._wakeup.clear()
             while self._waiting:
                 await self._write(self._waiting.pop(next(iter(self._waiting))))
 
@@ -98,7 +100,7 @@ class ValueWriteQueue:
             self._failed(write, error)
         except TimeoutError:
             self._failed(
-                write, StoreUnreachableError(f"The store did not answer in {WRITE_S_MAX:g} s.")
+                write, StoreUnreachableError(f"The store timed out after {WRITE_S_MAX:g} s.")
             )
         finally:
             # This has an effect only after cancellation.
@@ -111,5 +113,5 @@ class ValueWriteQueue:
 
 def _closed_error(key: ValueKey) -> StoreUnreachableError:
     return StoreUnreachableError(
-        f'The controller ended before the value of "{key.folder.name}/{key.subkey}" was known to be written.'
+        f'The controller closed before the write of "{key.folder.name}/{key.subkey}" was confirmed.'
     )

@@ -35,14 +35,14 @@ def key_problem(key: ValueKey) -> str:
     for field, name in (("name", folder.name), ("domain", folder.domain)):
         if not name or "/" in name or name.startswith("."):
             return (
-                f'"{name}" is no {field} of a discovery: write one without slashes that begins '
-                "with no dot."
+                f'"{name}" is not a valid discovery {field}: it must be non-empty, without '
+                "slashes or a leading dot."
             )
     parts = key.subkey.split("/") if key.subkey else []
     if any(not each or each.startswith(".") for each in parts):
         return (
-            f'"{key.subkey}" is no subkey: write parts that begin with no dot, '
-            "with one slash between two of them."
+            f'"{key.subkey}" is not a valid subkey: separate segments with single slashes, and '
+            "start none with a dot."
         )
     size = len(f"{folder.domain}{folder.name}{key.subkey}".encode())
     if size > PATH_BYTES_MAX:
@@ -58,16 +58,16 @@ def size_problem(key: ValueKey, text: str) -> str:
     size = len(text.encode())
     if size > VALUE_BYTES_MAX:
         return (
-            f'The value of "{key.folder.name}/{key.subkey}" has {size} bytes; '
-            f"keep it within {VALUE_BYTES_MAX}, and larger things elsewhere."
+            f'The value of "{key.folder.name}/{key.subkey}" has {size} bytes; the limit is '
+            f"{VALUE_BYTES_MAX}. Store larger data elsewhere."
         )
     return ""
 
 
 def folder_full_message(key: ValueKey) -> str:
     return (
-        f'"{key.folder.name}" has {VALUES_MAX} values, which is the most; '
-        f'delete one before "{key.subkey}" is added.'
+        f'"{key.folder.name}" has reached the limit of {VALUES_MAX} values; delete one before '
+        f'adding "{key.subkey}".'
     )
 
 

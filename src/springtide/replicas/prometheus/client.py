@@ -18,8 +18,7 @@ from springtide.edge import http
 from springtide.edge.http.bearer import bearer
 from springtide.edge.http.client_factory import HttpClientOwner, describe_error, new_client
 from springtide.edge.http.tls_config import client_tls
-from springtide.replicas.model.query_result import QueryResult
-from springtide.replicas.model.query_result import Unreachable as Unheard
+from springtide.replicas.model.query_result import QueryResult, Unreachable
 from springtide.replicas.prometheus.errors import (
     PrometheusError,
     PrometheusTokenError,
@@ -56,8 +55,8 @@ class PrometheusConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 class PrometheusClient(HttpClientOwner):
     def __init__(self, access: PrometheusConfig) -> None:
-        self._access = access
-        self._turns = asyncio.Semaphore(access.queries_max)
+        self._config = access
+        self._slots = asyncio.Semaphore(access.queries_max)
         url = urlsplit(access.url)
         self._url = url._replace(path=url.path.rstrip("/") + _PATH).geturl()
         self.asked = 0
@@ -72,34 +71,34 @@ class PrometheusClient(HttpClientOwner):
 
     async def query(self, text: str, *, unix_s: float | None = None) -> InstantVector:
         """Run an instant query, at `unix_s` if given; raises PrometheusError."""
-        status, body = await self._asked(text, unix_s)
+        status, body = await self._request(text, unix_s)
         return read_vector(body, status=status)
 
     async def answer(self, text: str) -> QueryResult:
         """Run an instant query with exact decimal values. Errors are returned, not raised."""
         try:
-            status, body = await self._asked(text, None)
+            status, body = await self._request(text, None)
         except PrometheusError as error:
-            return Unheard(str(error).rstrip("."))
+            return Unreachable(str(error).rstrip("."))
         return read_query_result(status, body)
 
-    async def _asked(self, text: str, unix_s: float | None) -> tuple[int, bytes]:
+    async def _request(self, text: str, unix_s: float | None) -> tuple[int, bytes]:
         # Prometheus rejects fractions in a duration, such as 0.5s.
-        timeout_ms = round(max(0.5, self._access.timeout_s - MARGIN_S) * 1000)
+        timeout_ms = round(max(0.5, self._config.timeout_s - MARGIN_S) * 1000)
         form = {"query": text, "timeout": f"{timeout_ms}ms"}
         if unix_s is not None:
             form["time"] = f"{unix_s:.3f}"
         try:
-            credentials = bearer(self._access.token_file)
+            credentials = bearer(self._config.token_file)
         except http.HttpConfigError as error:
             raise PrometheusTokenError(str(error)) from error
         async with self._turn():
             try:
-                async with asyncio.timeout(self._access.timeout_s):
-                    return await self._posted(form, credentials)
+                async with asyncio.timeout(self._config.timeout_s):
+                    return await self._post(form, credentials)
             except TimeoutError as error:
                 raise QueryTimeoutError(
-                    f"Prometheus gave no whole answer within {self._access.timeout_s:g} s."
+                    f"Prometheus timed out after {self._config.timeout_s:g} s."
                 ) from error
             except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
                 raise PrometheusUnreachableError(
@@ -110,17 +109,17 @@ class PrometheusClient(HttpClientOwner):
     async def _turn(self) -> AsyncIterator[None]:
         try:
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
-                await self._turns.acquire()
+                await self._slots.acquire()
         except TimeoutError as error:
             raise TooManyQueriesError(
-                f"{self._access.queries_max} queries are under way already."
+                f"The limit of {self._config.queries_max} concurrent queries is reached."
             ) from error
         try:
             yield
         finally:
-            self._turns.release()
+            self._slots.release()
 
-    async def _posted(
+    async def _post(
         self, form: Mapping[str, str], credentials: Mapping[str, str]
     ) -> tuple[int, bytes]:
         self.asked += 1
@@ -132,7 +131,8 @@ class PrometheusClient(HttpClientOwner):
                 body += part
                 if len(body) > RESPONSE_BYTES_MAX:
                     raise QueryResultTooLargeError(
-                        f"Prometheus answered more than {RESPONSE_BYTES_MAX >> 20} MiB. Ask for less."
+                        f"Prometheus returned more than {RESPONSE_BYTES_MAX >> 20} MiB. Narrow "
+                        "the query."
                     )
             return response.status_code, bytes(body)
 
@@ -140,7 +140,7 @@ class PrometheusClient(HttpClientOwner):
 def prometheus_config(
     entry: PrometheusEntry, *, origin: Origin, path: FieldPath = ("prometheus",)
 ) -> PrometheusConfig:
-    """Convert a configuration section; raises `InvalidDocument`."""
+    """Convert a configuration section; raises `InvalidDocumentError`."""
     return PrometheusConfig(
         url=entry.url,
         timeout_s=seconds(entry.timeout, (*path, "timeout"), origin=origin),

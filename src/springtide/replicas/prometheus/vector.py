@@ -13,7 +13,7 @@ from springtide.replicas.wire.prometheus import data_warnings
 SERIES_MAX: Final = 200_000
 _OK: Final = 200
 _REDIRECTS: Final = range(300, 400)
-_ADDRESS: Final = "Correct the address of Prometheus in the configuration."
+_ADDRESS: Final = "Check the Prometheus URL in the configuration."
 
 
 class VectorElement(msgspec.Struct, frozen=True):
@@ -59,14 +59,14 @@ def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
         raise _non_prometheus_error(status) from error
     if envelope.status != "success" or status != _OK:
         kind = envelope.error_type or f"http_{status}"
-        raise QueryRejectedError(kind, envelope.error or "nothing else was said.")
+        raise QueryRejectedError(kind, envelope.error or "no details were given.")
     if envelope.data is None:
-        raise MalformedQueryResultError(f"Prometheus answered without data. {_ADDRESS}")
+        raise MalformedQueryResultError(f"Prometheus returned no data. {_ADDRESS}")
     try:
         elements = _elements(envelope.data)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise MalformedQueryResultError(
-            f"Prometheus answered values that cannot be read: {error}."
+            f"Prometheus returned values that cannot be read: {error}."
         ) from error
     return InstantVector(
         elements=elements, warnings=data_warnings(envelope.warnings, is_partial=envelope.is_partial)
@@ -80,17 +80,13 @@ def _elements(data: _Data) -> list[VectorElement]:
         case "scalar":
             return [VectorElement({}, _SCALAR.decode(data.result))]
         case other:
-            raise MalformedQueryResultError(
-                f"A query of one instant was answered with a {other}. {_ADDRESS}"
-            )
+            raise MalformedQueryResultError(f"An instant query returned a {other}. {_ADDRESS}")
 
 
 def _non_prometheus_error(status: int) -> QueryRejectedError | MalformedQueryResultError:
     if status == _OK:
-        return MalformedQueryResultError(
-            f"What answers is no Prometheus: its answer is no JSON. {_ADDRESS}"
-        )
-    where = "sent away" if status in _REDIRECTS else "refused"
+        return MalformedQueryResultError(f"The response is not Prometheus JSON. {_ADDRESS}")
+    where = "redirected" if status in _REDIRECTS else "rejected"
     return QueryRejectedError(
-        f"http_{status}", f"the query was {where} by what stands before it. {_ADDRESS}"
+        f"http_{status}", f"the query was {where} by a proxy or another server. {_ADDRESS}"
     )

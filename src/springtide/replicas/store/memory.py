@@ -43,12 +43,12 @@ class MemoryStore:
     def __init__(
         self, site: MemoryBackend, *, replicas: Replicas | int | None = None, delay_s: float = 0.0
     ) -> None:
-        self._site = site
+        self._backend = site
         self._replicas = replicas
         self._delay_s = delay_s
         self._member: Member | None = None
         self._is_cut = False
-        self._looking = WatchedFolders()
+        self._watched = WatchedFolders()
 
     @property
     def is_cut(self) -> bool:
@@ -58,93 +58,93 @@ class MemoryStore:
     @is_cut.setter
     def is_cut(self, is_cut: bool) -> None:
         self._is_cut = is_cut
-        self._site.wake()
+        self._backend.wake()
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        clock, emitted = self._site.clock, MemoryNotifier(deliver, self._looking)
-        keep_s = self._site.member_ttl_s / KEEPALIVES_PER_TTL
+        clock, emitted = self._backend.clock, MemoryNotifier(deliver, self._watched)
+        keep_s = self._backend.member_ttl_s / KEEPALIVES_PER_TTL
         while True:
-            if self._is_away:
-                emitted.away("The store does not answer.")
+            if self._is_unavailable:
+                emitted.away("The store is unreachable.")
             else:
                 if self._member is not None:
-                    self._site.enter(self._member)
-                emitted.tell(self._site, now_s=clock.monotonic_s())
-            wait_s = self._site.next_end_s - clock.monotonic_s()
-            await self._site.changed(timeout_s=min(wait_s, keep_s))
+                    self._backend.enter(self._member)
+                emitted.tell(self._backend, now_s=clock.monotonic_s())
+            wait_s = self._backend.next_end_s - clock.monotonic_s()
+            await self._backend.changed(timeout_s=min(wait_s, keep_s))
             await asyncio.sleep(BATCH_S)
 
     async def join(self, member: Member) -> None:
         self._member = member
         await self._reach()
-        self._site.enter(member)
+        self._backend.enter(member)
 
     async def leave(self) -> None:
         member, self._member = self._member, None
         await self._reach()
         if member is not None:
-            self._site.remove(member)
+            self._backend.remove(member)
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
         await self._reach()
-        return self._site.take(holder, ttl_s=ttl_ms / 1000)
+        return self._backend.take(holder, ttl_s=ttl_ms / 1000)
 
     async def renew(self, token: int) -> None:
         await self._reach()
-        self._site.renew(token)
+        self._backend.renew(token)
 
     async def release(self, token: int) -> None:
         await self._reach()
-        self._site.release(token)
+        self._backend.release(token)
 
     async def put_status(self, offer: StatusWrite) -> int:
         await self._reach()
-        return self._site.put(offer)
+        return self._backend.put(offer)
 
     async def read_status(self) -> StatusRead | StatusDamaged:
         await self._reach()
-        return self._site.status
+        return self._backend.status
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
         await self._reach()
-        self._site.record(index, record)
+        self._backend.record(index, record)
 
     async def delete_record(self, index: int, boot: str) -> None:
         await self._reach()
-        existing = self._site.records.get(index)
+        existing = self._backend.records.get(index)
         if existing is not None and existing.boot == boot:
-            self._site.record(index, None)
+            self._backend.record(index, None)
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        self._looking.at(folders)
-        self._site.wake()
+        self._watched.at(folders)
+        self._backend.wake()
 
     async def put_value(self, key: ValueKey, text: str) -> int:
         await self._reach()
-        return self._site.put_value(key, text)
+        return self._backend.put_value(key, text)
 
     async def claim_index(self, index: int) -> bool:
         await self._reach()
-        assert self._member is not None, "a member joins before it claims a number"
-        return self._site.claim(self._member, index)
+        assert self._member is not None, "a member must join before it claims an index"
+        return self._backend.claim(self._member, index)
 
     async def set_cost(self, member: str, cost: int) -> None:
         await self._reach()
-        self._site.costs[member] = cost
-        self._site.wake()
+        self._backend.costs[member] = cost
+        self._backend.wake()
 
     async def replicas(self) -> int | None:
         await self._reach()
         return self._replicas() if callable(self._replicas) else self._replicas
 
     @property
-    def _is_away(self) -> bool:
-        return self.is_cut or self._site.is_down
+    def _is_unavailable(self) -> bool:
+        return self.is_cut or self._backend.is_down
 
     async def _reach(self) -> None:
         await asyncio.sleep(self._delay_s)
-        if self._is_away:
-            raise StoreUnreachableError("The store does not answer.")
+        if self._is_unavailable:
+            raise StoreUnreachableError("The store is unreachable.")
 
 
 class StoreContents(Protocol):
@@ -178,21 +178,21 @@ class MemoryNotifier:
 
     def __init__(self, deliver: StoreEventHandler, looking: WatchedFolders) -> None:
         self._deliver = deliver
-        self._looking = looking
+        self._watched = looking
         self._wipes: int | None = None
         self._seen: tuple[object, ...] = ()
         self._confirm_s = 0.0
-        self._is_away = False
+        self._is_unavailable = False
 
     def away(self, why: str) -> None:
         """Report an outage once. The full state is emitted again after it."""
-        if not self._is_away:
-            self._is_away, self._seen = True, ()
+        if not self._is_unavailable:
+            self._is_unavailable, self._seen = True, ()
             self._deliver(StoreUnavailable(why))
 
     def tell(self, site: StoreContents, *, now_s: float) -> None:
         """Emit the changes since the last call."""
-        was_away, self._is_away = self._is_away, False
+        was_away, self._is_unavailable = self._is_unavailable, False
         if self._wipes not in (None, site.wipes):
             self._seen = (_NO_STATUS, *self._seen[1:])
             self._deliver(_NO_STATUS)
@@ -203,7 +203,7 @@ class MemoryNotifier:
             RecordsRead(dict(site.records)),
             site.lock,
             NumbersRead(site.numbers),
-            ValuesRead({each: site.values(each) for each in sorted(self._looking.folders)}),
+            ValuesRead({each: site.values(each) for each in sorted(self._watched.folders)}),
         )
         unseen = (*(None,) * (len(events) - 1), _NO_VALUES)
         before = (*self._seen, *unseen[len(self._seen) :])

@@ -164,7 +164,7 @@ class MemoryBackend:
         lock = self._lock
         if lock is None or self.lock.token != token:
             raise StoreConflictError(
-                FenceReason.DEPOSED, "The lock ran out, and somebody else may hold it."
+                FenceReason.DEPOSED, "The lock expired; another member may hold it."
             )
         self._lock = msgspec.structs.replace(lock, ends_s=self._ends(lock.ttl_s))
 

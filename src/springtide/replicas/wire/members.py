@@ -77,11 +77,11 @@ def write_member(member: Member, workload: WorkloadIdentity, *, type_id: int = 0
 
 
 def read_member(data: bytes) -> Member:
-    """Return the member, or raise MalformedObject."""
+    """Return the member, or raise MalformedObjectError."""
     # Legacy members may write numbers as strings.
     found = _decode(data, _Document, "member")
     if not 0 <= found.id <= _ID_MAX:
-        raise MalformedObjectError("id", f"{found.id} is not within 0 and {_ID_MAX}; correct it.")
+        raise MalformedObjectError("id", f"{found.id} is out of range; use 0 to {_ID_MAX}.")
     labels, annotations = found.metadata.labels, found.metadata.annotations
     return Member(
         id=found.id,
@@ -151,7 +151,7 @@ def _number(annotations: dict[str, str], name: str) -> int | None:
         return None
     if not (text.isascii() and text.isdecimal() and len(text) <= len(str(_ID_MAX))):
         raise MalformedObjectError(
-            f'metadata.annotations["{name}"]', f'"{text}" is no whole number; correct it.'
+            f'metadata.annotations["{name}"]', f'expected a non-negative integer, got "{text}".'
         )
     return int(text)
 
@@ -159,13 +159,13 @@ def _number(annotations: dict[str, str], name: str) -> int | None:
 def _decode(data: bytes, kind: type[T], what: str) -> T:
     if len(data) > BYTES_MAX:
         raise MalformedObjectError(
-            "", f"the {what} has {len(data)} bytes; at most {BYTES_MAX} are read."
+            "", f"the {what} has {len(data)} bytes; the limit is {BYTES_MAX}."
         )
     try:
         value = msgspec.json.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedObjectError(
-            "", f"the {what} is no JSON; whoever wrote it writes it again."
+            "", f"the {what} is not valid JSON; its owner must rewrite it."
         ) from error
     try:
         return msgspec.convert(value, type=kind, strict=False)

@@ -31,11 +31,13 @@ class _Document(msgspec.Struct, frozen=True):
 def read_observation(data: bytes) -> MemberObservation:
     """Decode an observation, or raise `MalformedObjectError`."""
     if len(data) > BYTES_MAX:
-        raise MalformedObjectError("", f"it has {len(data)} bytes; at most {BYTES_MAX} are read.")
+        raise MalformedObjectError(
+            "", f"the output has {len(data)} bytes; the limit is {BYTES_MAX}."
+        )
     try:
         value = msgspec.json.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise MalformedObjectError("", "it is no JSON; write a number or a document.") from error
+        raise MalformedObjectError("", "invalid JSON; expected a number or an object.") from error
     if isinstance(value, int) and not isinstance(value, bool):
         value = {"replicas": value}
     try:
@@ -47,21 +49,20 @@ def read_observation(data: bytes) -> MemberObservation:
 
 def _validate(found: _Document) -> MemberObservation:
     if not 0 <= found.replicas <= REPLICAS_MAX:
-        reason = f"{found.replicas} cannot be; write 0 to {REPLICAS_MAX}."
+        reason = f"{found.replicas} is out of range; use 0 to {REPLICAS_MAX}."
         raise MalformedObjectError("replicas", reason)
     for place, node in enumerate(found.nodes):
         if node.index < 1:
-            raise MalformedObjectError(f"nodes[{place}].index", "numbers count from 1; correct it.")
+            raise MalformedObjectError(f"nodes[{place}].index", "indexes start at 1.")
     twice = [
         index for index, count in Counter(each.index for each in found.nodes).items() if count > 1
     ]
     if twice:
-        raise MalformedObjectError(
-            "nodes", f"the number {twice[0]} is there twice; name each once."
-        )
+        raise MalformedObjectError("nodes", f"duplicate index {twice[0]}; list each member once.")
     if found.nodes and len(found.nodes) != found.replicas:
         reason = (
-            f"{len(found.nodes)} are listed where replicas says {found.replicas}; list all or none."
+            f"{len(found.nodes)} nodes are listed, but replicas is {found.replicas}; list all or "
+            "none."
         )
         raise MalformedObjectError("nodes", reason)
     nodes = tuple(

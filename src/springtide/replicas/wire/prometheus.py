@@ -50,10 +50,10 @@ def read_query_result(status: int, body: bytes) -> QueryResult:
     if not is_success:
         return _failure(status, body)
     if len(body) > BODY_BYTES_MAX:
-        return Unreadable(f"it has {len(body)} bytes, and {BODY_BYTES_MAX} are read at most")
+        return Unreadable(f"it has {len(body)} bytes; the limit is {BODY_BYTES_MAX}")
     envelope = _envelope(body)
     if envelope is None:
-        return Unreadable("it is no envelope of Prometheus")
+        return Unreadable("it is not a Prometheus API response")
     return _rejection(envelope) or _content(envelope)
 
 
@@ -103,7 +103,7 @@ def _series(data: object) -> tuple[TimeSeries, ...]:
         case {"resultType": "scalar", "result": list(pair)}:
             return (TimeSeries({}, (_sample(pair),)),)
         case {"resultType": str(kind)}:
-            raise _UnexpectedDataError(f"its result is a {kind} and no number")
+            raise _UnexpectedDataError(f"expected a numeric result, got a {kind}")
         case _:
             raise _UnexpectedDataError("it has no result")
 
@@ -111,7 +111,7 @@ def _series(data: object) -> tuple[TimeSeries, ...]:
 def _one(item: object) -> TimeSeries:
     match item:
         case {"histogram": _} | {"histograms": _}:
-            raise _UnexpectedDataError("it holds a histogram where a number belongs")
+            raise _UnexpectedDataError("expected a number, got a histogram")
         case {"metric": dict(labels), "value": list(pair)}:
             return TimeSeries(_labels(labels), (_sample(pair),))
         case {"metric": dict(labels), "values": list(pairs)} if pairs:
@@ -126,23 +126,23 @@ def _labels(labels: dict[object, object]) -> dict[str, str]:
 
 def _sample(pair: object) -> TimedSample:
     if not isinstance(pair, list) or len(pair) != _PAIR:
-        raise _UnexpectedDataError("a value has no time")
+        raise _UnexpectedDataError("a sample has no timestamp")
     at_s = _number(pair[0])
     if not at_s.is_finite():
-        raise _UnexpectedDataError("a time is no number")
+        raise _UnexpectedDataError("a timestamp is not a number")
     return TimedSample(int(at_s * 1000), _number(pair[1]))
 
 
 def _number(value: object) -> Decimal:
     if isinstance(value, bool) or not isinstance(value, int | float | str):
-        raise _UnexpectedDataError(f"a value is {type(value).__name__} and no number")
+        raise _UnexpectedDataError(f"expected a number, got {type(value).__name__}")
     text = str(value)
     if len(text) > DIGITS_MAX:
-        raise _UnexpectedDataError("a number is longer than any that Prometheus writes")
+        raise _UnexpectedDataError("a number has too many digits")
     try:
         number = Decimal(text)
     except InvalidOperation as error:
-        raise _UnexpectedDataError(f'"{text}" is no number') from error
+        raise _UnexpectedDataError(f'"{text}" is not a number') from error
     if number.is_finite() and number and abs(number.adjusted()) > EXPONENT_MAX:
-        raise _UnexpectedDataError(f'"{text}" is beyond what Prometheus counts')
+        raise _UnexpectedDataError(f'"{text}" is out of range')
     return Decimal("NaN") if number.is_nan() else number

@@ -7,7 +7,7 @@ import msgspec
 
 from springtide.wire.admission.review import PodReview, decode_review_request
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.extender import go_json as reading
+from springtide.wire.extender import go_json
 from springtide.wire.k8s.decode_cache import decode_typed
 
 KINDS: Final = {"statefulsets": "StatefulSet", "deployments": "Deployment"}
@@ -104,11 +104,11 @@ def read_scale_review(data: bytes) -> ScaleReview:
     )
     user = request.user_info
     build = partial(ScaleReview, review=review, user=user.username, groups=user.groups or ())
-    if request.operation == _DELETE or reading.is_null(request.object):
+    if request.operation == _DELETE or go_json.is_null(request.object):
         return build()
     resource = request.resource
     if resource.group == "apps" and resource.resource in KINDS:
-        if reading.is_null(request.old_object):
+        if go_json.is_null(request.old_object):
             return build()
         return build(
             workload=ScaledWorkloadRef(
@@ -147,7 +147,7 @@ def _target(found: _Autoscaler, request: _Request) -> ScaledWorkloadRef | None:
 
 def _maximum(request: _Request, target: _Reference) -> int | None:
     """Return the previous `maxReplicas`, if the HPA had the same target."""
-    if reading.is_null(request.old_object):
+    if go_json.is_null(request.old_object):
         return None
     old = decode_typed(request.old_object, _AUTOSCALER).spec
     is_same = (old.scale_target_ref.kind, old.scale_target_ref.name) == (target.kind, target.name)

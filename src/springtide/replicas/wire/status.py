@@ -45,23 +45,23 @@ class _Document(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_status(data: bytes) -> ScalingStatus:
-    """Return the status, or raise MalformedObject."""
+    """Return the status, or raise MalformedObjectError."""
     if len(data) > BYTES_MAX:
         raise MalformedObjectError(
-            "", f"the status has {len(data)} bytes; at most {BYTES_MAX} are read."
+            "", f"the status has {len(data)} bytes; the limit is {BYTES_MAX}."
         )
     try:
         value = msgspec.json.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedObjectError(
-            "", "the status is no JSON; the leader writes it again."
+            "", "the status is not valid JSON; the leader will rewrite it."
         ) from error
     try:
         found = msgspec.convert(value, type=_Document)
     except msgspec.ValidationError as error:
         raise to_object_error(error, value) from error
     if found.schema > SCHEMA:
-        reason = f"{found.schema} is newer than {SCHEMA}, which is read here; upgrade this member."
+        reason = f"{found.schema} is newer than the supported schema {SCHEMA}; upgrade this member."
         raise MalformedObjectError("schema", reason)
     return _status(found)
 
@@ -132,7 +132,7 @@ def _parse_time(field: str, text: str) -> datetime:
     try:
         found = datetime.fromisoformat(text)
     except ValueError as error:
-        raise MalformedObjectError(field, f'"{text}" is no time; correct it.') from error
+        raise MalformedObjectError(field, f'expected an RFC 3339 time, got "{text}".') from error
     return found if found.tzinfo is not None else found.replace(tzinfo=UTC)
 
 
@@ -140,5 +140,5 @@ def _parse_int(field: str, value: int | str) -> int:
     if isinstance(value, int):
         return value
     if not (value.isascii() and value.isdecimal() and len(value) <= len(str(2**64))):
-        raise MalformedObjectError(field, f'"{value}" is no whole number; correct it.')
+        raise MalformedObjectError(field, f'expected a non-negative integer, got "{value}".')
     return int(value)

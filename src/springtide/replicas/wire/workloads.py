@@ -65,13 +65,13 @@ def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any],
     if not isinstance(value, dict):
         if origin.is_discovered:
             return
-        raise origin.fault((), "the document is not a map; a Kubernetes object is one.")
+        raise origin.fault((), "expected a Kubernetes object, but the document is not a map.")
     items = value.get("items")
     if not str(value.get("kind", "")).endswith("List") or not isinstance(items, list):
         yield value, origin
         return
     if len(items) > OBJECTS_MAX:
-        raise origin.fault(("items",), f"these are more than {OBJECTS_MAX} objects; take fewer.")
+        raise origin.fault(("items",), f"the list has more than {OBJECTS_MAX} objects; pass fewer.")
     kind = str(value["kind"]).removesuffix("List")
     for index, item in enumerate(items):
         if isinstance(item, dict):

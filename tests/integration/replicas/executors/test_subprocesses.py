@@ -30,7 +30,7 @@ def test_a_command_that_is_not_there_was_not_run() -> None:
 
 
 def test_a_command_that_is_late_is_killed_with_what_it_started() -> None:
-    with pytest.raises(OutcomeUnknownError, match=r"within 0\.2 s"):
+    with pytest.raises(OutcomeUnknownError, match=r"timed out after 0\.2 s"):
         ran("sh", "-c", "sleep 60 | sleep 60", timeout_s=0.2)
 
 

@@ -116,8 +116,11 @@ def test_a_fault_ends_it_before_anything_is_printed(tmp_path: Path, capsys: Capt
 
     printed = capsys.readouterr()
     assert (code, printed.out) == (2, "")
-    assert "spec.template.spec.terminationGracePeriodSeconds: after 60 s" in printed.err
-    assert printed.err.endswith("Error: Nothing can be relied on until this is mended.\n")
+    assert (
+        "spec.template.spec.terminationGracePeriodSeconds: a member is killed after 60 s"
+        in printed.err
+    )
+    assert printed.err.endswith("Error: Validation failed; fix the error above.\n")
 
 
 def test_what_the_patch_mends_is_only_warned_of_beside_it(tmp_path: Path, capsys: Captured) -> None:
@@ -167,7 +170,7 @@ def test_what_the_configuration_rarely_means_is_told(
     code = ends(tmp_path, *named, schedule={"period": "5s"}, controller={"enabled": True})
 
     assert code == 0
-    assert "schedule.period: Clocks may differ" in capsys.readouterr().err
+    assert "schedule.period: With clock skew" in capsys.readouterr().err
 
 
 CLUSTER = {"kubernetes": {"selector": "app=chat"}}
@@ -183,7 +186,7 @@ def test_members_that_meet_in_the_cluster_say_which_pods_they_are(
     objects = {each["kind"]: each for each in yaml.safe_load_all(printed.out)}
     assert code == 0
     assert objects["PodMonitor"]["spec"]["selector"] == {"matchLabels": {"app": "chat"}}
-    assert "process.prestopOnMetrics: a preStop hook" in printed.err
+    assert "process.prestopOnMetrics: the preStop hook" in printed.err
 
 
 def test_members_that_meet_in_etcd_get_no_rights(
@@ -198,12 +201,12 @@ def test_members_that_meet_in_etcd_get_no_rights(
 
 
 WRONG: dict[str, tuple[list[str], dict[str, Any], str]] = {
-    "no namespace": ([], {}, "give --namespace"),
-    "no selector": (["-n", "game"], {}, "give --selector"),
+    "no namespace": ([], {}, "pass --namespace"),
+    "no selector": (["-n", "game"], {}, "pass --selector"),
     "no coordination": (
         ["-n", "game", "-l", "app=chat"],
         {"workload": {"name": "chat", "kind": "Deployment"}},
-        "deployment.coordination: a Deployment deletes pods in no order",
+        "deployment.coordination: a Deployment does not delete pods in index order",
     ),
     "no limit": (["-n", "game", "-l", "app=chat"], {"replicas": {"min": 1}}, "replicas.max: "),
     "a low limit": (["-n", "game", "-l", "app=chat", "--floor", "41"], {}, "replicas.max: 40 is"),
@@ -213,13 +216,17 @@ WRONG: dict[str, tuple[list[str], dict[str, Any], str]] = {
     "an old version": (
         ["-n", "game", "-l", "app=chat", "--kubernetes-version", "v1.29.3-eks"],
         {},
-        "give --tolerance-fallback",
+        "pass --tolerance-fallback",
     ),
-    "no label": (["--monitor-label", "prometheus"], {}, "there is no ="),
-    "a bad label": (["--monitor-label", "-=x"], {}, "--monitor-label: '-=x' is no label"),
+    "no label": (["--monitor-label", "prometheus"], {}, "expected KEY=VALUE"),
+    "a bad label": (["--monitor-label", "-=x"], {}, "--monitor-label: '-=x' is not a valid label"),
     "no certificate": (["--ca-bundle", __file__.replace(".py", ".missing")], {}, "no such file"),
-    "both": (["--patch", "--check"], {}, "exclude each other"),
-    "a folder and a check": (["--output-dir", "x", "--check"], {}, "neither --patch nor --check"),
+    "both": (["--patch", "--check"], {}, "mutually exclusive"),
+    "a folder and a check": (
+        ["--output-dir", "x", "--check"],
+        {},
+        "cannot be combined with --patch or --check",
+    ),
 }
 
 
@@ -242,7 +249,7 @@ def test_a_file_without_a_certificate_is_no_authority(tmp_path: Path, capsys: Ca
     path = written(tmp_path, "ca.pem", {})
 
     assert ends(tmp_path, "--ca-bundle", path) == 2
-    assert "ca.pem holds no certificate" in capsys.readouterr().err
+    assert "ca.pem contains no certificate" in capsys.readouterr().err
 
 
 def test_two_configurations_are_one_too_many(tmp_path: Path, capsys: Captured) -> None:
@@ -250,7 +257,7 @@ def test_two_configurations_are_one_too_many(tmp_path: Path, capsys: Captured) -
     path.write_text("kind: A\n---\nkind: B\n")
 
     assert run(["replicas", "manifest", "--config", str(path)]) == 2
-    assert "holds 2 documents; write exactly one" in capsys.readouterr().err
+    assert "contains 2 documents; expected exactly one" in capsys.readouterr().err
 
 
 def test_the_words_of_options_are_those_that_are_known() -> None:

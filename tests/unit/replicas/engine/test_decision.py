@@ -103,8 +103,8 @@ def test_what_is_asked_for_through_a_window_is_written_with_its_reason() -> None
     assert commands[0] == Evaluated(
         4,
         ReplicaSuggestion(4, 4),
-        "The load needs 4, and 10 are expected. One step reaches it. That is within the bounds. "
-        "So it is 4.",
+        "The load needs 4 replicas; the desired count was 10. Within the step limit. Within the "
+        "bounds. Result: 4.",
     )
 
 
@@ -128,9 +128,8 @@ def test_what_is_unknown_is_told_with_its_reason() -> None:
 
     assert isinstance(commands[0], Evaluated)
     assert commands[0].why == (
-        "rooms is unknown (stale): It is old. cpu has no answer yet. "
-        "Nobody can tell whether fewer would do, so 10 stay. One step reaches it. "
-        "That is within the bounds. So it is 10."
+        "rooms is unknown (stale): It is old. cpu has no result yet. Scale-down inputs are "
+        "unknown; keeping 10. Within the step limit. Within the bounds. Result: 10."
     )
 
 
@@ -194,7 +193,7 @@ def test_a_provider_that_fails_is_told_and_holds() -> None:
 
     _, commands = after(SEEN, due(20, rooms=400), failed, book=book, state=DecisionState())
 
-    assert commands[0] == ReportProblem("Provider vip failed, so nothing shrinks: late.")
+    assert commands[0] == ReportProblem("Provider vip failed, so scale-down is blocked: late.")
     assert put(commands) == []
 
 
@@ -221,20 +220,20 @@ def test_a_floor_keeps_what_something_stands_on() -> None:
 
 def test_a_hold_blocks_shrinking_and_is_told() -> None:
     """Covers R-50 in part."""
-    held = replace(due(20, rooms=400), holds=("Nobody lives under 3.",))
+    held = replace(due(20, rooms=400), holds=("Indexes without a live member: 3.",))
 
     _, commands = after(SEEN, held, state=DecisionState())
 
     assert put(commands) == []
     assert isinstance(commands[0], Evaluated)
     assert commands[0].why.endswith(
-        "So it is 4. Nobody lives under 3. So nothing shrinks, and 10 stay."
+        "Result: 4. Indexes without a live member: 3. Scale-down is blocked; keeping 10."
     )
 
 
 def test_a_hold_lets_growth_through_and_ends_with_its_cause() -> None:
     def held(at_s: int, rooms: int) -> EvaluationDue:
-        return replace(due(at_s, rooms=rooms), holds=("Nobody lives under 3.",))
+        return replace(due(at_s, rooms=rooms), holds=("Indexes without a live member: 3.",))
 
     grown = after(SEEN, held(20, 1400), state=DecisionState())
     freed = after(SEEN, held(20, 400), held(40, 400), held(60, 400), due(80, rooms=400))
@@ -245,7 +244,7 @@ def test_a_hold_lets_growth_through_and_ends_with_its_cause() -> None:
 
 def test_a_hold_keeps_an_older_fleet_as_well() -> None:
     book = DecisionConfig(policies=(ROOMS,), course=RoundConfig(limits=LIMITS, knobs=LEGACY))
-    held = replace(due(20, rooms=400), holds=("Nobody lives under 3.",))
+    held = replace(due(20, rooms=400), holds=("Indexes without a live member: 3.",))
 
     assert put(after(SEEN, held, book=book, state=DecisionState())[1]) == []
 
@@ -272,7 +271,7 @@ def test_a_policy_s_own_window_holds_it_back_and_is_told() -> None:
 
     assert put(waiting) == []
     assert isinstance(waiting[0], Evaluated)
-    assert waiting[0].why.startswith("rooms asks for 14, and by its own limits for 10 now.")
+    assert waiting[0].why.startswith("rooms suggests 14, but its own limits allow 10.")
     assert put(commands) == [(14, 8)]
 
 

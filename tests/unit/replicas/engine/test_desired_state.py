@@ -55,9 +55,12 @@ def test_the_largest_count_and_members_that_said_zero_have_spoken() -> None:
 @pytest.mark.parametrize(
     ("bad", "words"),
     [
-        (table({}), "no sample"),
-        (table({"a": "3"}, age_s=61), "no sample"),
-        (table({"a": "NaN", "b": "-1", "c": "+Inf", "d": "x", "e": "1e300"}), "no sample"),
+        (table({}), "no fresh numeric sample"),
+        (table({"a": "3"}, age_s=61), "no fresh numeric sample"),
+        (
+            table({"a": "NaN", "b": "-1", "c": "+Inf", "d": "x", "e": "1e300"}),
+            "no fresh numeric sample",
+        ),
         (table({"a": "3"}, names=2), "several names"),
         (table({"a": "3"}, is_partial=True), "incomplete"),
     ],
@@ -76,5 +79,5 @@ def test_no_number_of_members_is_zero() -> None:
     found = wished(table({"a": "0"}), table({"a": "0"}))
 
     assert found.expect is None
-    assert "no number of members" in found.why
+    assert "not a valid member count" in found.why
     assert found.floor == 0

@@ -62,7 +62,7 @@ def test_c_7_between_the_thresholds_nothing_moves() -> None:
     )
 
     assert found.replicas == 8
-    assert "between both thresholds" in found.why
+    assert "between the thresholds" in found.why
 
 
 @pytest.mark.parametrize(("cpu", "external", "replicas"), [(1, None, 3), (5, None, 5), (1, 2, 2)])
@@ -117,7 +117,7 @@ def test_a_floor_holds_against_a_small_load() -> None:
     )
 
     assert found.replicas == 4
-    assert found.stages[2].words == "At least 4 must stay, because something stands on them."
+    assert found.stages[2].words == "Raised to the floor of 4."
 
 
 def test_every_stage_is_told_in_order() -> None:
@@ -128,7 +128,8 @@ def test_every_stage_is_told_in_order() -> None:
 
     assert [each.stage for each in found.stages] == list(EvaluationStage)
     assert found.why == (
-        "The load needs 1, and 5 are expected. One step reaches it. At least 2 must be. So it is 2."
+        "The load needs 1 replicas; the desired count was 5. Within the step limit. Raised to the "
+        "minimum of 2. Result: 2."
     )
 
 

@@ -243,7 +243,7 @@ def test_x_5_an_older_generation_is_refused() -> None:
     assert said(taken) == [("Remember", 0), ("Observe", 0)]
     (refusal,) = refused
     assert isinstance(refusal, Refuse)
-    assert "Generation 7 is older than 8" in refusal.why
+    assert "Generation 7 is older than the applied generation 8" in refusal.why
     assert said(orders) == [("Start", 4)]
 
 
@@ -280,7 +280,7 @@ def test_without_a_floor_members_are_only_added() -> None:
 
     assert said(grown) == [("Start", 3)]
     assert kept == ()
-    assert "is unknown" in executor.state.why
+    assert "are unknown" in executor.state.why
 
 
 def test_a_floor_counts_only_if_all_members_have_spoken() -> None:
@@ -302,7 +302,7 @@ def test_a_wish_that_nobody_repeats_expires() -> None:
     orders = executor.see(members(1), later_s=61)
 
     assert orders == ()
-    assert "nothing has been heard for 60 s" in executor.state.why
+    assert "no update for 60 s" in executor.state.why
 
 
 def test_bounds_hold_and_spare_who_stands_above_them() -> None:
@@ -335,7 +335,7 @@ def test_a_member_is_killed_only_where_that_is_wanted() -> None:
 
     assert waits == [(), ()]
     assert overdue == after == ()
-    assert "still runs" in patient.state.why
+    assert "still running" in patient.state.why
     assert said(killed) == [("Kill", 2)]
 
 
@@ -386,7 +386,7 @@ def test_another_one_that_is_stopping_is_waited_for() -> None:
     orders = executor.decide(wish(1, 1), members(1, 2, 3, m2=InstanceState.STOPPING))
 
     assert orders == ()
-    assert "Member 2" in executor.state.why
+    assert "member 2" in executor.state.why
 
 
 def test_a_member_that_keeps_ending_is_started_ever_more_rarely() -> None:
@@ -468,5 +468,5 @@ def test_who_was_started_a_moment_ago_is_stopped_a_little_later() -> None:
     late = executor.decide(wish(1), members(1, 2), later_s=4)
 
     assert early == ()
-    assert "a moment ago" in why
+    assert "backing off" in why
     assert said(late) == [("StopGracefully", 2)]

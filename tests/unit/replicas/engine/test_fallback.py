@@ -62,7 +62,7 @@ def test_alone_it_makes_grow_and_never_shrink() -> None:
     found = apply_fallbacks([FIVE], [FAILED], {"a": 2})
 
     assert combine(found.readings) == ReplicaSuggestion(5, None)
-    assert found.words == ("a failed 3 times in a row, so 5 replicas stand for it.",)
+    assert found.words == ("a failed 3 times in a row; using its fallback of 5 replicas.",)
 
 
 def test_without_a_number_nothing_is_counted() -> None:

@@ -8,13 +8,13 @@ from springtide.replicas.model.limits import ReplicaLimits
 
 FIVE = ReplicaCounts(expect=5, current=5)
 LIMITS = ReplicaLimits(replicas_max=20)
-WHICH_IS = "which is: see why before anybody leaves."
+GAP_SUFFIX = "; scale-down waits until the gap is closed."
 WHY = ("The owners differ.",)
 
 
 def test_a_hold_keeps_what_is_expected_and_is_told() -> None:
     assert apply_holds(2, FIVE, WHY, limits=LIMITS) == HoldResult(
-        5, (*WHY, "So nothing shrinks, and 5 stay.")
+        5, (*WHY, "Scale-down is blocked; keeping 5.")
     )
 
 
@@ -42,10 +42,15 @@ def test_only_a_forced_order_goes_past_a_hold(*, is_forced: bool, replicas: int)
     [
         ({1, 2, 3}, ()),
         (set(), ()),
-        ({1, 3}, (f"Member 2 is not there, below 3, {WHICH_IS}",)),
+        ({1, 3}, (f"Member 2 is missing below live member 3{GAP_SUFFIX}",)),
         (
             {12},
-            (f"Members 1, 2, 3, 4, 5, 6, 7, 8 and 3 more are not there, below 12, {WHICH_IS}",),
+            (
+                (
+                    "Members 1, 2, 3, 4, 5, 6, 7, 8 and 3 more are missing below live member 12"
+                    f"{GAP_SUFFIX}"
+                ),
+            ),
         ),
     ],
 )
@@ -55,4 +60,4 @@ def test_numbers_of_those_who_live_have_no_gap(live: set[int], words: tuple[str,
 
 def test_a_clock_that_is_far_off_sends_nobody_away() -> None:
     assert clock_holds(-30_000) == ()
-    assert clock_holds(-31_500) == ("Our clock is 31.5 s from that of others; set it.",)
+    assert clock_holds(-31_500) == ("The local clock is off by 31.5 s; synchronize it.",)

@@ -96,7 +96,7 @@ def test_an_unknown_asks_for_nothing_and_blocks_a_whole_window() -> None:
 def test_what_is_held_back_is_told_with_its_policy() -> None:
     found = walked(STEPS, [20])
 
-    assert found[0].words == ("rooms asks for 20, and by its own limits for 14 now.",)
+    assert found[0].words == ("rooms suggests 20, but its own limits allow 14.",)
 
 
 def test_another_policy_is_not_held_back() -> None:

@@ -9,7 +9,7 @@ from springtide.replicas.model.query_result import QueryRejected, QueryResult, U
 from springtide.replicas.model.settings import PullSettings
 
 PULL = PullSettings(interval_ms=20_000, retry_ms=5_000)
-LATE = Unreachable("no answer within 10 s")
+LATE = Unreachable("timed out after 10 s")
 TIMES = {
     "Z-6": (QueryRejected(kind="execution", message="m"), 500, 20_000),
     "Z-12": (LATE, 500, 5_000),

@@ -95,10 +95,10 @@ def test_an_operator_releases_and_that_is_kept() -> None:
     _, nothing = after(released)
 
     assert commands == (
-        Audit("kim released number 4, which chat-3 may have held."),
+        Audit("kim released index 4, which was protected for chat-3."),
         DeleteRecord(4, "a"),
     )
-    assert nothing == (Audit("kim released number 4, which nothing protected."),)
+    assert nothing == (Audit("kim released index 4, which was not protected."),)
 
 
 def test_the_floor_is_the_highest_of_labels_and_records() -> None:

@@ -33,7 +33,7 @@ def test_p_11_a_provider_that_fails_lowers_nothing() -> None:
     asking, _ = step(asking, ProviderFailed(name="rooms", why="it is down", cause="e"))
 
     assert asking.suggestion == ReplicaSuggestion(7, None)
-    assert asking.complaints == ("Provider rooms failed, so nothing shrinks: it is down.",)
+    assert asking.complaints == ("Provider rooms failed, so scale-down is blocked: it is down.",)
 
 
 def test_nonsense_is_ignored_to_grow_and_unknown_to_shrink() -> None:

@@ -77,8 +77,8 @@ def test_f_21_a_member_that_is_gone_is_told_once_and_holds() -> None:
 
     state, told = after(*events)
 
-    assert told == [DistributionMismatch("Nobody lives under 3.")]
-    assert state.holds == ("Nobody lives under 3.",)
+    assert told == [DistributionMismatch("Indexes without a live member: 3.")]
+    assert state.holds == ("Indexes without a live member: 3.",)
 
 
 def test_a_difference_begins_the_window_anew() -> None:
@@ -108,14 +108,14 @@ def test_without_an_outage_nothing_is_compared() -> None:
     [
         ({}, ()),
         ({"replicas": None}, ()),
-        ({"replicas": 3}, ("The workload is set to 3 replicas, and 4 belong there.",)),
+        ({"replicas": 3}, ("The workload is set to 3 replicas; expected 4.",)),
         ({"replicas": 6, "floor": 6}, ()),
-        ({"owners": ALL | {5}}, ("New state goes to 5, which should not own any.",)),
-        ({"owners": ALL - {2}}, ("No new state goes to 2, which should own some.",)),
+        ({"owners": ALL | {5}}, ("Indexes that are Target but should not be: 5.",)),
+        ({"owners": ALL - {2}}, ("Indexes that should be Target but are not: 2.",)),
         ({"status": SHRINKING}, ()),
         (
             {"status": SHRINKING, "now_ms": 60_000},
-            ("New state goes to 3, 4, which should not own any.",),
+            ("Indexes that are Target but should not be: 3, 4.",),
         ),
         ({"status": SHRINKING, "now_ms": 120_000, "owners": frozenset({1, 2})}, ()),
     ],

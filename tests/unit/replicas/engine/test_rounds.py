@@ -144,7 +144,7 @@ def test_w_6_a_round_that_shrinks_is_called_off_when_inputs_stay_unknown() -> No
 
     status = put(commands)
     assert (status.current, status.expect, status.generation) == (12, 12, 9)
-    assert status.reason == "It stayed unknown whether fewer are safe, so the 12 that run are kept."
+    assert status.reason == "Scale-down cancelled because its inputs stayed unknown; keeping 12."
 
 
 def test_an_input_that_is_known_again_keeps_the_round() -> None:
@@ -240,7 +240,7 @@ def test_a_bad_status_is_told_and_not_followed(bad: ScalingStatus) -> None:
 
     assert state.status == TWELVE
     assert isinstance(commands[0], ReportProblem)
-    assert commands[0].words.endswith("The last good one still holds.")
+    assert commands[0].words.endswith("Using the last valid one.")
 
 
 @pytest.mark.parametrize("generation", [6, 7, 8, 50])

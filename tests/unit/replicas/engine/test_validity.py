@@ -84,7 +84,7 @@ ROWS: dict[str, tuple[MetricPolicy, QueryResult, tuple[str, str]]] = {
     "Z-7": (POLICY, Unreadable("it is a page"), ("parse", "parse")),
     "Z-10": (POLICY, answer("6", warnings=("away",)), ("6", "warning")),
     "Z-11": (FOREIGN, answer("42", count=None, age=None), ("42", "42")),
-    "Z-12": (POLICY, Unreachable("no answer within 10 s"), ("transport", "transport")),
+    "Z-12": (POLICY, Unreachable("timed out after 10 s"), ("transport", "transport")),
     "a proxy": (POLICY, HttpFailed(502), ("http_502", "http_502")),
     "below its bound": (BOUNDED, answer("0"), ("bounds", "bounds")),
     "above its bound": (BOUNDED, answer("11"), ("bounds", "bounds")),

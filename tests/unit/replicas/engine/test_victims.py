@@ -116,11 +116,11 @@ def test_a_wrong_victim_is_told_and_nothing_shrinks_until_somebody_knows_why() -
 
     state, done = after(*events)
 
-    words = "chat-b served, and its controller took it away; nothing shrinks from now on."
+    words = "chat-b was deleted while serving; scale-down is now frozen."
     assert done == [WrongVictim("chat-b", words)]
     assert not state.are_drained
     assert state.holds == (
-        "chat-b was taken away while it served: see why, and let the workload shrink again.",
+        "chat-b was deleted while serving; investigate, then run `springtide replicas thaw`.",
     )
     assert after(*events, Thawed(cause="operator"))[0].holds == ()
 

@@ -285,7 +285,7 @@ def test_an_operator_releases_a_number_and_that_is_written_down() -> None:
             leader = found.members["chat-0"]
             words = await leader.controller.orders.release(2, operator="ada")
 
-            assert words == "ada released number 2, which chat-1 may have held."
+            assert words == "ada released index 2, which was protected for chat-1."
             assert set(found.site.records) == {1}
             assert leader.lines.named("protection_released")
 
@@ -296,14 +296,14 @@ def test_an_order_goes_before_the_load_and_only_the_leader_takes_it() -> None:
     async def work() -> None:
         async with fleet(2, QUICK, load=150) as found:
             await asyncio.sleep(80)
-            with pytest.raises(NotLeaderError, match="ask chat-0"):
+            with pytest.raises(NotLeaderError, match="send the request to chat-0"):
                 await found.members["chat-1"].controller.orders.replicas(6)
             await found.members["chat-0"].controller.orders.replicas(6, is_forced=True)
             await until(found, 6, limit_s=5)
 
             status = status_of(found)
             assert status is not None
-            assert "An operator ordered 6." in status.reason
+            assert "A manual override requests 6." in status.reason
 
     run(work())
 
@@ -362,7 +362,7 @@ def test_an_order_ends_with_the_lead_and_that_is_told() -> None:
             shown = leader.controller.snapshot()
 
             assert shown.ordered is None
-            assert "The order of 6 replicas ended here" in shown.complaints[-1].words
+            assert "The override of 6 replicas was cleared" in shown.complaints[-1].words
 
     run(work())
 

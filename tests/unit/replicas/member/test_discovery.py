@@ -102,7 +102,7 @@ def test_a_name_that_makes_no_path_is_refused(name: str) -> None:
         async with fleet(1) as found:
             controller = found.members["chat-0"].controller
 
-            with pytest.raises(ValueError, match=r"write|shorten"):
+            with pytest.raises(ValueError, match=r"must be non-empty|shorten"):
                 controller.create_discovery(name, nothing)
             assert controller.find_discovery(name) is None
 

@@ -109,7 +109,7 @@ def test_what_waits_when_the_controller_ends_says_so() -> None:
         late = discovery.set_value("9")
 
         for write in (waiting, late):
-            with pytest.raises(StoreUnreachableError, match="ended"):
+            with pytest.raises(StoreUnreachableError, match="closed"):
                 await write.durable()
 
     run(work())

@@ -251,9 +251,10 @@ def test_f_13_a_check_that_raises_or_hangs_protects() -> None:
             assert hanging.labels == (False, True)
             (raised,), (hung,) = complaints(raising), complaints(hanging)
             assert raised == (
-                "The stateful check failed: RuntimeError('gone'). This member stays until it says no."
+                "The stateful check failed: RuntimeError('gone'). This member stays Ready until "
+                "it returns false."
             )
-            assert hung.startswith("The stateful check failed: no answer within 2 s.")
+            assert hung.startswith("The stateful check failed: timed out after 2 s.")
 
     run(work())
 
@@ -275,8 +276,10 @@ def test_a_ready_check_that_fails_is_told_once_until_it_has_answered() -> None:
             await asyncio.sleep(5)
 
             (told,) = first
-            assert "said 'yes', which is neither true nor false. This member does not serve" in told
-            assert [each.partition(",")[0] for each in second] == ["The ready check said None"]
+            assert "returned 'yes' instead of a boolean. This member is not Ready" in told
+            assert [each.partition(" instead")[0] for each in second] == [
+                "The ready check returned None"
+            ]
             assert one.labels == (True, True)
 
     run(work())

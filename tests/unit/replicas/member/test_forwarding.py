@@ -53,7 +53,7 @@ def test_nobody_forwards_in_a_circle() -> None:
         "lobby", holds=False, hops=HOPS_MAX, count=4, members=MEMBERS
     )
 
-    assert found == Unavailable(1, "lobby moves while it is looked for: 3 members passed on.")
+    assert found == Unavailable(1, "lobby is migrating: the request was forwarded 3 times.")
 
 
 def test_an_owner_that_waits_for_its_object_asks_for_patience() -> None:
@@ -61,7 +61,7 @@ def test_an_owner_that_waits_for_its_object_asks_for_patience() -> None:
         "lobby", holds=False, hops=0, count=4, members=MEMBERS
     )
 
-    assert found == Unavailable(1, "lobby belongs here and has not come yet.")
+    assert found == Unavailable(1, "lobby has not been transferred to this member yet.")
 
 
 def test_an_owner_that_is_not_there_and_a_number_that_nobody_knows_ask_for_patience() -> None:
@@ -70,8 +70,8 @@ def test_an_owner_that_is_not_there_and_a_number_that_nobody_knows_ask_for_patie
     absent = alone.decide("lobby", holds=False, hops=0, count=4, members=(OTHER,))
     unknown = alone.decide("lobby", holds=False, hops=0, count=0, members=MEMBERS)
 
-    assert absent == Unavailable(1, "The owner of lobby is not there.")
-    assert unknown == Unavailable(1, "Nobody knows yet how many members are wanted.")
+    assert absent == Unavailable(1, "The owner of lobby is unavailable.")
+    assert unknown == Unavailable(1, "The desired member count is not known yet.")
 
 
 def test_members_without_numbers_are_numbered_in_the_order_of_all() -> None:

@@ -202,7 +202,7 @@ def test_the_way_of_numbers_is_not_changed_by_a_reload() -> None:
     async def work() -> None:
         found = await started("zoe")
 
-        with pytest.raises(ValueError, match="start anew"):
+        with pytest.raises(ValueError, match="restart the member"):
             await found.members["zoe"].controller.reload(SETTINGS)
         await found.close()
 

@@ -13,9 +13,7 @@ def test_a_transfer_is_taken_once_and_an_older_one_never() -> None:
     assert not versions.accepts("lobby", 5)
     assert not versions.accepts("lobby", 4)
     assert versions.accepts("lobby", 6)
-    with pytest.raises(
-        OutdatedVersionError, match="lobby is known here at version 5, and version 4 came"
-    ):
+    with pytest.raises(OutdatedVersionError, match="lobby is at version 5, but got version 4"):
         versions.take("lobby", 4)
 
 

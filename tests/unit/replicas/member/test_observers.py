@@ -88,7 +88,7 @@ def test_one_that_waits_is_refused() -> None:
     observers = Observers(ManualTime())
     observers.add("hidden", Hidden())  # type: ignore[arg-type]
 
-    with pytest.raises(ValueError, match="plain one"):
+    with pytest.raises(ValueError, match="plain function"):
         observers.add("rooms", wait)  # type: ignore[arg-type]
     assert observers.samples("hidden") == []
     assert observers.skipped() == {("hidden", "failed"): 1}
@@ -175,7 +175,7 @@ def test_too_many_labels_are_refused() -> None:
     observers = Observers(ManualTime())
     labels = {f"l{index}": "" for index in range(LABELS_MAX + 1)}
 
-    with pytest.raises(ValueError, match=f"{LABELS_MAX} are the most"):
+    with pytest.raises(ValueError, match=f"the limit is {LABELS_MAX}"):
         observers.add("rooms", lambda: 1, labels=labels)
 
 
@@ -184,7 +184,7 @@ def test_too_many_observers_are_refused() -> None:
     for index in range(OBSERVERS_MAX):
         observers.add("rooms", lambda: 1, labels={"n": str(index)})
 
-    with pytest.raises(ValueError, match="end some first"):
+    with pytest.raises(ValueError, match="remove some first"):
         observers.add("others", lambda: 1)
 
 

@@ -48,7 +48,7 @@ def test_the_only_one_that_is_there_owns_everything() -> None:
 
 
 def test_nobody_owns_a_key_where_nobody_is_there() -> None:
-    with pytest.raises(ValueError, match="All of the members 1 to 2 are absent"):
+    with pytest.raises(ValueError, match="All members 1 to 2 are absent"):
         owner_of("lobby", 2, absent={1, 2})
-    with pytest.raises(ValueError, match="at least 1 member"):
+    with pytest.raises(ValueError, match="count must be at least 1"):
         owner_of("lobby", 0)

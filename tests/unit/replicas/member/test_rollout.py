@@ -47,7 +47,7 @@ def test_who_observes_starts_anew_to_follow(
     async def work() -> None:
         async with fleet(1, before, load=50) as found:
             one = found.members["chat-0"]
-            with pytest.raises(ValueError, match="start anew to change it"):
+            with pytest.raises(ValueError, match="restart the member to change it"):
                 await one.controller.reload(after)
 
     run(work())

@@ -86,4 +86,4 @@ def test_whoever_lacks_the_extra_is_told_what_to_install() -> None:
         [sys.executable, "-c", WITHOUT], check=True, capture_output=True, text=True
     )
 
-    assert "install springtide with its extra otel" in done.stdout
+    assert "install springtide[otel]" in done.stdout

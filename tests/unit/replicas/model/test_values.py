@@ -34,13 +34,13 @@ def test_a_name_may_be_anything_that_makes_a_path(key: ValueKey) -> None:
 @pytest.mark.parametrize(
     ("key", "words"),
     [
-        (ValueKey(ValueFolder(name="")), "is no name"),
-        (ValueKey(ValueFolder(name=".index")), "is no name"),
-        (ValueKey(ValueFolder(name="a", domain="b/c")), "is no domain"),
-        (ValueKey(ROOMS, "/eu"), "is no subkey"),
-        (ValueKey(ROOMS, "eu/"), "is no subkey"),
-        (ValueKey(ROOMS, "eu//west"), "is no subkey"),
-        (ValueKey(ROOMS, "../status"), "is no subkey"),
+        (ValueKey(ValueFolder(name="")), "is not a valid discovery name"),
+        (ValueKey(ValueFolder(name=".index")), "is not a valid discovery name"),
+        (ValueKey(ValueFolder(name="a", domain="b/c")), "is not a valid discovery domain"),
+        (ValueKey(ROOMS, "/eu"), "is not a valid subkey"),
+        (ValueKey(ROOMS, "eu/"), "is not a valid subkey"),
+        (ValueKey(ROOMS, "eu//west"), "is not a valid subkey"),
+        (ValueKey(ROOMS, "../status"), "is not a valid subkey"),
         (ValueKey(ROOMS, "ä" * 40), "shorten them to 80"),
     ],
 )

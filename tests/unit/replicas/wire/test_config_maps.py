@@ -58,7 +58,7 @@ def test_revisions_grow_also_when_somebody_writes_by_hand() -> None:
 
     kept = read_status_map(by_hand)
     assert kept.status is None
-    assert "no JSON" in kept.why
+    assert "not valid JSON" in kept.why
     assert at_first < kept.revision < at_last
 
 

@@ -26,18 +26,18 @@ def test_members_may_be_listed_in_any_order() -> None:
 @pytest.mark.parametrize(
     ("body", "words"),
     [
-        (b"", "no JSON"),
-        (b"\xff", "no JSON"),
+        (b"", "invalid JSON"),
+        (b"\xff", "invalid JSON"),
         (b"true", "a map belongs"),
         (b"2.5", "a map belongs"),
-        (b"-1", "cannot be"),
-        (b'{"replicas": 1000001}', "cannot be"),
+        (b"-1", "out of range"),
+        (b'{"replicas": 1000001}', "out of range"),
         (b'{"nodes": []}', "replicas"),
-        (b'{"replicas": 1, "nodes": [{"index": 0}]}', "count from 1"),
-        (b'{"replicas": 2, "nodes": [{"index": 1}, {"index": 1}]}', "twice"),
+        (b'{"replicas": 1, "nodes": [{"index": 0}]}', "start at 1"),
+        (b'{"replicas": 2, "nodes": [{"index": 1}, {"index": 1}]}', "duplicate index"),
         (b'{"replicas": 2, "nodes": [{"index": 1}]}', "list all or none"),
         (b'{"replicas": 1, "nodes": [{"index": 1, "state": "Odd"}]}', "state"),
-        (b" " * (BYTES_MAX + 1), "at most"),
+        (b" " * (BYTES_MAX + 1), "the limit is"),
     ],
 )
 def test_what_is_no_observation_is_told(body: bytes, words: str) -> None:

@@ -44,11 +44,11 @@ ROWS: dict[str, tuple[int, bytes, QueryResult]] = {
         200, body("scalar", [1, "3"]), QuerySucceeded(series=(TimeSeries({}, (TimedSample(1000, Decimal(3)),)),))
     ),
     "Z-6": (422, REFUSED, QueryRejected(kind="execution", message="many-to-many")),
-    "Z-7": (200, b"<html>log in</html>", Unreadable("it is no envelope of Prometheus")),
+    "Z-7": (200, b"<html>log in</html>", Unreadable("it is not a Prometheus API response")),
     "Z-8": (
         200,
         body("vector", [{"metric": {}, "histogram": [1, {"count": "3"}]}]),
-        Unreadable("it holds a histogram where a number belongs"),
+        Unreadable("expected a number, got a histogram"),
     ),
     "Z-9": (200, vector("1e-07"), one("1e-07")),
     "Z-10": (
@@ -59,14 +59,14 @@ ROWS: dict[str, tuple[int, bytes, QueryResult]] = {
     "a number in JSON": (200, vector(42), one("42")),
     "a log-in": (302, b"", HttpFailed(302)),
     "a proxy without a backend": (503, b"no backend", HttpFailed(503)),
-    "a text": (200, body("string", [1, "x"]), Unreadable("its result is a string and no number")),
-    "no number": (200, vector("many"), Unreadable('"many" is no number')),
-    "a truth": (200, vector(value=True), Unreadable("a value is bool and no number")),
-    "endless": (200, vector("1e99999"), Unreadable('"1e99999" is beyond what Prometheus counts')),
+    "a text": (200, body("string", [1, "x"]), Unreadable("expected a numeric result, got a string")),
+    "no number": (200, vector("many"), Unreadable('"many" is not a number')),
+    "a truth": (200, vector(value=True), Unreadable("expected a number, got bool")),
+    "endless": (200, vector("1e99999"), Unreadable('"1e99999" is out of range')),
     "long": (
         200,
         vector("1" * 500),
-        Unreadable("a number is longer than any that Prometheus writes"),
+        Unreadable("a number has too many digits"),
     ),
     "no data": (200, b'{"status":"success","data":null}', Unreadable("it has no result")),
     "no samples": (
@@ -77,9 +77,9 @@ ROWS: dict[str, tuple[int, bytes, QueryResult]] = {
     "no time": (
         200,
         body("vector", [{"metric": {}, "value": ["1"]}]),
-        Unreadable("a value has no time"),
+        Unreadable("a sample has no timestamp"),
     ),
-    "no finite time": (200, body("scalar", ["NaN", "1"]), Unreadable("a time is no number")),
+    "no finite time": (200, body("scalar", ["NaN", "1"]), Unreadable("a timestamp is not a number")),
     "a success with a failure's status": (400, body("vector", []), HttpFailed(400)),
 }  # fmt: skip
 

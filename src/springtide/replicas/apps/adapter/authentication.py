@@ -39,14 +39,14 @@ class Authenticator:
         self._api = api
         self._log = log
         self._tokens = TtlCache(
-            self._reviewed, clock=clock, keep_s=TOKEN_TTL_S, entries_max=TOKENS_MAX
+            self._review, clock=clock, keep_s=TOKEN_TTL_S, entries_max=TOKENS_MAX
         )
         self.front: FrontProxy | None = None
 
     async def of(self, asked: HttpRequest) -> UserInfo | None:
         """Return the user, or None if unauthenticated.
 
-        Raises `ClusterFault` or `MalformedObjectError` if the TokenReview fails.
+        Raises `ClusterError` or `MalformedObjectError` if the TokenReview fails.
         """
         front = self.front
         if front is not None and asked.peer and front.allows(asked.peer):
@@ -65,8 +65,8 @@ class Authenticator:
         front = read_front_proxy(response.body)
         if front is None:
             raise NotFoundError(
-                "The API server has no front proxy: start it with --requestheader-client-ca-file, or "
-                "write `frontProxy: none` if only tokens are to count."
+                "The API server has no front-proxy CA: start it with "
+                "--requestheader-client-ca-file, or set `frontProxy: none` to accept only tokens."
             )
         is_new = certificates is not None and certificates.trust(front.authority_pem)
         if is_new or front != self.front:
@@ -82,7 +82,7 @@ class Authenticator:
             except (ClusterError, MalformedObjectError, CertificateError) as error:
                 self._log("front_proxy_unread", is_fault=True, message=str(error))
 
-    async def _reviewed(self, token: str) -> UserInfo | None:
+    async def _review(self, token: str) -> UserInfo | None:
         request = ApiRequest(method="POST", path=TOKEN_REVIEWS_PATH, body=token_review(token))
         response = await self._api.send(request)
         if response.status not in _SUCCESS:

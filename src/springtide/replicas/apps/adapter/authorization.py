@@ -26,16 +26,16 @@ class Authorizer:
     def __init__(self, api: ApiTransport, *, clock: Clock) -> None:
         self._api = api
         self._verdicts = TtlCache(
-            self._reviewed, clock=clock, keep_s=DECISION_TTL_S, entries_max=DECISIONS_MAX
+            self._review, clock=clock, keep_s=DECISION_TTL_S, entries_max=DECISIONS_MAX
         )
 
     async def verdict(self, user: UserInfo, attributes: AccessAttributes) -> AccessDecision:
-        """Return the decision; raise `ClusterFault` or `MalformedObject` if the review fails."""
+        """Return the decision; raise `ClusterError` or `MalformedObjectError` if the review fails."""
         if MASTERS in user.groups:
             return _ALLOWED
         return await self._verdicts.get((user, attributes))
 
-    async def _reviewed(self, key: tuple[UserInfo, AccessAttributes]) -> AccessDecision:
+    async def _review(self, key: tuple[UserInfo, AccessAttributes]) -> AccessDecision:
         request = ApiRequest(method="POST", path=ACCESS_REVIEWS_PATH, body=access_review(*key))
         response = await self._api.send(request)
         if response.status not in _SUCCESS:

@@ -13,8 +13,8 @@ ABOUT: Final = ApiInfo(
     title="springtide replicas adapter",
     version="v1beta1",
     description=(
-        "The aggregated API server that `springtide replicas adapter` runs: external.metrics.k8s.io and, if "
-        "configured, custom.metrics.k8s.io, as a HorizontalPodAutoscaler asks them."
+        "Aggregated API server for HorizontalPodAutoscalers. Serves external.metrics.k8s.io and, "
+        "if configured, custom.metrics.k8s.io."
     ),
 )
 
@@ -24,20 +24,20 @@ def _error_response(description: str) -> Content:
 
 
 _AUTH_ERRORS: Final = {
-    401: _error_response("Nobody knows who asks."),
-    403: _error_response("Whoever asks may not."),
-    503: _error_response("There is no answer now; the autoscaler holds."),
+    401: _error_response("The request is not authenticated."),
+    403: _error_response("The user is not authorized."),
+    503: _error_response("Temporarily unavailable; the HPA holds."),
 }
 _SELECTOR: Final = Parameter(
-    name="labelSelector", description="Which series count; it must name one workload."
+    name="labelSelector", description="Label selector that identifies one workload."
 )
 _NAMESPACE: Final = Parameter(
     name="namespace", description="The namespace of the workload.", place="path"
 )
-_METRIC: Final = Parameter(name="metric", description="The metric.", place="path")
+_METRIC: Final = Parameter(name="metric", description="The metric name.", place="path")
 _NO_VALUE: Final = {
-    400: _error_response("The selector cannot be read, or names no workload."),
-    404: _error_response("There is no such metric, or nobody has sent it."),
+    400: _error_response("The selector is invalid or does not identify a workload."),
+    404: _error_response("The metric is unknown or has no samples."),
 }
 
 
@@ -53,41 +53,43 @@ def _discovery_endpoint(path: str, summary: str, *, holds: Any = dict[str, Any])
 EXTERNAL_METRIC: Final = Endpoint(
     method="GET",
     path="/apis/external.metrics.k8s.io/v1beta1/namespaces/{namespace}/{metric}",
-    summary="Say what a metric comes to for one workload",
+    summary="Get an external metric for a workload",
     replies={200: Content(holds=ExternalMetricValueList), **_NO_VALUE, **_AUTH_ERRORS},
     parameters=(_NAMESPACE, _METRIC, _SELECTOR),
 )
 CUSTOM_METRIC: Final = Endpoint(
     method="GET",
     path="/apis/custom.metrics.k8s.io/v1beta2/namespaces/{namespace}/{resource}/{name}/{metric}",
-    summary="Say what a metric of an object comes to",
+    summary="Get a custom metric for an object",
     replies={200: Content(holds=MetricValueList), **_NO_VALUE, **_AUTH_ERRORS},
     parameters=(
         _NAMESPACE,
-        Parameter(name="resource", description="Such as statefulsets.apps.", place="path"),
+        Parameter(name="resource", description="For example, statefulsets.apps.", place="path"),
         Parameter(name="name", description="The name of the object.", place="path"),
         _METRIC,
-        Parameter(name="metricLabelSelector", description="Which series count."),
+        Parameter(name="metricLabelSelector", description="Label selector for the series."),
     ),
 )
 GROUPS: Final = _discovery_endpoint("/apis", "List the API groups")
 EXTERNAL_GROUP: Final = _discovery_endpoint(
-    "/apis/external.metrics.k8s.io", "Tell of external metrics"
+    "/apis/external.metrics.k8s.io", "Get the external metrics API group"
 )
 EXTERNAL_RESOURCES: Final = _discovery_endpoint(
     "/apis/external.metrics.k8s.io/v1beta1", "List the external metrics"
 )
-CUSTOM_GROUP: Final = _discovery_endpoint("/apis/custom.metrics.k8s.io", "Tell of custom metrics")
+CUSTOM_GROUP: Final = _discovery_endpoint(
+    "/apis/custom.metrics.k8s.io", "Get the custom metrics API group"
+)
 CUSTOM_RESOURCES: Final = _discovery_endpoint(
     "/apis/custom.metrics.k8s.io/v1beta2", "List the custom metrics"
 )
-OPENAPI_V2: Final = _discovery_endpoint("/openapi/v2", "Show an empty document of OpenAPI 2")
-OPENAPI_V3: Final = _discovery_endpoint("/openapi/v3", "List the documents of OpenAPI 3")
+OPENAPI_V2: Final = _discovery_endpoint("/openapi/v2", "Get an empty OpenAPI v2 document")
+OPENAPI_V3: Final = _discovery_endpoint("/openapi/v3", "List the OpenAPI v3 documents")
 EXTERNAL_OPENAPI: Final = _discovery_endpoint(
-    "/openapi/v3/apis/external.metrics.k8s.io/v1beta1", "Show this document"
+    "/openapi/v3/apis/external.metrics.k8s.io/v1beta1", "Get this OpenAPI document"
 )
 CUSTOM_OPENAPI: Final = _discovery_endpoint(
-    "/openapi/v3/apis/custom.metrics.k8s.io/v1beta2", "Show the document of custom metrics"
+    "/openapi/v3/apis/custom.metrics.k8s.io/v1beta2", "Get the OpenAPI document for custom metrics"
 )
 
 
@@ -98,8 +100,10 @@ class Version(msgspec.Struct, frozen=True):
 
 
 _PLAIN_TEXT: Final = Content(media_type=TEXT)
-_FAILING: Final = {503: Content(media_type=TEXT, description="Which check fails, and why.")}
-_VERBOSE: Final = (Parameter(name="verbose", description="Lists the checks.", is_flag=True),)
+_FAILING: Final = {503: Content(media_type=TEXT, description="The failed check and its reason.")}
+_VERBOSE: Final = (
+    Parameter(name="verbose", description="List the individual checks.", is_flag=True),
+)
 
 
 def _public_endpoint(
@@ -115,18 +119,12 @@ def _public_endpoint(
     )
 
 
-HEALTHZ: Final = _public_endpoint(
-    "/healthz", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
-)
-LIVEZ: Final = _public_endpoint(
-    "/livez", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
-)
-READYZ: Final = _public_endpoint(
-    "/readyz", "Say whether it can be asked", _PLAIN_TEXT, is_probe=True
-)
-VERSION: Final = _public_endpoint("/version", "Say which version runs", Content(holds=Version))
+HEALTHZ: Final = _public_endpoint("/healthz", "Check liveness", _PLAIN_TEXT, is_probe=True)
+LIVEZ: Final = _public_endpoint("/livez", "Check liveness", _PLAIN_TEXT, is_probe=True)
+READYZ: Final = _public_endpoint("/readyz", "Check readiness", _PLAIN_TEXT, is_probe=True)
+VERSION: Final = _public_endpoint("/version", "Get the version", Content(holds=Version))
 METRICS: Final = _public_endpoint(
-    "/metrics", "Show the adapter's own metrics", Content(media_type=CONTENT_TYPE_LATEST)
+    "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE_LATEST)
 )
 
 EXTERNAL_ENDPOINTS: Final = (

@@ -27,10 +27,10 @@ from springtide.replicas.apps.adapter.upstream import UpstreamClient, UpstreamEr
 from springtide.replicas.engine.metrics import (
     MetricReason,
     MetricRejection,
+    MetricRequest,
     MetricResult,
     parse_metric_request,
 )
-from springtide.replicas.engine.metrics import MetricRequest as Question
 from springtide.replicas.wire import metrics_api
 from springtide.replicas.wire.metrics_api import MetricResource, MetricsApiGroup, Subject
 from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
@@ -40,8 +40,10 @@ from springtide.wire.openapi import Endpoint
 
 EXTERNAL_GROUP: Final = "external.metrics.k8s.io"
 CUSTOM_GROUP: Final = "custom.metrics.k8s.io"
-AUTH_UNAVAILABLE: Final = "The API server could not say whether this is allowed. Try again."
-UNAUTHENTICATED: Final = "Nobody knows who asks: come by way of the API server, or show a token."
+AUTH_UNAVAILABLE: Final = (
+    "The API server could not authenticate or authorize the request. Retry later."
+)
+UNAUTHENTICATED: Final = "Unauthenticated: connect through the API server, or send a bearer token."
 _SELECTOR: Final = "labelSelector"
 _SERIES_SELECTOR: Final = "metricLabelSelector"
 
@@ -69,7 +71,7 @@ class AdapterHandlers:
         self._permission = permission
         self._values = values
         self._upstream = upstream
-        self._figures = figures
+        self._metrics = figures
         self._registry = registry
         self._clock = clock
         self._calendar = calendar
@@ -210,7 +212,7 @@ class AdapterHandlers:
         return HttpResponse(body=body)
 
     async def _found(
-        self, served: ServedMetric, metric_request: Question | MetricRejection
+        self, served: ServedMetric, metric_request: MetricRequest | MetricRejection
     ) -> MetricResult | MetricRejection:
         result = (
             metric_request
@@ -218,9 +220,9 @@ class AdapterHandlers:
             else await self._values.of(served, metric_request)
         )
         if isinstance(result, MetricRejection):
-            self._figures.refused(served.metric.name, result.reason)
+            self._metrics.refused(served.metric.name, result.reason)
         else:
-            self._figures.answered(served.metric.name, self._calendar.unix_s() - result.unix_s)
+            self._metrics.answered(served.metric.name, self._calendar.unix_s() - result.unix_s)
         return result
 
     async def _timed(
@@ -229,7 +231,7 @@ class AdapterHandlers:
         started_s = self._clock.monotonic_s()
         response = await reply()
         name = OTHER if served is None else served.metric.name
-        self._figures.asked(name, response.status, self._clock.monotonic_s() - started_s)
+        self._metrics.asked(name, response.status, self._clock.monotonic_s() - started_s)
         return response
 
     async def _passed(self, upstream: UpstreamClient, request: HttpRequest) -> HttpResponse:
@@ -238,7 +240,7 @@ class AdapterHandlers:
             return await upstream.ask(request.values["namespace"], request.values["metric"], query)
         except UpstreamError as error:
             self._log("upstream_failed", is_fault=True, message=str(error))
-            return status_response("The server of this metric gave no answer. Try again.", 503)
+            return status_response("The upstream metrics server did not respond. Retry later.", 503)
 
 
 def _no_value_response(served: ServedMetric, result: MetricRejection) -> HttpResponse:
@@ -320,7 +322,7 @@ def _query_parameter(request: HttpRequest, name: str) -> str:
 def _unknown_metric(name: str) -> MetricRejection:
     return MetricRejection(
         reason=MetricReason.UNKNOWN_METRIC,
-        message=f'There is no metric "{name}". Correct its name, or add it to the adapter\'s metrics.',
+        message=f'Unknown metric "{name}". Correct the name, or add it to the adapter\'s metrics.',
     )
 
 
@@ -331,4 +333,7 @@ def _rejection_response(rejection: MetricRejection) -> HttpResponse:
 def _forbidden(user: str, wanted: AccessAttributes, why: str) -> str:
     what = wanted.path or f"{wanted.resource}.{wanted.group}"
     where = f' in the namespace "{wanted.namespace}"' if wanted.namespace else ""
-    return f'User "{user}" may not get {what}{where}{f": {why}" if why else ""}. Grant the right.'
+    return (
+        f'User "{user}" may not get {what}{where}{f": {why}" if why else ""}. Grant the RBAC '
+        "permission."
+    )

@@ -16,28 +16,28 @@ class AdapterMetrics:
     def __init__(self, registry: CollectorRegistry) -> None:
         self.answer_s = Histogram(
             f"{PREFIX}_answer_seconds",
-            "How long a question takes, who asks and may ask included.",
+            "Latency of metric requests, excluding authentication and authorization.",
             ("metric", "code"),
             buckets=_LATENCY_BUCKETS_S,
             registry=registry,
         )
         self._answers = Counter(
-            f"{PREFIX}_answers", "Answers, by what they came to.", ("metric", "reason"),
+            f"{PREFIX}_answers", "Metric responses by reason.", ("metric", "reason"),
             registry=registry,
         )  # fmt: skip
         self._age = Gauge(
             f"{PREFIX}_sample_age_seconds",
-            "How old the oldest sample was that counted in the last answer.",
+            "Age of the oldest sample used in the last response.",
             ("metric",),
             registry=registry,
         )
         self._queries = Counter(
-            f"{PREFIX}_queries", "Queries, by what they came to.", ("metric", "outcome"),
+            f"{PREFIX}_queries", "Prometheus queries by outcome.", ("metric", "outcome"),
             registry=registry,
         )  # fmt: skip
         self._selfcheck = Gauge(
             "hpa_adapter_selfcheck",
-            "1 as long as a metric is there by one name only, 0 where it has several.",
+            "1 if the metric's series name is unambiguous, 0 if several names exist.",
             ("metric",),
             registry=registry,
         )

@@ -37,8 +37,8 @@ class MetricProvider:
         if table is None:
             return MetricRejection(
                 reason=MetricReason.SOURCE_UNAVAILABLE,
-                message=f"Nothing has been heard of {served.metric.name} yet. "
-                "Look at the adapter's log and at where it queries.",
+                message=f"No query for {served.metric.name} has succeeded yet. Check the "
+                "adapter's log and its Prometheus URL.",
             )
         if not served.metric.checks_members:
             return self._decided(served, asked, table, None)

@@ -52,13 +52,13 @@ class SampleCache:
         self._prometheus = prometheus
         self._clock = clock
         self._calendar = calendar
-        self._figures = figures
+        self._metrics = figures
         self._log = log
-        self._keepers = {each.name: _CacheEntry(each) for each in metrics}
+        self._entries = {each.name: _CacheEntry(each) for each in metrics}
 
     async def table(self, metric: MetricDefinition, place: SampleKey) -> SampleTable | None:
         """Return a table that covers `place`, or None if no query has succeeded yet."""
-        entry = self._keepers[metric.name]
+        entry = self._entries[metric.name]
         table, now_s = entry.table, self._clock.monotonic_s()
         age_s = None if table is None else now_s - table.seen_s
         if age_s is not None and age_s < metric.refresh_s:
@@ -78,7 +78,7 @@ class SampleCache:
     async def look(self) -> Never:
         """Refresh every metric at start and each minute, to detect ambiguous series names."""
         while True:
-            for entry in self._keepers.values():
+            for entry in self._entries.values():
                 if entry.task is None:
                     entry.task = asyncio.create_task(self._renew(entry))
                 await asyncio.shield(entry.task)
@@ -87,7 +87,7 @@ class SampleCache:
     async def close(self) -> None:
         """Cancel the queries in flight."""
         tasks: list[asyncio.Task[None] | asyncio.Task[SampleTable | None]] = []
-        for each in self._keepers.values():
+        for each in self._entries.values():
             tasks += each.narrow.values()
             tasks += [] if each.task is None else [each.task]
         for task in tasks:
@@ -97,17 +97,17 @@ class SampleCache:
     async def _renew(self, entry: "_CacheEntry") -> None:
         metric = entry.metric
         try:
-            entry.table = await self._asked(metric, None)
-            self._figures.checked(metric.name, is_clear=entry.table.is_clear)
-            self._tell(entry, "")
+            entry.table = await self._request(metric, None)
+            self._metrics.checked(metric.name, is_clear=entry.table.is_clear)
+            self._log_outcome(entry, "")
         except PrometheusError as error:
             now_s = self._clock.monotonic_s()
             if isinstance(error, OVERLOAD_ERRORS):
                 entry.retry_s = now_s + (OVERLOAD_BACKOFF_S if entry.fault else RETRY_S)
             else:
                 entry.retry_s = entry.narrow_retry_s = now_s + RETRY_S
-            self._tell(entry, str(error))
-            self._figures.failed(metric.name, type(error).__name__)
+            self._log_outcome(entry, str(error))
+            self._metrics.failed(metric.name, error.outcome)
         finally:
             entry.task, entry.was_asked = None, True
 
@@ -131,11 +131,11 @@ class SampleCache:
                 return entry.table
             if now_s < entry.narrow_retry_s:
                 return None
-            found = await self._asked(entry.metric, place)
+            found = await self._request(entry.metric, place)
             entry.narrow_fault = ""
         except PrometheusError as error:
             entry.retry_s = entry.narrow_retry_s = self._clock.monotonic_s() + RETRY_S
-            self._figures.failed(entry.metric.name, type(error).__name__)
+            self._metrics.failed(entry.metric.name, error.outcome)
             if str(error) not in (entry.fault, entry.narrow_fault):
                 self._log(
                     "query_failed", is_fault=True, metric=entry.metric.name, message=str(error)
@@ -147,7 +147,7 @@ class SampleCache:
         finally:
             entry.turns.release()
 
-    async def _asked(self, metric: MetricDefinition, place: SampleKey | None) -> SampleTable:
+    async def _request(self, metric: MetricDefinition, place: SampleKey | None) -> SampleTable:
         seen_s, unix_s = self._clock.monotonic_s(), self._calendar.unix_s()
         vector = await self._prometheus.query(metric_query(metric, place))
         if vector.warnings:
@@ -158,11 +158,11 @@ class SampleCache:
                 next(steps)
             except StopIteration as done:
                 table: SampleTable = done.value
-                self._figures.renewed(metric.name)
+                self._metrics.renewed(metric.name)
                 return table
             await asyncio.sleep(0)
 
-    def _tell(self, entry: "_CacheEntry", error: str) -> None:
+    def _log_outcome(self, entry: "_CacheEntry", error: str) -> None:
         """Log each distinct error once, and the recovery from it."""
         if error and error != entry.fault:
             self._log("query_failed", is_fault=True, metric=entry.metric.name, message=error)

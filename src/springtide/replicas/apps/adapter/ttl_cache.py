@@ -21,39 +21,39 @@ class TtlCache(Generic[K, V]):
         keep_s: float,
         entries_max: int,
     ) -> None:
-        self._ask = ask
+        self._load = ask
         self._clock = clock
         self._keep_s = keep_s
         self._entries_max = entries_max
-        self._kept: dict[K, tuple[float, V]] = {}
-        self._asking: dict[K, asyncio.Task[V]] = {}
+        self._entries: dict[K, tuple[float, V]] = {}
+        self._in_flight: dict[K, asyncio.Task[V]] = {}
 
     def __len__(self) -> int:
-        return len(self._kept)
+        return len(self._entries)
 
     async def get(self, key: K) -> V:
         """Return the cached value, loading it if it is missing or expired."""
-        cached = self._kept.get(key)
+        cached = self._entries.get(key)
         if cached is not None and self._clock.monotonic_s() < cached[0]:
             return cached[1]
-        task = self._asking.get(key)
+        task = self._in_flight.get(key)
         if task is None:
-            task = asyncio.ensure_future(self._asked(key))
-            self._asking[key] = task
+            task = asyncio.ensure_future(self._fill(key))
+            self._in_flight[key] = task
             task.add_done_callback(lambda done: self._done(key, done))
         # A cancelled caller must not cancel the request for the others.
         return await asyncio.shield(task)
 
-    async def _asked(self, key: K) -> V:
-        value = await self._ask(key)
-        self._kept.pop(key, None)
-        while len(self._kept) >= self._entries_max:
-            del self._kept[next(iter(self._kept))]
-        self._kept[key] = (self._clock.monotonic_s() + self._keep_s, value)
+    async def _fill(self, key: K) -> V:
+        value = await self._load(key)
+        self._entries.pop(key, None)
+        while len(self._entries) >= self._entries_max:
+            del self._entries[next(iter(self._entries))]
+        self._entries[key] = (self._clock.monotonic_s() + self._keep_s, value)
         return value
 
     def _done(self, key: K, task: asyncio.Task[V]) -> None:
-        del self._asking[key]
+        del self._in_flight[key]
         if not task.cancelled():
             # Mark the exception as retrieved, in case no caller is left.
             task.exception()

@@ -37,7 +37,7 @@ class UpstreamConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 class UpstreamClient(HttpClientOwner):
     def __init__(self, other: UpstreamConfig) -> None:
-        self._other = other
+        self._config = other
         limits = httpx2.Limits(
             max_connections=CONNECTIONS_MAX, max_keepalive_connections=CONNECTIONS_MAX
         )
@@ -56,23 +56,27 @@ class UpstreamClient(HttpClientOwner):
         """Return the upstream response, or raise UpstreamError."""
         path = f"{_PATH}/{quote(namespace, safe='')}/{quote(metric, safe='')}"
         try:
-            async with asyncio.timeout(self._other.timeout_s):
-                return await self._asked(self._other.url.rstrip("/") + path, query)
+            async with asyncio.timeout(self._config.timeout_s):
+                return await self._request(self._config.url.rstrip("/") + path, query)
         except HttpError as error:
             raise UpstreamError(str(error)) from error
         except TimeoutError as error:
             raise UpstreamError(
-                f"It gave no whole answer within {self._other.timeout_s:g} s."
+                f"The upstream request timed out after {self._config.timeout_s:g} s."
             ) from error
         except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
-            raise UpstreamError(f"It cannot be reached: {describe_error(error)}.") from error
+            raise UpstreamError(
+                f"The upstream server cannot be reached: {describe_error(error)}."
+            ) from error
 
-    async def _asked(self, url: str, query: Sequence[tuple[str, str]]) -> HttpResponse:
-        headers = dict(bearer(self._other.token_file))
+    async def _request(self, url: str, query: Sequence[tuple[str, str]]) -> HttpResponse:
+        headers = dict(bearer(self._config.token_file))
         async with self._client.stream("GET", url, params=list(query), headers=headers) as response:
             body = bytearray()
             async for part in response.aiter_bytes():
                 body += part
                 if len(body) > RESPONSE_BYTES_MAX:
-                    raise UpstreamError(f"It answered more than {RESPONSE_BYTES_MAX >> 20} MiB.")
+                    raise UpstreamError(
+                        f"The upstream response is more than {RESPONSE_BYTES_MAX >> 20} MiB."
+                    )
             return HttpResponse(body=bytes(body), status=response.status_code)

@@ -55,7 +55,7 @@ from springtide.replicas.executors import (
 MARGIN_S: Final = 2.0
 """Added to the executor's own timeout."""
 _MS: Final = 1000
-TIMED_OUT: Final = "It did not come back in time."
+TIMED_OUT: Final = "The call timed out."
 
 EVENTS_MAX: Final = 1000
 """Guard against an endless chain of events."""
@@ -126,7 +126,7 @@ class ActionRunner:
             case CountExecutor() as executor, ScaleTo(order=found):
                 return executor.scale(found)
             case _:
-                raise AssertionError(f"{self._executor} takes no {order}")
+                raise AssertionError(f"{self._executor} does not support {order}")
 
 
 class DriverIntervals(msgspec.Struct, frozen=True, kw_only=True):
@@ -160,14 +160,14 @@ class ExecutorDriver:
         log: Log,
     ) -> None:
         self._rules = rules
-        self._performing = performing
-        self._wishes = wishes
+        self._runner = performing
+        self._source = wishes
         self._applied = applied
-        self._pace = pace
-        self._figures = figures
+        self._timing = pace
+        self._metrics = figures
         self._log = log
         self._stop = asyncio.Event()
-        self._refusal = ""
+        self._last_rejection = ""
         self.state = ExecutorState(generation=applied.read())
         self.orders: deque[ActionRecord] = deque(maxlen=HISTORY_MAX)
         self.blind = "nothing has been observed yet"
@@ -181,15 +181,15 @@ class ExecutorDriver:
         next_poll_s = loop.time()
         while not self._stop.is_set():
             if loop.time() >= next_poll_s:
-                next_poll_s = loop.time() + self._pace.interval_s
-                desired = await self._wishes.wish()
-                now_ms = self._performing.now_ms()
+                next_poll_s = loop.time() + self._timing.interval_s
+                desired = await self._source.wish()
+                now_ms = self._runner.now_ms()
                 await self.tell(DesiredStateRead(wish=desired, now_ms=now_ms, cause="wish"))
             else:
-                await self.tell(Tick(now_ms=self._performing.now_ms(), cause="clock"))
+                await self.tell(Tick(now_ms=self._runner.now_ms(), cause="clock"))
             is_steady = self.state.phase is ExecutorPhase.STEADY and not self.blind
             wait_s = next_poll_s - loop.time()
-            await self._pause(wait_s if is_steady else min(self._pace.look_s, wait_s))
+            await self._pause(wait_s if is_steady else min(self._timing.look_s, wait_s))
 
     async def tell(self, event: Event) -> None:
         """Process an event and all events that follow from it."""
@@ -202,12 +202,12 @@ class ExecutorDriver:
             if self.state.why != before:
                 self._log("decision", phase=self.state.phase, message=self.state.why)
             for command in commands:
-                result = await self._performed(command)
+                result = await self._perform(command)
                 events += () if result is None else (result,)
             self._show()
-        raise AssertionError(f"more than {EVENTS_MAX} events came of one")
+        raise AssertionError(f"one event caused more than {EVENTS_MAX} others")
 
-    async def _performed(self, command: Command) -> Event | None:
+    async def _perform(self, command: Command) -> Event | None:
         match command:
             case Observe():
                 return await self._observed()
@@ -222,7 +222,7 @@ class ExecutorDriver:
         return None
 
     async def _observed(self) -> MembersObserved | ObservationFailed:
-        result = await self._performing.observe()
+        result = await self._runner.observe()
         self.blind = result.words if isinstance(result, ObservationFailed) else ""
         return result
 
@@ -230,15 +230,15 @@ class ExecutorDriver:
         kind = type(order).__name__
         number = order.order.desired if isinstance(order, ScaleTo) else order.index
         self._log(_LOG_EVENTS[kind], number=number, message=order.why)
-        result = await self._performing.order(order)
+        result = await self._runner.order(order)
         if isinstance(order, Kill) and not isinstance(result, ActionFailed):
-            self._figures.kills.inc()
+            self._metrics.kills.inc()
         outcome = "done"
         if isinstance(result, ActionTimedOut | ActionFailed):
             is_unknown = isinstance(result, ActionTimedOut)
             outcome = ("unknown: " if is_unknown else "failed: ") + result.words
             if is_unknown:
-                self._figures.unknown.inc()
+                self._metrics.unknown.inc()
             name = "outcome_unknown" if is_unknown else "order_failed"
             self._log(name, is_fault=True, order=kind, number=number, message=result.words)
         self.orders.append(ActionRecord(order=kind, number=number, why=order.why, outcome=outcome))
@@ -246,10 +246,10 @@ class ExecutorDriver:
 
     def _refused(self, why: str) -> None:
         """Count every rejection, but log a repeated one only once."""
-        self._figures.refused.inc()
-        if why != self._refusal:
+        self._metrics.refused.inc()
+        if why != self._last_rejection:
             self._log("refused", is_fault=True, message=why)
-        self._refusal = why
+        self._last_rejection = why
 
     def _remember(self, generation: int) -> None:
         try:
@@ -260,7 +260,7 @@ class ExecutorDriver:
     def _show(self) -> None:
         nodes = self.state.nodes
         observed = None if self.blind or nodes is None else len(nodes)
-        self._figures.show(desired=self.state.desired, observed=observed)
+        self._metrics.show(desired=self.state.desired, observed=observed)
 
     async def _pause(self, wait_s: float) -> None:
         with suppress(TimeoutError):

@@ -38,9 +38,11 @@ class ExecutorStatusResponse(msgspec.Struct, frozen=True, kw_only=True, rename="
 
 _PROBE: Final = {
     200: Content(media_type=TEXT),
-    503: Content(media_type=TEXT, description="Which check fails, and why."),
+    503: Content(media_type=TEXT, description="The failed check and its reason."),
 }
-_VERBOSE: Final = (Parameter(name="verbose", description="Lists the checks.", is_flag=True),)
+_VERBOSE: Final = (
+    Parameter(name="verbose", description="List the individual checks.", is_flag=True),
+)
 
 
 def _public_endpoint(path: str, summary: str, content: Content) -> Endpoint:
@@ -60,10 +62,10 @@ def _probe(path: str, summary: str) -> Endpoint:
     )
 
 
-HEALTHZ: Final = _probe("/healthz", "Say whether the process answers")
-READYZ: Final = _probe("/readyz", "Say whether members can be seen")
+HEALTHZ: Final = _probe("/healthz", "Check liveness")
+READYZ: Final = _probe("/readyz", "Check that members can be observed")
 METRICS: Final = _public_endpoint(
-    "/metrics", "Show the executor's own metrics", Content(media_type=CONTENT_TYPE_LATEST)
+    "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE_LATEST)
 )
 STATUS: Final = _public_endpoint(
     "/v1/status", "Explain the last decision", Content(holds=ExecutorStatusResponse)

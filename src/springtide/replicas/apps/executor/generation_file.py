@@ -31,7 +31,8 @@ class GenerationFile:
             return 0
         except (OSError, msgspec.DecodeError) as error:
             raise GenerationFileError(
-                f"{self._path} cannot be read: {error}. Remove it if older generations may count."
+                f"{self._path} cannot be read: {error}. Remove it if older generations are safe "
+                "to apply."
             ) from error
 
     def write(self, generation: int) -> None:

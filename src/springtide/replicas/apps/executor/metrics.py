@@ -13,13 +13,13 @@ class ExecutorMetrics:
     def __init__(self, registry: CollectorRegistry, workload: str) -> None:
         desired = Gauge(
             f"{PREFIX}_desired",
-            "Members that are wanted; no number while that is unknown.",
+            "Desired number of members; NaN if unknown.",
             (TARGET,),
             registry=registry,
         )
         observed = Gauge(
             f"{PREFIX}_observed",
-            "Members that there are; no number while that is unknown.",
+            "Observed number of members; NaN if unknown.",
             (TARGET,),
             registry=registry,
         )
@@ -28,13 +28,13 @@ class ExecutorMetrics:
         )
         unknown = Counter(
             f"{PREFIX}_unknown_outcome",
-            "Orders of which nobody knows what came of them.",
+            "Actions with an unknown outcome.",
             (TARGET,),
             registry=registry,
         )
         refused = Counter(
             f"{PREFIX}_refused",
-            "Wishes of older generations that did not count.",
+            "Desired states rejected for an outdated generation.",
             (TARGET,),
             registry=registry,
         )

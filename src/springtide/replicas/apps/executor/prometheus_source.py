@@ -41,12 +41,12 @@ class PrometheusSource:
         calendar: WallClock,
     ) -> None:
         self._prometheus = prometheus
-        self._sought = sought
+        self._selection = sought
         self._clock = clock
         self._calendar = calendar
 
     async def wish(self) -> DesiredState:
-        selection = self._sought
+        selection = self._selection
         try:
             expected, index, generation = await asyncio.gather(
                 *(self._table(getattr(selection, each)) for each in _METRICS)
@@ -64,7 +64,7 @@ class PrometheusSource:
 
     async def _table(self, series: tuple[str, ...]) -> SampleTable:
         seen_s, unix_s = self._clock.monotonic_s(), self._calendar.unix_s()
-        vector = await self._prometheus.query(series_query(series, self._sought.matchers))
+        vector = await self._prometheus.query(series_query(series, self._selection.matchers))
         metric = MetricDefinition(name=series[0], series=series)
         return _run_to_completion(
             build_table_from_vector(metric, vector, unix_s=unix_s, seen_s=seen_s)

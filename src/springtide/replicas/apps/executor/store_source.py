@@ -43,7 +43,7 @@ class StoreSource:
         self._members: tuple[Member, ...] = ()
         self._records: dict[int, ProtectionRecord] | None = None
         self._confirmed_s: float | None = None
-        self._why = "the store has told nothing yet"
+        self._why = "the store has not been read yet"
 
     async def follow(self) -> Never:
         """Watch the store until cancelled."""
@@ -69,7 +69,7 @@ class StoreSource:
     def _take(self, event: StoreEvent) -> None:
         match event:
             case StoreUnavailable(why=why):
-                self._why = f"the store is away: {why}"
+                self._why = f"the store is unavailable: {why}"
                 return
             case StatusRead(status=status):
                 self._take_status(status)
@@ -90,7 +90,7 @@ class StoreSource:
         now_ms = int(self._calendar.unix_s() * 1000)
         problem = status_problem(status, limits=ReplicaLimits(), now_ms=now_ms)
         if problem:
-            self._why = f"the stored status is not followed: {problem}"
+            self._why = f"the stored status is invalid: {problem}"
         else:
             self._status = status
 

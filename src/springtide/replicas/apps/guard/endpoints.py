@@ -8,7 +8,7 @@ from springtide.wire.openapi import Content, Endpoint
 VALIDATE: Final = Endpoint(
     method="POST",
     path="/validate",
-    summary="Review a change of replicas",
+    summary="Review a replica change",
     description="An AdmissionReview of admission.k8s.io, v1 or v1beta1.",
     body=Content(holds=dict[str, Any]),
     replies={200: Content(holds=dict[str, Any]), **OVERLOAD_RESPONSES},

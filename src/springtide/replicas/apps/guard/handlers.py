@@ -25,12 +25,12 @@ BAD_REQUEST: Final = 400
 class GuardMetrics:
     def __init__(self, registry: CollectorRegistry) -> None:
         self._review_s = Histogram(
-            f"{METRIC_PREFIX}_review_seconds", "How long a review takes.",
+            f"{METRIC_PREFIX}_review_seconds", "Latency of admission reviews.",
             buckets=_LATENCY_BUCKETS_S, registry=registry,
         )  # fmt: skip
         self._reviews = Counter(
             f"{METRIC_PREFIX}_reviews",
-            "Reviews, by what they came to.",
+            "Admission reviews by outcome.",
             ("outcome",),
             registry=registry,
         )
@@ -49,8 +49,8 @@ class GuardHandlers:
         registry: CollectorRegistry,
         clock: Clock,
     ) -> None:
-        self._reviewing = reviewing
-        self._figures = figures
+        self._reviewer = reviewing
+        self._metrics = figures
         self._registry = registry
         self._clock = clock
         self.readiness = ReadinessChecks()
@@ -77,10 +77,10 @@ class GuardHandlers:
         try:
             review = read_scale_review(bytes(request.body))
         except (DocumentError, MalformedObjectError) as error:
-            self._figures.reviewed("malformed", self._clock.monotonic_s() - started_s)
-            return _error_response(f"This review cannot be understood: {error}", BAD_REQUEST)
-        result = await self._reviewing.review(review)
-        self._figures.reviewed(result.outcome, self._clock.monotonic_s() - started_s)
+            self._metrics.reviewed("malformed", self._clock.monotonic_s() - started_s)
+            return _error_response(f"Invalid AdmissionReview: {error}", BAD_REQUEST)
+        result = await self._reviewer.review(review)
+        self._metrics.reviewed(result.outcome, self._clock.monotonic_s() - started_s)
         if result.message:
             return HttpResponse(body=admission.deny_response(review.review, result.message))
         return HttpResponse(body=admission.allow_response(review.review))

@@ -131,7 +131,7 @@ class ScaleReviewer:
                 return await workloads.read(self._api, workload) or workloads.GuardedWorkload()
         except (ClusterError, TimeoutError) as error:
             self._log("workload_unread", is_fault=True, workload=workload.name, message=str(error))
-            why = "The guard cannot read it, nor whether it is guarded: look at the guard's log."
+            why = "The guard cannot read the workload; check the guard's log."
             return UnknownFloor(reason=GuardReason.WORKLOAD_UNREAD, why=why)
 
     async def _floor(self, workload: ScaledWorkloadRef) -> int | UnknownFloor:
@@ -139,7 +139,7 @@ class ScaleReviewer:
             async with asyncio.timeout(self._settings.deadlines.request_s):
                 return await self._floors.of(workload)
         except TimeoutError:
-            why = "Prometheus or the API server does not answer: look at the guard's log."
+            why = "Prometheus or the API server timed out; check the guard's log."
             return UnknownFloor(reason=GuardReason.FLOOR_UNKNOWN, why=why)
 
 

@@ -12,7 +12,7 @@ from springtide.edge.json_log import Log
 from springtide.edge.kube.transport import ApiTransport
 from springtide.edge.serving import RENEWAL_S
 from springtide.replicas.apps.adapter import AdapterClocks
-from springtide.replicas.apps.adapter.metrics import AdapterMetrics as QueryFigures
+from springtide.replicas.apps.adapter.metrics import AdapterMetrics
 from springtide.replicas.apps.adapter.provider import MetricProvider
 from springtide.replicas.apps.adapter.sample_cache import SampleCache
 from springtide.replicas.apps.adapter.workload_cache import WorkloadCache
@@ -47,7 +47,7 @@ class GuardServer:
             [settings.index.metric],
             clock=clock,
             calendar=times.calendar,
-            figures=QueryFigures(self.registry),
+            figures=AdapterMetrics(self.registry),
             log=log,
         )
         values = MetricProvider(self._tables, WorkloadCache(api, clock=clock, log=log), clock=clock)

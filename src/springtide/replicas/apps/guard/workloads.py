@@ -42,7 +42,7 @@ _DECODER: Final = msgspec.json.Decoder(GuardedWorkload)
 
 
 async def read(api: ApiTransport, workload: ScaledWorkloadRef) -> GuardedWorkload | None:
-    """Return the workload, or None if it does not exist; raises `ClusterFault`."""
+    """Return the workload, or None if it does not exist; raises `ClusterError`."""
     space, name = quote(workload.namespace, safe=""), quote(workload.name, safe="")
     path = f"/apis/apps/v1/namespaces/{space}/{workload.resource}/{name}"
     response = await api.send(ApiRequest(method="GET", path=path))

@@ -100,34 +100,35 @@ def _decision_alerts(scope: AlertScope) -> Iterator[Alert]:
         expression=f"max by ({WORKLOAD_LABELS}, policy, direction) ({scope.of('hpa_policy_valid')}) == 0",
         for_s=PULLS * scope.pull_s,
         summary=f"The metric {{{{ $labels.policy }}}} of {_WORKLOAD} is unknown.",
-        description="Nothing is scaled {{ $labels.direction }} by it, and nothing is scaled down at all while a metric that is "
-        "required is unknown. Look at hpa_policy_unknown_total for the reason, and whether Prometheus answers and "
-        "all members are scraped.",
+        description="This metric cannot trigger a scale-{{ $labels.direction }}, and an unknown "
+        "required metric blocks all scale-down. Check hpa_policy_unknown_total for "
+        "the reason, and that Prometheus is up and scrapes all members.",
     )
     yield Alert(
         name="SpringtideReplicasStatusOld",
         expression=f"max by ({WORKLOAD_LABELS}) ({scope.of('hpa_status_age_seconds')}) > {STATUS_AGE_S_MAX}",
         summary=f"A member of {_WORKLOAD} has not seen the status for {{{{ $value | humanizeDuration }}}}.",
-        description="It keeps its labels and follows no new round. Look at hpa_backend_errors_total of its pod, and whether "
-        "it reaches the store.",
+        description="It keeps its labels and misses new rounds. Check hpa_backend_errors_total "
+        "for its pod, and its connection to the store.",
     )
     yield Alert(
         name="SpringtideReplicasNoLeader",
         expression=f"{leaders} == 0",
         for_s=NO_LEADER_S,
         severity="critical",
-        summary=f"Nobody leads {_WORKLOAD}.",
-        description="No number of replicas is decided until somebody does. Look whether the store answers, whether anybody "
-        "holds the lock, and whether any member is neither stopping nor switched off.",
+        summary=f"{_WORKLOAD} has no leader.",
+        description="No scaling decisions are made. Check that the store is reachable, which "
+        "member holds the lock, and that at least one member is enabled and not "
+        "stopping.",
     )
     yield Alert(
         name="SpringtideReplicasTwoLeaders",
         expression=f"{leaders} > 1",
         for_s=NO_LEADER_S,
         severity="critical",
-        summary=f"{{{{ $value }}}} members of {_WORKLOAD} hold themselves for the leader.",
-        description="Only one of them can write, so nothing is decided twice, but a member is cut off or its clock stands. Restart "
-        "the one whose hpa_status_age_seconds grows.",
+        summary=f"{{{{ $value }}}} members of {_WORKLOAD} claim to be the leader.",
+        description="Only one of them can write, but a member is partitioned or its clock has "
+        "stalled. Restart the one whose hpa_status_age_seconds is increasing.",
     )
 
 
@@ -143,25 +144,25 @@ def _scaling_alerts(scope: AlertScope) -> Iterator[Alert]:
     yield Alert(
         name="SpringtideReplicasDrainOverdue",
         expression=f"max by ({WORKLOAD_LABELS}, instance) ({scope.of('hpa_drain_overdue_seconds')}) > {DRAIN_OVERDUE_S_MAX}",
-        summary=f"{_MEMBER} has not handed over for {{{{ $value | humanizeDuration }}}}.",
-        description="It stays until it has, and so do all members below it. Look at what it still holds; if nothing can be "
-        "saved any more, make its stateful check return false.",
+        summary=f"The drain of {_MEMBER} is overdue by {{{{ $value | humanizeDuration }}}}.",
+        description="This member and all lower indexes stay until it drains. Check its remaining "
+        "state; if that cannot be saved, make its stateful check return false.",
     )
     yield Alert(
         name="SpringtideReplicasIndexAboveLimit",
         expression=f"{floor} > on ({WORKLOAD_LABELS}) {limit}",
         severity="critical",
-        summary=f"Index {{{{ $value }}}} of {_WORKLOAD} holds state and is above the most replicas.",
-        description="An autoscaler deletes whatever is above its limit at once. Raise maxReplicas of the autoscaler now, and "
-        "lower it again when hpa_stateful_index has fallen.",
+        summary=f"Index {{{{ $value }}}} of {_WORKLOAD} holds state and exceeds maxReplicas.",
+        description="The HPA immediately deletes pods above its limit. Raise maxReplicas now, and "
+        "lower it again after hpa_stateful_index has dropped.",
     )
     yield Alert(
         name="SpringtideReplicasNotFollowed",
         expression=f"{wanted} {differs} on ({WORKLOAD_LABELS}) {scope.told(metric, label)}",
         for_s=NOT_FOLLOWED_S,
-        summary=f"{_WORKLOAD} should have {{{{ $value }}}} replicas and has not.",
-        description="Look at the conditions of its autoscaler, whether the adapter answers, and whether a member with a higher "
-        "hpa_stateful_index keeps the workload from shrinking.",
+        summary=f"{_WORKLOAD} has not reached its desired {{{{ $value }}}} replicas.",
+        description="Check the HPA's conditions and the adapter, and whether a member with a "
+        "higher hpa_stateful_index blocks the scale-down.",
     )
 
 
@@ -178,31 +179,34 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
         expression=f"{pods} unless on ({WORKLOAD_LABELS}) {scope.of(_EXPECTED)}",
         for_s=MISSING_S,
         severity="critical",
-        summary=f"No member of {_WORKLOAD} says how many replicas are wanted, though there are {{{{ $value }}}} pods.",
-        description=f"The autoscaler holds meanwhile. Look whether the pods are scraped, whether {_EXPECTED} is exported under this "
-        "name, and whether there is a status.",
+        summary=f"None of the {{{{ $value }}}} pods of {_WORKLOAD} exports a desired replica "
+        "count.",
+        description="The HPA holds its current count. Check that the pods are scraped, that "
+        f"{_EXPECTED} is exported under this name, and that a status exists.",
     )
     yield Alert(
         name="SpringtideReplicasIndexMissing",
         expression=f"{pods} > on ({WORKLOAD_LABELS}) ({reporting} or {pods} * 0)",
         for_s=MISSING_S,
-        summary=f"Not every one of the {{{{ $value }}}} pods of {_WORKLOAD} says whether it holds state.",
-        description=f"The autoscaler may not shrink meanwhile. Look which pod is not scraped or exports no {_INDEX}.",
+        summary=f"Some of the {{{{ $value }}}} pods of {_WORKLOAD} do not export a stateful index.",
+        description="The HPA cannot scale down. Check which pod is not scraped or does not export "
+        f"{_INDEX}.",
     )
     yield Alert(
         name="SpringtideReplicasClockOff",
         expression=f"max by ({WORKLOAD_LABELS}, instance) (abs({scope.of('hpa_clock_offset_seconds')})) > {CLOCK_OFFSET_S_MAX}",
         for_s=NO_LEADER_S,
         summary=f"The clock of {_MEMBER} is off by {{{{ $value | humanizeDuration }}}}.",
-        description="It moves its labels earlier or later than the others by as much. Look whether its node keeps its time by NTP.",
+        description="Its labels change that much earlier or later than those of its peers. Check "
+        "NTP on its node.",
     )
     yield Alert(
         name="SpringtideAdapterErrors",
         expression=_errors(),
         for_s=NO_LEADER_S,
-        summary="{{ $value | humanizePercentage }} of the questions for {{ $labels.metric }} are not answered.",
-        description="Autoscalers hold meanwhile. Look at springtide_adapter_answers_total for the reasons, and at "
-        "springtide_adapter_queries_total for whether Prometheus answers.",
+        summary="{{ $value | humanizePercentage }} of the requests for {{ $labels.metric }} fail.",
+        description="HPAs hold their current count. Check springtide_adapter_answers_total for "
+        "the reasons, and springtide_adapter_queries_total for Prometheus errors.",
     )
 
 

@@ -37,8 +37,8 @@ def find_workload(
     )
     sought = f"{namespace}/{wanted.name}" if namespace else wanted.name
     raise WorkloadNotFoundError(
-        f"--workload holds no {wanted.kind} {sought}, but {present or 'no workload at all'}: name the file that "
-        "has it, or correct --namespace or `workload` in the configuration."
+        f"--workload does not contain {wanted.kind} {sought} (found {present or 'no workloads'}): "
+        "pass the right file, or correct --namespace or `workload` in the configuration."
     )
 
 
@@ -80,14 +80,20 @@ def _configuration(
     settings: ReplicaSettings, choices: ManifestOptions, origin: Origin
 ) -> Iterator[LintFinding]:
     if settings.knobs.mode is ControllerMode.OBSERVE:
-        reason = "nobody says how many replicas are wanted, so an autoscaler holds; write active in the second step."
+        reason = (
+            "observe mode exports no desired count, so the HPA holds; switch to active when you "
+            "are ready to scale."
+        )
         yield lint_warning(origin, LintRule.OBSERVE, ("mode",), reason)
     for policy in (*settings.built_in, *settings.custom):
         if policy.query and "namespace" not in policy.query:
             reason = f'the query of {policy.name} spans all namespaces; add {NAMESPACE_LABEL}="{choices.namespace}".'
             yield lint_warning(origin, LintRule.NAMESPACE, ("policies",), reason)
     if not choices.reaches:
-        reason = "a preStop hook asks /hpa/prestop beside the metrics, where it is not; write true."
+        reason = (
+            "the preStop hook calls /hpa/prestop on the metrics port, where it is not served; set "
+            "this to true."
+        )
         yield lint_warning(origin, LintRule.REACH, ("process", "prestopOnMetrics"), reason)
     if choices.has_tolerance and choices.kubernetes < TOLERANCE_ON_SINCE:
         version = ".".join(map(str, choices.kubernetes))
@@ -96,8 +102,8 @@ def _configuration(
             LintRule.GATE,
             (),
             (
-                f"Kubernetes {version} drops a tolerance unless its gate HPAConfigurableTolerance is on; switch "
-                "it on in the API server and the controller manager."
+                f"Kubernetes {version} drops the tolerance without the HPAConfigurableTolerance "
+                "feature gate; enable it in the API server and the controller manager."
             ),
         )
 

@@ -37,16 +37,16 @@ def check_hpa(
 ) -> Iterator[LintFinding]:
     named, ours = found.value.metadata.name, settings.workload.name
     if choices.fallback is ToleranceFallback.EXECUTOR:
-        reason = f"an executor scales {ours}, and the two would undo each other; delete {named}."
+        reason = f"this HPA would conflict with the executor that scales {ours}; delete {named}."
         yield lint_error(found.origin, LintRule.TWO, ("metadata", "name"), reason)
         return
     if named != ours:
-        reason = f"{ours} has an autoscaler of its own, and of two none acts; delete {named}."
+        reason = f"{ours} gets a generated HPA, and two HPAs block each other; delete {named}."
         yield lint_error(found.origin, LintRule.TWO, ("metadata", "name"), reason)
         return
     yield from _bounds(found, settings, choices)
     if not found.value.api_version.startswith("autoscaling/v2"):
-        reason = f"{found.value.api_version} has no such metrics; write autoscaling/v2."
+        reason = f"{found.value.api_version} does not support these metrics; use autoscaling/v2."
         yield _fixable(found, LintRule.VERSION, ("apiVersion",), reason)
         return
     for index, metric in enumerate(found.value.spec.metrics):
@@ -89,18 +89,21 @@ def _bounds(
             LintRule.MAX,
             path,
             (
-                f"replicas.max lowers this from {spec.max_replicas} to {most}, and whoever is above is deleted at "
-                "once, whatever it holds; say by --floor what hpa_stateful_index is."
+                f"replicas.max lowers this from {spec.max_replicas} to {most}, which deletes "
+                "higher replicas even if they hold state; pass the current hpa_stateful_index as "
+                "--floor."
             ),
         )
     elif spec.max_replicas < most:
-        reason = f"this is below replicas.max, which is {most}, so that fewer come than are asked for; write {most}."
+        reason = f"this is below replicas.max ({most}) and would cap scale-ups; use {most}."
         yield _fixable(hpa, LintRule.MAX, path, reason)
     if choices.floor is not None and spec.max_replicas < choices.floor:
-        reason = f"index {choices.floor} holds state and is above this, so that it is deleted; write {choices.floor} or more."
+        reason = (
+            f"index {choices.floor} holds state and would be deleted; use {choices.floor} or more."
+        )
         yield _fixable(hpa, LintRule.MAX, path, reason)
     if spec.min_replicas == 0:
-        reason = "with 0 replicas nobody is left to say how many are needed; write 1 or more."
+        reason = "with 0 replicas no member can request a scale-up; use 1 or more."
         yield _fixable(hpa, LintRule.ZERO, ("spec", "minReplicas"), reason)
 
 
@@ -114,8 +117,8 @@ def _metric(
     if metric.type not in {"External", "Object"} or name not in METRICS:
         what = name or metric.type
         reason = (
-            f"{what} is no number of replicas that is wanted or needed, and the largest counts; "
-            "remove it, and make it a policy of the configuration."
+            f"{what} can override the desired count, because the HPA uses the largest result; "
+            "remove it and configure it as a policy."
         )
         yield _fixable(hpa, LintRule.FOREIGN, path, reason)
         return
@@ -133,10 +136,12 @@ def _target(
 ) -> Iterator[LintFinding]:
     target = external.target
     if target.type != "AverageValue":
-        reason = f"a {target.type} is multiplied by the pods that are ready; write AverageValue."
+        reason = (
+            f"a {target.type} target is multiplied by the number of ready pods; use AverageValue."
+        )
         yield _fixable(hpa, LintRule.VALUE, (*path, "type"), reason)
     elif not _equals(target.average_value, 1):
-        reason = "the number is divided by this; write 1, which leaves it as it is."
+        reason = "the replica count is divided by this value; use 1."
         yield _fixable(hpa, LintRule.VALUE, (*path, "averageValue"), reason)
 
 
@@ -149,11 +154,14 @@ def _selector(
     labels = external.metric.selector.match_labels
     place: FieldPath = (*path, "matchLabels")
     if labels.get(_TARGET_NAME) != workload:
-        reason = f"without it the replicas of other workloads count; write {workload}."
+        reason = (
+            f"this label must select the workload, or other workloads would count; use {workload}."
+        )
         yield _fixable(hpa, LintRule.SCOPE, (*place, MapKey(_TARGET_NAME)), reason)
     if "/" in labels.get(_VERSION_LABEL, ""):
         reason = (
-            "no value of a label has a slash, so that the adapter is never asked; remove the label."
+            "label values cannot contain a slash, so the HPA never calls the adapter; remove the "
+            "label."
         )
         yield _fixable(hpa, LintRule.SLASH, (*place, MapKey(_VERSION_LABEL)), reason)
 
@@ -162,7 +170,7 @@ def _missing(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFindin
     given = {each.source.metric.name for each in hpa.value.spec.metrics}
     for name in METRICS:
         if name not in given:
-            reason = f"{name} is missing, and only both together keep what holds state; add it."
+            reason = f"{name} is missing, and both metrics are needed to protect state; add it."
             yield _fixable(hpa, LintRule.BOTH, ("spec", "metrics"), reason)
 
 
@@ -171,12 +179,12 @@ def _tolerances(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFin
     both = zip(_DIRECTIONS, (behavior.scale_up, behavior.scale_down), strict=True)
     for direction, rules in both:
         if not _equals(rules.tolerance, 0):
-            given = "is the cluster's, a tenth," if rules.tolerance is None else "is not 0"
+            given = "defaults to 10%" if rules.tolerance is None else "is not 0"
             yield _fixable(
                 hpa,
                 LintRule.TOLERANCE,
                 ("spec", "behavior", direction, "tolerance"),
-                f'this {given} so that small steps are swallowed; write "0".',
+                f'the tolerance {given}, so small changes are ignored; use "0".',
             )
 
 
@@ -187,7 +195,9 @@ def _scale_down(
     path: FieldPath = ("spec", "behavior", "scaleDown")
     window_s = rules.stabilization_window_seconds
     if window_s is not None and window_s < WINDOW_S_MIN:
-        reason = f"a change takes up to {WINDOW_S_MIN} s to arrive; write {WINDOW_S_MIN} or more."
+        reason = (
+            f"a change takes up to {WINDOW_S_MIN} s to reach the HPA; use {WINDOW_S_MIN} or more."
+        )
         yield _fixable(
             hpa, LintRule.WINDOW, (*path, "stabilizationWindowSeconds"), reason, is_fault=False
         )
@@ -196,7 +206,8 @@ def _scale_down(
             hpa.origin,
             LintRule.CLOSED,
             (*path, "selectPolicy"),
-            "this shrinks the workload, and what is printed does not; give --allow-scale-down to keep it so.",
+            "the installed HPA scales down, but the generated one does not; pass "
+            "--allow-scale-down to keep that behavior.",
         )
 
 

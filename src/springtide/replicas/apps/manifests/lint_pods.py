@@ -67,7 +67,7 @@ def _unknown_container(
     candidates: Iterable[WorkloadContainer],
 ) -> LintFinding:
     known = ", ".join(each.name for each in candidates) or "no others"
-    reason = f'none is called "{name}", which {option} names; there are {known}.'
+    reason = f'{option}: no container is named "{name}"; found {known}.'
     return lint_error(target.origin, LintRule.CONTAINER, (*_POD, "containers"), reason)
 
 
@@ -106,7 +106,7 @@ def _labels(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
     for path, labels in places:
         for label in labels:
             if label in OWN_LABELS:
-                reason = "each member writes this label of its own pod; remove it here."
+                reason = "members set this label on their own pods; remove it here."
                 yield lint_error(target.origin, LintRule.LABELS, (*path, MapKey(label)), reason)
     for index, each in enumerate(spec.selector.match_expressions):
         if each.key in OWN_LABELS:
@@ -114,7 +114,7 @@ def _labels(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
                 target.origin,
                 LintRule.LABELS,
                 ("spec", "selector", "matchExpressions", index),
-                f"each member writes {each.key} of its own pod; remove it here.",
+                f"members set {each.key} on their own pods; remove it here.",
             )
 
 
@@ -129,8 +129,8 @@ def _grace(
             LintRule.GRACE,
             (*_POD, "terminationGracePeriodSeconds"),
             (
-                f"after {given} s a member is killed, and it needs {drain_s(settings)} s to hand over and "
-                f"{choices.stop_s} s to end; write {needed} or more."
+                f"a member is killed after {given} s, but needs {drain_s(settings)} s to drain "
+                f"and {choices.stop_s} s to exit; use {needed} or more."
             ),
             mended_by=ManifestOutput.PATCH,
         )
@@ -142,14 +142,14 @@ def _account(
     given = target.value.spec.template.spec.service_account_name
     if given == choices.service_account:
         return
-    named = "the account of all pods" if given in DEFAULT_ACCOUNTS else f'"{given}"'
+    named = "the default service account" if given in DEFAULT_ACCOUNTS else f'"{given}"'
     yield lint_warning(
         target.origin,
         LintRule.ACCOUNT,
         (*_POD, "serviceAccountName"),
         (
-            f"members run as {named}, and {choices.service_account} is given the rights; "
-            f"write {choices.service_account}."
+            f"members run as {named}, but the role is bound to {choices.service_account}; use "
+            f"{choices.service_account}."
         ),
         mended_by=ManifestOutput.PATCH,
     )
@@ -165,7 +165,7 @@ def _hook(
             target.origin,
             LintRule.PRESTOP,
             path,
-            f"nobody tells the member to hand over before it is stopped; ask {PRESTOP} here.",
+            f"no hook drains the member before it is stopped; call {PRESTOP} here.",
             mended_by=ManifestOutput.PATCH,
         )
     elif PRESTOP not in str(hook):
@@ -173,7 +173,8 @@ def _hook(
             target.origin,
             LintRule.PRESTOP,
             path,
-            f"this hook is left as it is; let it ask {PRESTOP} or wait until the member has handed over.",
+            f"this hook is left unchanged; make it call {PRESTOP} or wait until the member has "
+            "drained.",
         )
 
 
@@ -189,7 +190,7 @@ def _environment(
             target.origin,
             LintRule.NAME,
             path,
-            f"a member does not learn the name of its pod; add {POD_NAME} from metadata.name.",
+            f"the member needs its pod name; add {POD_NAME} from metadata.name.",
             mended_by=ManifestOutput.PATCH,
         )
     if POD_NAMESPACE not in given:
@@ -211,8 +212,8 @@ def _environment(
             LintRule.ORDINALS,
             path,
             (
-                f"pods are counted from {start}, and members are told {configured}, so that every index is wrong; "
-                f'add {ORDINALS_START} with "{start}".'
+                f"ordinals start at {start}, but members assume {configured}, so every index is "
+                f'wrong; set {ORDINALS_START} to "{start}".'
             ),
             mended_by=ManifestOutput.PATCH,
         )
@@ -228,7 +229,7 @@ def _port(
             LintRule.PORT,
             (*_POD, "containers"),
             (
-                f'no port is called "{choices.metrics_port}", so that nothing is scraped; name the one with '
-                "the metrics so, or give --metrics-port."
+                f'no port is named "{choices.metrics_port}", so nothing is scraped; give the '
+                "metrics port that name, or pass --metrics-port."
             ),
         )

@@ -42,19 +42,21 @@ def _replicas(
             LintRule.MAX,
             path,
             (
-                f"{given} are above replicas.max, which is {most}, and an autoscaler deletes the rest at once, "
-                "whatever it holds; write a higher replicas.max, or say by --floor what hpa_stateful_index is."
+                f"{given} exceeds replicas.max ({most}), so the HPA would delete replicas even if "
+                "they hold state; raise replicas.max, or pass the current hpa_stateful_index as "
+                "--floor."
             ),
         )
     if given == 0:
-        reason = "with 0 an autoscaler is off; scale to 1 or more once."
+        reason = "0 replicas disables the HPA; scale to 1 or more once."
         yield lint_warning(target.origin, LintRule.ZERO, path, reason)
     elif not target.value.metadata.uid:
         yield lint_warning(
             target.origin,
             LintRule.REPLICAS,
             path,
-            "whoever applies this again sets the replicas, whatever they hold; remove the field.",
+            "reapplying this manifest resets the replicas even if they hold state; remove the "
+            "field.",
         )
 
 
@@ -63,7 +65,10 @@ def _ordinals(
 ) -> Iterator[LintFinding]:
     start = target.value.spec.ordinals.start
     if start != (choices.ordinals_start or 0):
-        reason = f"pods are counted from {start}, and --ordinals-start says {choices.ordinals_start}; give {start}."
+        reason = (
+            f"ordinals start at {start}, but --ordinals-start is {choices.ordinals_start}; pass "
+            f"{start}."
+        )
         yield lint_error(target.origin, LintRule.ORDINALS, ("spec", "ordinals", "start"), reason)
 
 
@@ -75,10 +80,7 @@ def _order(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
         target.origin,
         LintRule.ORDER,
         ("spec", "podManagementPolicy"),
-        (
-            "one pod that is not ready keeps all others from coming and going; write Parallel, unless members "
-            "must start one after the other."
-        ),
+        ("one unready pod blocks all scaling; use Parallel, unless members must start in order."),
     )
     if spec.min_ready_seconds > 0:
         yield lint_warning(
@@ -86,8 +88,8 @@ def _order(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
             LintRule.ORDER,
             ("spec", "minReadySeconds"),
             (
-                f"each step waits {spec.min_ready_seconds} s more for the pod before, and may stand still; "
-                "remove it, or write Parallel as podManagementPolicy."
+                f"each step waits another {spec.min_ready_seconds} s for the previous pod and may "
+                "stall; remove this, or set podManagementPolicy to Parallel."
             ),
         )
 
@@ -98,7 +100,8 @@ def _volumes(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
             target.origin,
             LintRule.VOLUMES,
             ("spec", "persistentVolumeClaimRetentionPolicy", "whenScaled"),
-            "what a member has written is deleted with it; write Retain, unless all of it is elsewhere too.",
+            "a member's volumes are deleted on scale-down; use Retain, unless the data is "
+            "replicated.",
         )
 
 
@@ -114,7 +117,7 @@ def _update(
             LintRule.UPDATE,
             ("spec", "updateStrategy"),
             (
-                "an update restarts members whatever they hold; write OnDelete or a partition, or give the "
-                "container a preStop hook."
+                "a rolling update restarts members even if they hold state; use OnDelete or a "
+                "partition, or add a preStop hook."
             ),
         )

@@ -152,7 +152,8 @@ def _namespace(chosen: str, manifest: WorkloadManifest, name: str) -> str:
     found = chosen or manifest.metadata.namespace
     if not found:
         raise MissingOptionError(
-            f"Nobody says which namespace {name} is in: give --namespace, or a --workload that says it."
+            f"The namespace of {name} is unknown: pass --namespace, or a --workload that "
+            "specifies it."
         )
     return found
 
@@ -175,6 +176,7 @@ def _selector(
     found = {key: each for key, each in fields.items() if each} or met_by
     if not found:
         raise MissingOptionError(
-            f"Nobody says which pods are {name}'s: give --selector as in app={name}, or --workload."
+            f"The pod selector of {name} is unknown: pass --selector (for example app={name}) or "
+            "--workload."
         )
     return found

@@ -45,10 +45,10 @@ _COALESCED: Final = (TargetChanged, ReadyChanged, LeaderChanged, MembersChanged,
 class ApplicationClient:
     def __init__(self, entry: ApplicationEntry, calling: CallbackClient, *, log: Log) -> None:
         self._entry = entry
-        self._calling = calling
+        self._client = calling
         self._log = log
-        self._news: deque[MemberEvent] = deque(maxlen=EVENTS_MAX)
-        self._woken = asyncio.Event()
+        self._events: deque[MemberEvent] = deque(maxlen=EVENTS_MAX)
+        self._wakeup = asyncio.Event()
 
     def join(self, controller: ReplicaController, *, timeout_s: float) -> None:
         """Register the application's checks and event listeners with the controller."""
@@ -63,10 +63,10 @@ class ApplicationClient:
     async def run(self) -> Never:
         """Deliver events until cancelled."""
         while True:
-            await self._woken.wait()
-            self._woken.clear()
-            while self._news:
-                await self._tell(self._news.popleft())
+            await self._wakeup.wait()
+            self._wakeup.clear()
+            while self._events:
+                await self._notify(self._events.popleft())
 
     async def probe(self, controller: ReplicaController) -> None:
         """Probe the application until cancelled, if it has a check."""
@@ -74,26 +74,26 @@ class ApplicationClient:
             await probe_application(controller, self._is_ready)
 
     async def _is_ready(self) -> bool:
-        result = await self._calling.yes_or_no(self._entry.ready or self._entry.stateful)
+        result = await self._client.yes_or_no(self._entry.ready or self._entry.stateful)
         return result or not self._entry.ready
 
     def _check(self, url: str) -> Callable[[], Any]:
-        return lambda: self._calling.yes_or_no(url)
+        return lambda: self._client.yes_or_no(url)
 
     def _put(self, event: MemberEvent) -> None:
         if isinstance(event, _COALESCED):
-            self._news = deque(
-                (each for each in self._news if type(each) is not type(event)), EVENTS_MAX
+            self._events = deque(
+                (each for each in self._events if type(each) is not type(event)), EVENTS_MAX
             )
-        self._news.append(event)
-        self._woken.set()
+        self._events.append(event)
+        self._wakeup.set()
 
-    async def _tell(self, event: MemberEvent) -> None:
+    async def _notify(self, event: MemberEvent) -> None:
         delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
         body = msgspec.json.encode(event_payload(event))
         while not self._is_outdated(event):
             try:
-                await self._calling.tell(self._entry.events, body)
+                await self._client.tell(self._entry.events, body)
             except HttpError as error:
                 self._log("news_not_taken", is_fault=True, why=str(error))
             else:
@@ -103,7 +103,7 @@ class ApplicationClient:
     def _is_outdated(self, event: MemberEvent) -> bool:
         """Return whether a newer event of the same kind is queued."""
         is_latest_kind = isinstance(event, _COALESCED)
-        return is_latest_kind and any(type(each) is type(event) for each in self._news)
+        return is_latest_kind and any(type(each) is type(event) for each in self._events)
 
 
 def event_payload(news: MemberEvent) -> dict[str, object]:

@@ -22,9 +22,8 @@ ABOUT: Final = ApiInfo(
     title="springtide replicas",
     version="v1",
     description=(
-        "One member of a stateful service: its labels, its round and its inputs, what an operator may order, "
-        "and what a preStop hook calls. Where a token file is configured, every call but the probes shows "
-        "that token."
+        "Status, manual overrides and the preStop hook of one member of a stateful service. If a "
+        "token file is configured, these calls require the bearer token; probes are exempt."
     ),
 )
 
@@ -39,9 +38,11 @@ _PLAIN_TEXT: Final = Content(media_type=TEXT)
 _UNAUTHORIZED: Final = {401: Content(media_type=TEXT, description="The token is missing or wrong.")}
 _OVERRIDE_RESPONSES: Final = {
     200: Content(holds=Said),
-    400: Content(media_type=TEXT, description="The order makes no sense."),
-    409: Content(media_type=TEXT, description="Another member leads; it is named."),
-    503: Content(media_type=TEXT, description="The store did not do it: look, and try again."),
+    400: Content(media_type=TEXT, description="The request is invalid."),
+    409: Content(media_type=TEXT, description="This member is not the leader; the body names it."),
+    503: Content(
+        media_type=TEXT, description="The store operation failed; check the status and retry."
+    ),
     **_UNAUTHORIZED,
 }
 
@@ -67,71 +68,73 @@ def _get_endpoint(path: str, summary: str, content: Content, *parameters: Parame
 
 
 STATUS: Final = _get_endpoint(
-    "/v1/status", "Show labels, round and inputs", Content(holds=StatusPage)
+    "/v1/status", "Get labels, round and inputs", Content(holds=StatusPage)
 )
 MEMBERS: Final = _get_endpoint(
     "/v1/members",
-    "Show who may serve, or where state must live",
+    "List the Ready or Target members",
     Content(holds=list[MemberPage]),
     Parameter(name="service", description="Only members of this service."),
     Parameter(name="mode", description="ready (the default), target, or all."),
 )
 CONFIGURATION: Final = _get_endpoint(
-    "/v1/configuration", "Show the settings in use", Content(holds=dict[str, Any])
+    "/v1/configuration", "Get the active configuration", Content(holds=dict[str, Any])
 )
 PRESTOP: Final = Endpoint(
     method="GET",
     path="/hpa/prestop",
-    summary="Leave, and answer when nothing is held any more",
+    summary="Drain this member and wait for completion",
     replies={
-        200: Content(media_type=TEXT, description="This member holds nothing."),
-        504: Content(
-            media_type=TEXT, description="It still holds something, and goes on draining."
-        ),
-        400: Content(media_type=TEXT, description="The time makes no sense."),
+        200: Content(media_type=TEXT, description="The member has drained."),
+        504: Content(media_type=TEXT, description="Timed out; the drain continues."),
+        400: Content(media_type=TEXT, description="The timeout is invalid."),
         **_UNAUTHORIZED,
     },
     parameters=(
-        Parameter(name="timeout", description="In seconds; 60 if it is left out."),
+        Parameter(name="timeout", description="Timeout in seconds; defaults to 60."),
         Parameter(name="exit", description="If true, the process exits after draining."),
     ),
 )
 REPLICAS: Final = _override_endpoint(
-    "/v1/replicas", "Expect so many replicas, whatever the load", OrderAsked
+    "/v1/replicas", "Override the desired replica count", OrderAsked
 )
-SCHEDULE: Final = _override_endpoint(
-    "/v1/schedule", "Let the running round come later", ScheduleAsked
+SCHEDULE: Final = _override_endpoint("/v1/schedule", "Postpone the current round", ScheduleAsked)
+SHUTDOWN: Final = _override_endpoint(
+    "/v1/shutdown", "Schedule a drain of this member", ShutdownAsked
 )
-SHUTDOWN: Final = _override_endpoint("/v1/shutdown", "Let this member leave", ShutdownAsked)
 RELEASE: Final = _override_endpoint(
-    "/v1/release-protection", "Give up what protects a number", ReleaseAsked
+    "/v1/release-protection", "Remove scale-down protection from a member index", ReleaseAsked
 )
 THAW: Final = _override_endpoint(
-    "/v1/thaw", "Let the workload shrink after a wrong victim", ThawAsked
+    "/v1/thaw", "Resume scale-down after a serving pod was deleted", ThawAsked
 )
 RECOVERED: Final = _override_endpoint(
-    "/v1/recovered", "Say what this run has recovered", RecoveredAsked
+    "/v1/recovered", "Declare the result of state recovery", RecoveredAsked
 )
 
 
 def _public(path: str, summary: str, content: Content = _PLAIN_TEXT) -> Endpoint:
-    failing = {503: Content(media_type=TEXT, description="Which check fails, and why.")}
+    failing = {503: Content(media_type=TEXT, description="The failed check and its reason.")}
     return Endpoint(
         method="GET",
         path=path,
         summary=summary,
         replies={200: content, **failing},
-        parameters=(Parameter(name="verbose", description="Lists the checks.", is_flag=True),),
+        parameters=(
+            Parameter(name="verbose", description="List the individual checks.", is_flag=True),
+        ),
         is_public=True,
     )
 
 
-HEALTHZ: Final = _public("/healthz", "Say whether the process answers")
-LIVEZ: Final = _public("/livez", "Say whether the process answers")
-READYZ: Final = _public("/readyz", "Say whether it follows the store")
-VERSION: Final = _public("/version", "Say which version runs", Content(holds=Version))
-METRICS: Final = _public("/metrics", "Show its metrics")
-OPENAPI: Final = _public("/openapi.json", "Show this document", Content(holds=dict[str, Any]))
+HEALTHZ: Final = _public("/healthz", "Check liveness")
+LIVEZ: Final = _public("/livez", "Check liveness")
+READYZ: Final = _public("/readyz", "Check the connection to the store")
+VERSION: Final = _public("/version", "Get the version", Content(holds=Version))
+METRICS: Final = _public("/metrics", "Get Prometheus metrics")
+OPENAPI: Final = _public(
+    "/openapi.json", "Get this OpenAPI document", Content(holds=dict[str, Any])
+)
 
 ENDPOINTS: Final = (
     STATUS,

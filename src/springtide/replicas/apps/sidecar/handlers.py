@@ -103,7 +103,9 @@ class SidecarHandlers:
             return text_response("The token of this member cannot be read; see its log.", 503)
         presented = asked.header("authorization")
         if not hmac.compare_digest(presented.encode(), wanted.encode()):
-            return text_response("Show the token: Authorization: Bearer …", 401)
+            return text_response(
+                "A valid token is required: send Authorization: Bearer TOKEN.", 401
+            )
         return ""
 
     async def _status(self, _request: HttpRequest) -> HttpResponse:
@@ -115,7 +117,7 @@ class SidecarHandlers:
             _query_parameter(request, "service"),
         )
         if mode not in {"ready", "target", "all"}:
-            return text_response(f'"{mode}" is no mode; ask for ready, target or all.', 400)
+            return text_response(f'Invalid mode "{mode}"; use ready, target or all.', 400)
         found = [
             to_member_page(each)
             for each in self._controller.everybody()
@@ -135,13 +137,13 @@ class SidecarHandlers:
     async def _replicas(self, request: OrderAsked) -> str:
         if request.replicas is not None and not 1 <= request.replicas <= REPLICAS_MAX:
             raise ValueError(
-                f"replicas: {request.replicas} cannot be; write 1 to {REPLICAS_MAX}, or null to take "
-                "the order back."
+                f"replicas: {request.replicas} is out of range; use 1 to {REPLICAS_MAX}, or null "
+                "to clear the override."
             )
         await self._controller.orders.replicas(request.replicas, is_forced=request.force)
         if request.replicas is None:
-            return "The order is taken back: the load decides again."
-        return f"{request.replicas} replicas are ordered, within the bounds."
+            return "Override cleared; scaling follows the load again."
+        return f"Override set to {request.replicas} replicas, subject to the bounds."
 
     async def _schedule(self, request: ScheduleAsked) -> str:
         times = (request.start_seconds, request.end_seconds, request.scaling_seconds)
@@ -150,12 +152,12 @@ class SidecarHandlers:
         start, end, scaling = (int(each * 1000) for each in times)
         schedule = RoundSchedule(start_delay_ms=start, period_ms=end, scaling_delay_ms=scaling)
         await self._controller.orders.reschedule(schedule)
-        return "The running round comes no earlier than that."
+        return "The current round will run no earlier than requested."
 
     async def _shutdown(self, request: ShutdownAsked) -> str:
         _check_seconds("inSeconds", request.in_seconds)
         self._controller.orders.shutdown(request.in_seconds)
-        return f"This member leaves in {request.in_seconds:g} s."
+        return f"This member starts draining in {request.in_seconds:g} s."
 
     async def _release(self, request: ReleaseAsked) -> str:
         _check_operator(request.operator)
@@ -164,11 +166,11 @@ class SidecarHandlers:
     async def _thaw(self, request: ThawAsked) -> str:
         _check_operator(request.operator)
         self._controller.orders.thaw()
-        return f"{request.operator} lets the workload shrink again."
+        return f"{request.operator} resumed scale-down."
 
     async def _recovered(self, request: RecoveredAsked) -> str:
         await self._controller.declare_recovered(holds_state=request.holds_state)
-        return "It is written down."
+        return "Recovery recorded."
 
     def _order(
         self, endpoint: Endpoint, kind: type[T], answer: Callable[[T], Awaitable[str]]
@@ -181,7 +183,7 @@ class SidecarHandlers:
             except NotLeaderError as error:
                 return text_response(str(error), 409)
             except StoreError as error:
-                return text_response(f"The store did not do it: {error}", 503)
+                return text_response(f"The store operation failed: {error}", 503)
             self._log("ordered", path=endpoint.path, message=message)
             return HttpResponse(body=msgspec.json.encode(Said(message=message)))
 
@@ -191,7 +193,7 @@ class SidecarHandlers:
         snapshot = self._controller.snapshot()
         age_s = snapshot.status_age_s(snapshot.at_ms)
         is_stale = age_s is None or age_s > STATUS_AGE_S_MAX
-        return [HealthCheck(name="store", why="the store is not heard" if is_stale else "")]
+        return [HealthCheck(name="store", why="the store is unavailable" if is_stale else "")]
 
     async def _metrics(self, _request: HttpRequest) -> HttpResponse:
         return metrics_response(self.registry)
@@ -211,9 +213,9 @@ def _query_parameter(request: HttpRequest, name: str) -> str:
 
 def _check_operator(name: str) -> None:
     if not name:
-        raise ValueError("operator: somebody has to answer for it; write who.")
+        raise ValueError("operator: a name is required for the audit log.")
 
 
 def _check_seconds(name: str, value: float) -> None:
     if not 0 <= value <= SECONDS_MAX:
-        raise ValueError(f"{name}: {value:g} cannot be; write seconds from 0 to {SECONDS_MAX:g}.")
+        raise ValueError(f"{name}: {value:g} is out of range; use 0 to {SECONDS_MAX:g} seconds.")

@@ -28,16 +28,16 @@ class SidecarServer:
     ) -> None:
         self._controller = controller
         self._application = application
-        self._surface = surface
+        self._handlers = surface
         self._grace_s = grace_s
         self._log = log
 
     async def run(self, endpoints: Listeners) -> bool:
         """Serve until SIGTERM or SIGINT, then drain; return whether the drain completed."""
         service = Service(
-            routes=self._surface.calls(),
-            metrics_routes=self._surface.pages(),
-            guard=self._surface.guard,
+            routes=self._handlers.calls(),
+            metrics_routes=self._handlers.pages(),
+            guard=self._handlers.guard,
             bodies_bytes_max=BODIES_BYTES,
             tasks=[
                 self._application.run,
@@ -58,7 +58,7 @@ class SidecarServer:
 
         A drain is final, so the member needs a restart to serve again.
         """
-        await self._surface.exit_requested.wait()
+        await self._handlers.exit_requested.wait()
         await self._controller.drained()
         await asyncio.sleep(SIGTERM_WAIT_S)
         signal.raise_signal(signal.SIGTERM)

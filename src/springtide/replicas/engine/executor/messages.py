@@ -6,128 +6,124 @@ from typing import Final
 from springtide.replicas.engine.executor.records import DesiredState, ExecutorState
 
 _SECOND_MS: Final = 1000
-OBSERVE_FIRST: Final = "What there is has to be seen before anything is ordered."
-OBSERVE_AGAIN: Final = "It is time to look again."
-OBSERVE_STALE: Final = "What was seen is older than the last order, so it is looked again."
-OBSERVE_RESULT: Final = "An order was carried out; it is looked what came of it."
-NEW_MEMBER: Final = (
-    "A new member has not said yet whether it must serve, so none is stopped for now."
-)
-OBSERVE_UNKNOWN: Final = (
-    "Nobody knows what came of an order, so it is looked before anything is repeated."
-)
+OBSERVE_FIRST: Final = "Observing the members before acting."
+OBSERVE_AGAIN: Final = "Observing the members again."
+OBSERVE_STALE: Final = "The observation predates the last action; observing again."
+OBSERVE_RESULT: Final = "Observing the result of the last action."
+NEW_MEMBER: Final = "A new member has not reported its state yet, so none is stopped."
+OBSERVE_UNKNOWN: Final = "The last action's outcome is unknown; observing before a retry."
 
 
 def outdated(generation: int, applied: int) -> str:
     return (
-        f"Generation {generation} is older than {applied}, which was applied, and does not count. "
-        "If the store of statuses was emptied, remove the file applied.json and restart."
+        f"Generation {generation} is older than the applied generation {applied} and is ignored. "
+        "If the store was reset, remove applied.json and restart."
     )
 
 
 def generation_applied(generation: int) -> str:
-    return f"Generation {generation} counts now, and no older one."
+    return f"Generation {generation} is now current; older ones are rejected."
 
 
 def observation_failed(told: str) -> str:
-    return f"It cannot be seen which members there are, so none is started or stopped: {told}"
+    return f"The members cannot be observed, so none is started or stopped: {told}"
 
 
 def outcome_unknown(number: int, told: str) -> str:
-    return f"Nobody knows what came of the order for {number}: {told}"
+    return f"The outcome of the action for {number} is unknown: {told}"
 
 
 def failed(number: int, told: str) -> str:
-    return f"The order for {number} had no effect: {told}"
+    return f"The action for {number} had no effect: {told}"
 
 
 def expired(age_ms: int) -> str:
-    return f"nothing has been heard for {age_ms / _SECOND_MS:g} s"
+    return f"no update for {age_ms / _SECOND_MS:g} s"
 
 
 def desired_unknown(wish: DesiredState, count: int) -> str:
-    why = wish.why or "its source does not say"
-    return f"How many members are wanted is unknown ({why}), so all {count} stay and none is added."
+    why = wish.why or "not reported by the source"
+    return f"The desired count is unknown ({why}); keeping {count}."
 
 
 def steady(wish: DesiredState, desired: int) -> str:
-    return f"{_members(desired)} run, as wanted: {_inputs(wish)}."
+    return f"{_members(desired)} running, as desired: {_inputs(wish)}."
 
 
 def scaling_up(state: ExecutorState, due: Sequence[int]) -> str:
-    target = f"{_members(state.desired or 0)} are wanted ({_inputs(state.wish)}{_lost(state)})"
+    target = f"{_members(state.desired or 0)} desired ({_inputs(state.wish)}{_lost(state)})"
     if due:
-        return f"{target} and {_members(len(state.nodes or ()))} run: {_listed(due)} started."
-    return f"{target}; those missing were tried a moment ago and are tried again later."
+        return f"{target}, {_members(len(state.nodes or ()))} running: starting {_listed(due)}."
+    return f"{target}; backing off before starting the missing ones again."
 
 
 def scaled(state: ExecutorState, number: int, count: int) -> str:
     desired = _members(state.desired or 0)
-    step = "" if number == state.desired else " One at a time is taken away."
-    return f"{desired} are wanted ({_inputs(state.wish)}) and {count} run: {number} ordered.{step}"
+    step = "" if number == state.desired else " Members are removed one at a time."
+    return f"{desired} desired ({_inputs(state.wish)}), {count} running: scaling to {number}.{step}"
 
 
 def awaiting_effect(number: int, count: int) -> str:
-    return f"{_members(number)} were ordered and {count} run; it is waited for the effect."
+    return f"{_members(number)} requested, {count} running; waiting for the change to take effect."
 
 
 def floor_unknown(wish: DesiredState) -> str:
-    why = wish.why or "its source does not say"
-    return f"Which members must keep serving is unknown ({why}), so none is stopped."
+    why = wish.why or "not reported by the source"
+    return f"The Ready members are unknown ({why}), so none is stopped."
 
 
 def reports_missing(spoken: int, staying: int) -> str:
-    return (
-        f"Only {spoken} of {staying} members have said whether they must serve, so none is stopped."
-    )
+    return f"Only {spoken} of {staying} members have reported their state, so none is stopped."
 
 
 def floor_above_max(index: int, floor: int, most: int) -> str:
     return (
-        f"Member {index} stays: members up to {floor} must keep serving, though at most {most} are "
-        "allowed. Raise bounds.max, or wait until they have drained."
+        f"Member {index} stays: the floor of {floor} exceeds the maximum of {most}. Raise "
+        "bounds.max, or wait for the drain."
     )
 
 
 def serving(index: int) -> str:
-    return f"Member {index} is too many, but it must keep serving until it has drained."
+    return f"Member {index} is surplus, but must keep serving until it has drained."
 
 
 def stopping(state: ExecutorState, index: int) -> str:
     given = _inputs(state.wish)
-    return f"{_members(state.desired or 0)} are wanted ({given}): member {index} is drained and stopped."
+    return f"{_members(state.desired or 0)} desired ({given}): stopping drained member {index}."
 
 
 def stop_later(index: int) -> str:
-    return (
-        f"Member {index} is too many, but had an order a moment ago; it is stopped a little later."
-    )
+    return f"Member {index} is surplus; backing off before stopping it."
 
 
 def leaving(index: int, *, overdue_ms: int = 0) -> str:
     if not overdue_ms:
-        return f"Member {index} was asked to stop; it is waited until it has ended."
+        return f"Waiting for member {index} to stop."
     waited = f"{overdue_ms / _SECOND_MS:g} s"
-    return f"Member {index} was asked to stop {waited} ago and still runs. Look at it, or set forceAfter."
+    return (
+        f"Member {index} is still running {waited} after the stop request. Inspect it, or set "
+        "forceAfter."
+    )
 
 
 def forced(index: int, since_ms: int) -> str:
     waited = f"{since_ms / _SECOND_MS:g} s"
     return (
-        f"Member {index} has drained, was asked to stop {waited} ago and still runs: it is killed."
+        f"Killing member {index}: it has drained but is still running {waited} after the stop "
+        "request."
     )
 
 
 def _inputs(wish: DesiredState) -> str:
     floor = "unknown" if wish.floor is None else wish.floor
-    return f"expected are {wish.expect}, the highest that must serve is {floor}"
+    return f"expected {wish.expect}, floor {floor}"
 
 
 def _lost(state: ExecutorState) -> str:
     if not state.lost:
         return ""
     numbers = ", ".join(str(index) for index in sorted(state.lost))
-    return f", and of {numbers} state may be left"
+    return f", possible unrecovered state on {numbers}"
 
 
 def _members(count: int) -> str:
@@ -136,5 +132,5 @@ def _members(count: int) -> str:
 
 def _listed(indexes: Sequence[int]) -> str:
     if len(indexes) == 1:
-        return f"member {indexes[0]} is"
-    return f"members {', '.join(map(str, indexes[:-1]))} and {indexes[-1]} are"
+        return f"member {indexes[0]}"
+    return f"members {', '.join(map(str, indexes[:-1]))} and {indexes[-1]}"

@@ -41,7 +41,7 @@ class ScaleDownRejection(msgspec.Struct, frozen=True, kw_only=True):
     message: str
 
 
-EXEMPT: Final = "or let a user change it who is exempt in the configuration of the guard"
+EXEMPT: Final = "or make the change as a user who is exempt in the guard's configuration"
 
 
 def check_scale_down(change: ReplicaChange, floor: int | UnknownFloor) -> ScaleDownRejection | None:
@@ -63,15 +63,15 @@ def _holds_state_message(change: ReplicaChange, floor: int) -> str:
     drained = "it is" if floor == change.after + 1 else f"{change.after + 1} to {floor} are"
     return (
         f"{_rejection_prefix(change)}: replica {floor} still holds state, and {_effect(change)}. "
-        f"Wait until {drained} drained; if nothing of what they held is left to save, release their protection "
-        f"with `springtide replicas release-protection {floor}`, {EXEMPT}."
+        f"Wait until {drained} drained. If the state cannot be saved, run `springtide replicas "
+        f"release-protection {floor}`, {EXEMPT}."
     )
 
 
 def _unknown_floor_message(change: ReplicaChange, floor: UnknownFloor) -> str:
     return (
-        f"{_rejection_prefix(change)}: it is not known which of its replicas hold state. {floor.why} "
-        f"Try again when that is known, {EXEMPT}."
+        f"{_rejection_prefix(change)}: it is not known which of its replicas hold state. "
+        f"{floor.why} Retry later, {EXEMPT}."
     )
 
 
@@ -86,5 +86,5 @@ def _rejection_prefix(change: ReplicaChange) -> str:
 
 def _effect(change: ReplicaChange) -> str:
     if change.autoscaler:
-        return "an autoscaler removes at once what is above its maximum"
-    return "fewer replicas would delete it"
+        return "the HPA immediately deletes replicas above its maximum"
+    return "scaling down would delete it"

@@ -45,8 +45,8 @@ def evaluate_metric(
     if not samples:
         return MetricRejection(
             reason=MetricReason.NO_SAMPLES,
-            message=f"There are no samples of {metric.name} for {_subject(asked)}. "
-            "Check that its pods export it, and the selector.",
+            message=f"There are no samples of {metric.name} for {_subject(asked)}. Check the "
+            "selector, and that the pods export the metric.",
         )
     later_s = now_s - table.seen_s
     fresh = [each for each in samples if table.unix_s - each.unix_s + later_s <= metric.age_s_max]
@@ -69,19 +69,19 @@ def _check_table(
     if now_s - table.seen_s > metric.hold_s:
         return MetricRejection(
             reason=MetricReason.SOURCE_UNAVAILABLE,
-            message=f"Nothing has been heard of {metric.name} for more than {metric.hold_s:g} s. "
-            "Look at the adapter's log and at where it queries.",
+            message=f"No query for {metric.name} has succeeded for more than {metric.hold_s:g} s. "
+            "Check the adapter's log and its Prometheus URL.",
         )
     if not table.is_clear:
         return MetricRejection(
             reason=MetricReason.AMBIGUOUS_SERIES,
-            message=f"{metric.name} is there by several names: {', '.join(table.names)}. "
-            "Name the right one in the adapter's configuration.",
+            message=f"{metric.name} exists under several names: {', '.join(table.names)}. Set "
+            "`series` in the adapter's configuration.",
         )
     if table.is_partial:
         return MetricRejection(
             reason=MetricReason.PARTIAL_ANSWER,
-            message=f"The samples of {metric.name} may be incomplete. Look at the adapter's log.",
+            message=f"The samples of {metric.name} may be incomplete. Check the adapter's log.",
         )
     return None
 
@@ -109,7 +109,7 @@ def _evaluate_samples(
     if not valued:
         return MetricRejection(
             reason=MetricReason.NO_VALID_SAMPLES,
-            message=f"No sample of {metric.name} for {_subject(request)} is a number from 0 on.",
+            message=f"No sample of {metric.name} for {_subject(request)} is a non-negative number.",
         )
     value = _aggregate(metric.aggregator, [number for number, _ in valued])
     if workload is not None and workload.recorded is not None:
@@ -140,12 +140,13 @@ def _check_bounds(
     if value > VALUE_MAX:
         return MetricRejection(
             reason=MetricReason.OUT_OF_RANGE,
-            message=f"{metric.name} for {_subject(request)} is larger than an autoscaler can count.",
+            message=f"{metric.name} for {_subject(request)} is too large for an HPA.",
         )
     if metric.role is MetricRole.EXPECTED and value < 1:
         return MetricRejection(
             reason=MetricReason.BELOW_LEAST,
-            message=f"{metric.name} for {_subject(request)} is {value}, which is no number of replicas.",
+            message=f"{metric.name} for {_subject(request)} is {value}; a replica count must be "
+            "at least 1.",
         )
     return None
 
@@ -160,21 +161,22 @@ def _check_against_workload(
     if workload is None:
         return MetricRejection(
             reason=MetricReason.WORKLOAD_UNKNOWN,
-            message=f"It cannot be told how many members {_subject(request)} has. "
-            "Check its name and kind, and the adapter's rights.",
+            message=f"The member count of {_subject(request)} is unknown. Check its name and "
+            "kind, and the adapter's RBAC permissions.",
         )
     found = count_members(metric, valued)
     if found < workload.members and workload.recorded is None:
         return MetricRejection(
             reason=MetricReason.MEMBERS_MISSING,
-            message=f"Only {found} of {workload.members} members of {_subject(request)} have sent "
+            message=f"Only {found} of {workload.members} members of {_subject(request)} report "
             f"{metric.name}. Check that all its pods are scraped.",
         )
     if value > workload.replicas + SURGE_MAX and workload.beyond_s > BEYOND_S_MAX:
         return MetricRejection(
             reason=MetricReason.BEYOND_WORKLOAD,
-            message=f"{metric.name} for {_subject(request)} is {value}, far beyond its "
-            f"{workload.replicas} replicas. Count from spec.ordinals.start.",
+            message=f"{metric.name} for {_subject(request)} is {value}, well above its "
+            f"{workload.replicas} replicas. Check that indexes account for "
+            "spec.ordinals.start.",
         )
     return None
 

@@ -48,9 +48,11 @@ def parse_metric_request(
     except MalformedSelectorError as error:
         return _malformed(f"{error} Correct the selector of the metric.")
     if len(requirements) > REQUIREMENTS_MAX:
-        return _malformed(f"The selector has more than {REQUIREMENTS_MAX} parts. Shorten it.")
+        return _malformed(
+            f"The selector has more than {REQUIREMENTS_MAX} requirements. Shorten it."
+        )
     if any(each.operator in _ORDERED for each in requirements):
-        return _malformed("Labels are not compared by size here. Take < and > out of the selector.")
+        return _malformed("The operators < and > are not supported. Remove them from the selector.")
     return _build_request(metric, namespace, requirements)
 
 

@@ -112,7 +112,7 @@ def decode_response(body: bytes, kind: type[T], what: str) -> T:
         return msgspec.json.decode(body, type=kind, strict=False)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise StoreDataError(
-            f"What came for {what} is no answer of etcd ({error}). Correct the endpoints."
+            f"The response for {what} is not from etcd ({error}). Correct the endpoints."
         ) from error
 
 

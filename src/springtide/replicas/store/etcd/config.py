@@ -48,21 +48,21 @@ def validate_config(access: EtcdConfig) -> EtcdConfig:
     """Return the settings, or raise `HttpConfigError` for the first invalid field."""
     if not 0 < len(access.endpoints) <= ENDPOINTS_MAX:
         raise HttpConfigError(
-            "endpoints", f"there are {len(access.endpoints)}; give 1 to {ENDPOINTS_MAX} addresses."
+            "endpoints", f"expected 1 to {ENDPOINTS_MAX} URLs, got {len(access.endpoints)}."
         )
     for index, endpoint in enumerate(access.endpoints):
         _check_endpoint(f"endpoints[{index}]", endpoint, access)
     for field in ("prefix", "discovery"):
         if not getattr(access, field).startswith("/"):
-            raise HttpConfigError(field, "keys of etcd begin with a slash here; add it.")
+            raise HttpConfigError(field, "the key prefix must start with a slash.")
     if access.user and not access.password_file:
         raise HttpConfigError(
-            "passwordFile", f"the user {access.user} has no password; name its file."
+            "passwordFile", f"user {access.user} needs a password; set passwordFile."
         )
     if access.password_file and not access.user:
-        raise HttpConfigError("user", "there is a password of nobody; name the user.")
+        raise HttpConfigError("user", "passwordFile is set without a user; set user.")
     if access.pace.member_ttl_s < 1:
-        raise HttpConfigError("pace.memberTtlS", "etcd counts in whole seconds; give at least 1.")
+        raise HttpConfigError("pace.memberTtlS", "etcd leases use whole seconds; use at least 1.")
     return access
 
 
@@ -74,9 +74,9 @@ def _check_endpoint(field: str, endpoint: str, access: EtcdConfig) -> None:
         is_valid = False
         parts = urlsplit("")
     if not is_valid or parts.path.strip("/") or parts.query:
-        why = f'"{endpoint}" is no address; write it like https://etcd-0:2379.'
+        why = f'"{endpoint}" is not a valid URL; use the form https://etcd-0:2379.'
         raise HttpConfigError(field, why)
     if access.tls is not None and parts.scheme == "http":
         raise HttpConfigError(
-            field, "there are certificates, but this is in the clear; write https."
+            field, "TLS is configured, but this endpoint is plaintext; use https."
         )

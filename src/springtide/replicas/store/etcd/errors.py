@@ -42,10 +42,16 @@ class AuthDisabledError(StoreDeniedError):
     """A user is configured, but etcd has authentication disabled."""
 
 
-_DENIED: Final = "etcd refuses ({}). Correct the password, or give the user a role with these keys."
+_DENIED: Final = (
+    "etcd denied access ({}). Correct the password, or grant the user a role for these keys."
+)
 _KNOWN: Final = (
-    ("requested lease not found", LeaseExpiredError, "The lease ran out."),
-    ("authentication is not enabled", AuthDisabledError, "It has no users. Take out user."),
+    ("requested lease not found", LeaseExpiredError, "The lease expired."),
+    (
+        "authentication is not enabled",
+        AuthDisabledError,
+        "etcd has authentication disabled. Remove user and passwordFile.",
+    ),
     ("invalid user ID or password", StoreDeniedError, _DENIED),
     ("permission denied", StoreDeniedError, _DENIED),
 )
@@ -54,7 +60,7 @@ _KNOWN: Final = (
 def from_response(status: int, body: bytes, path: str, *, has_user: bool) -> StoreError:
     message = _error_message(body)
     if message is None:
-        why = f"What answers at {path} is no etcd (code {status}). Correct the endpoints."
+        why = f"The response for {path} is not from etcd (HTTP {status}). Correct the endpoints."
         return StoreUnreachableError(why) if status not in _CLIENT else StoreDataError(why)
     return _classify(status, message, has_user=has_user)
 
@@ -65,17 +71,19 @@ def from_stream(words: str, *, has_user: bool) -> StoreError:
 
 def _classify(status: int, message: str, *, has_user: bool) -> StoreError:
     if any(each in message for each in _AUTH_REQUIRED) and has_user:
-        return AuthTokenExpiredError(f"etcd does not know us any more: {message}.")
+        return AuthTokenExpiredError(f"etcd rejected the auth token: {message}.")
     if any(each in message for each in _AUTH_REQUIRED):
-        return StoreDeniedError(f"etcd asks who we are ({message}). Give user and passwordFile.")
+        return StoreDeniedError(
+            f"etcd requires authentication ({message}). Set user and passwordFile."
+        )
     for known, kind, why in _KNOWN:
         if known in message:
             return kind(why.format(message))
     if status in (_FORBIDDEN, _UNAUTHENTICATED):
         return StoreDeniedError(_DENIED.format(message))
     if status in _CLIENT and status not in (_TOO_MANY, _MISSING):
-        return StoreDataError(f"etcd does not take what was asked ({message}).")
-    return StoreUnreachableError(f"etcd cannot do it now ({message}).")
+        return StoreDataError(f"etcd rejected the request ({message}).")
+    return StoreUnreachableError(f"etcd is temporarily unavailable ({message}).")
 
 
 def _error_message(body: bytes) -> str | None:

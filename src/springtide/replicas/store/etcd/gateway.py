@@ -42,21 +42,24 @@ class EtcdCredentials:
     """The current auth token and the modification times of the TLS files."""
 
     def __init__(self, access: EtcdConfig) -> None:
-        self._access = access
+        self._config = access
         self.token = ""
         self.renewing = asyncio.Lock()
         self._written = self._times()
 
     def shown(self) -> Fields:
         """Return the body of an Authenticate request, or raise StoreDeniedError."""
-        path = self._access.password_file
+        path = self._config.password_file
         try:
             with Path(path).open("rb") as file:
                 password = file.read(PASSWORD_BYTES_MAX).decode().strip("\r\n")
         except (OSError, UnicodeDecodeError) as error:
-            why = f"The password in {path} cannot be read: {error}. Mount it, or correct its name."
+            why = (
+                f"The password in {path} cannot be read: {error}. Mount the file, or correct its "
+                "path."
+            )
             raise StoreDeniedError(why) from error
-        return {"name": self._access.user, "password": password}
+        return {"name": self._config.user, "password": password}
 
     def are_new(self) -> bool:
         """Return whether the TLS files changed since the last call."""
@@ -64,7 +67,7 @@ class EtcdCredentials:
         return before != self._written
 
     def _times(self) -> tuple[int, ...]:
-        tls = self._access.tls
+        tls = self._config.tls
         files = (tls.ca_file, tls.cert_file, tls.key_file) if tls else ()
         return tuple(_mtime_ns(Path(each)) for each in files if each)
 
@@ -78,10 +81,10 @@ def _mtime_ns(path: Path) -> int:
 
 class EtcdGateway:
     def __init__(self, access: EtcdConfig) -> None:
-        self._access = access
+        self._config = access
         self._credentials = EtcdCredentials(access)
         self._at = 0
-        self._client = self._made()
+        self._client = self._new_client()
         self.has_user = bool(access.user)
         self.asked = 0
         self._failed_over = asyncio.Event()
@@ -93,19 +96,19 @@ class EtcdGateway:
         """Send a request and decode the response, or raise StoreError."""
         token = self._credentials.token
         try:
-            return await self._asked(path, fields, kind)
+            return await self._request(path, fields, kind)
         except errors.AuthTokenExpiredError:
-            await self._show(token)
-            return await self._asked(path, fields, kind)
+            await self._authenticate(token)
+            return await self._request(path, fields, kind)
 
     async def with_failover(self, call: Callable[[], Awaitable[T]], *, after_s: float) -> T:
         """Run an idempotent call, and retry it at the next endpoint if this one fails or hangs."""
-        if len(self._access.endpoints) > 1:
+        if len(self._config.endpoints) > 1:
             at = self._at
             with suppress(TimeoutError, StoreUnreachableError):
                 async with asyncio.timeout(after_s):
                     return await call()
-            self._turn(at)
+            self._fail_over(at)
         return await call()
 
     async def wait_for_failover(self) -> None:
@@ -116,44 +119,42 @@ class EtcdGateway:
     @asynccontextmanager
     async def stream(self, path: str, request: bytes) -> AsyncIterator[AsyncGenerator[bytes]]:
         """Open a streaming call for the duration of the block."""
-        async with self._posted(path, request) as response:
+        async with self._post(path, request) as response:
             parts = _chunks(response)
             try:
                 yield parts
             finally:
                 await parts.aclose()
 
-    async def _asked(self, path: str, fields: Fields, kind: type[T]) -> T:
-        seconds, request = self._access.timeout_s, encode_request(fields)
+    async def _request(self, path: str, fields: Fields, kind: type[T]) -> T:
+        seconds, request = self._config.timeout_s, encode_request(fields)
         at = self._at
         try:
-            async with asyncio.timeout(seconds), self._posted(path, request) as response:
+            async with asyncio.timeout(seconds), self._post(path, request) as response:
                 result = decode_response(await _read_body(response), kind, path)
         except TimeoutError as error:
-            self._turn(at)
-            raise StoreUnreachableError(
-                f"etcd gave no whole answer within {seconds:g} s."
-            ) from error
+            self._fail_over(at)
+            raise StoreUnreachableError(f"etcd timed out after {seconds:g} s.") from error
         if isinstance(result, KeepAliveResponse) and result.error is not None:
             raise errors.from_stream(result.error.words, has_user=self.has_user)
         return result
 
-    async def _show(self, before: str) -> None:
+    async def _authenticate(self, before: str) -> None:
         """Authenticate, unless a concurrent call has already replaced the token `before`."""
         async with self._credentials.renewing:
             if self._credentials.token != before:
                 return
             login = self._credentials.shown()
-            result = await self._asked(_AUTHENTICATE, login, AuthenticateResponse)
+            result = await self._request(_AUTHENTICATE, login, AuthenticateResponse)
             self._credentials.token = result.token
 
     @asynccontextmanager
-    async def _posted(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
+    async def _post(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
         """POST to the first reachable endpoint, starting with the last good one."""
-        for tries_left in reversed(range(len(self._access.endpoints))):
+        for tries_left in reversed(range(len(self._config.endpoints))):
             at = self._at
             try:
-                async with self._sent(path, request) as response:
+                async with self._send(path, request) as response:
                     yield response
                     return
             except _NOT_SENT as error:
@@ -165,10 +166,10 @@ class EtcdGateway:
                 raise self._unreachable(error) from error
 
     @asynccontextmanager
-    async def _sent(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
+    async def _send(self, path: str, request: bytes) -> AsyncIterator[httpx2.Response]:
         self.asked += 1
         at = self._at
-        url = self._access.endpoints[at].rstrip("/") + path
+        url = self._config.endpoints[at].rstrip("/") + path
         token = self._credentials.token
         headers = {"Authorization": token} if token and path != _AUTHENTICATE else {}
         async with self._client.stream("POST", url, content=request, headers=headers) as response:
@@ -179,28 +180,28 @@ class EtcdGateway:
     def _refused(self, status: int, body: bytes, path: str, at: int) -> StoreError:
         error = errors.from_response(status, body, path, has_user=self.has_user)
         if isinstance(error, StoreUnreachableError):
-            self._turn(at)
+            self._fail_over(at)
         return error
 
     async def _missed(self, at: int) -> None:
         """Fail over, and reload the certificates if they changed."""
-        self._turn(at)
+        self._fail_over(at)
         if self._credentials.are_new():
-            before, self._client = self._client, self._made()
+            before, self._client = self._client, self._new_client()
             await before.aclose()
 
-    def _turn(self, failed: int) -> None:
+    def _fail_over(self, failed: int) -> None:
         """Move past a failed endpoint once, however many concurrent calls failed there."""
-        if self._at == failed and len(self._access.endpoints) > 1:
-            self._at = (failed + 1) % len(self._access.endpoints)
+        if self._at == failed and len(self._config.endpoints) > 1:
+            self._at = (failed + 1) % len(self._config.endpoints)
             self._failed_over.set()
 
     def _unreachable(self, error: BaseException) -> StoreUnreachableError:
-        where = ", ".join(self._access.endpoints)
+        where = ", ".join(self._config.endpoints)
         return StoreUnreachableError(f"etcd cannot be reached at {where}: {describe_error(error)}.")
 
-    def _made(self) -> httpx2.AsyncClient:
-        tls = self._access.tls
+    def _new_client(self) -> httpx2.AsyncClient:
+        tls = self._config.tls
         return new_client(
             {"Content-Type": "application/json"},
             tls=client_context(tls) if tls else None,
@@ -210,7 +211,7 @@ class EtcdGateway:
                 max_keepalive_connections=CONNECTIONS_MAX,
                 keepalive_expiry=KEEPALIVE_S,
             ),
-            timeout=httpx2.Timeout(None, connect=self._access.connect_s),
+            timeout=httpx2.Timeout(None, connect=self._config.connect_s),
         )
 
 
@@ -219,7 +220,7 @@ async def _read_body(response: httpx2.Response) -> bytes:
     async for part in response.aiter_bytes():
         body += part
         if len(body) > RESPONSE_BYTES_MAX:
-            raise StoreUnreachableError(f"etcd answered more than {RESPONSE_BYTES_MAX >> 20} MiB.")
+            raise StoreUnreachableError(f"etcd returned more than {RESPONSE_BYTES_MAX >> 20} MiB.")
     return bytes(body)
 
 

@@ -65,6 +65,4 @@ class EtcdLock:
 
 
 def _lock_lost_error() -> StoreConflictError:
-    return StoreConflictError(
-        FenceReason.DEPOSED, "The lock ran out, and somebody else may hold it."
-    )
+    return StoreConflictError(FenceReason.DEPOSED, "The lock expired; another member may hold it.")

@@ -62,12 +62,12 @@ class EtcdMembership:
 
     async def claim(self, key: str) -> bool:
         """Attach a key to this member's lease; return False if another member holds it."""
-        assert self._wanted is not None, "a member joins before it claims a number"
+        assert self._wanted is not None, "a member must join before it claims an index"
         own = self._wanted.name
         await self._write()
         lease = self._lease
         if not lease:
-            raise StoreUnreachableError("The lease of this member ran out; it is granted anew.")
+            raise StoreUnreachableError("This member's lease expired; it will register again.")
         put = api.put(key, own, lease=lease)
         txn = api.txn([put], compare=[api.is_absent(key)], otherwise=[api.get(key)])
         try:
@@ -79,7 +79,7 @@ class EtcdMembership:
         except LeaseExpiredError as error:
             self._forget(lease)
             raise StoreUnreachableError(
-                "The lease of this member ran out; it is granted anew."
+                "This member's lease expired; it will register again."
             ) from error
 
     async def _is_kept(self, key: str, put: api.Fields, existing: api.KeyValue) -> bool:

@@ -20,12 +20,12 @@ class EtcdNotifier:
     def __init__(
         self, mirror: EtcdWatchCache, deliver: StoreEventHandler, *, gather_s: float
     ) -> None:
-        self._mirror = mirror
+        self._cache = mirror
         self._deliver = deliver
         self._gather_s = gather_s
-        self._told: dict[CacheSection, StoreEvent] = {CacheSection.VALUES: _NO_VALUES}
+        self._emitted: dict[CacheSection, StoreEvent] = {CacheSection.VALUES: _NO_VALUES}
         self._due: asyncio.TimerHandle | None = None
-        self._is_away = False
+        self._is_unavailable = False
 
     def close(self) -> None:
         if self._due is not None:
@@ -35,54 +35,54 @@ class EtcdNotifier:
     def away(self, why: str) -> None:
         """Report an outage once. The full state is emitted again after it."""
         self.close()
-        if not self._is_away:
-            self._is_away, self._told = True, {CacheSection.VALUES: _NO_VALUES}
+        if not self._is_unavailable:
+            self._is_unavailable, self._emitted = True, {CacheSection.VALUES: _NO_VALUES}
             self._deliver(StoreUnavailable(why))
 
     def lost(self) -> None:
         """Emit an absent status after etcd lost its data."""
-        self._tell(CacheSection.STATUS, _NO_STATUS)
+        self._notify(CacheSection.STATUS, _NO_STATUS)
 
     def confirmed(self) -> None:
         """Emit pending changes, followed by `Confirmed`."""
         self.close()
-        self._is_away = False
+        self._is_unavailable = False
         for part in CacheSection:
-            self._tell(part, self._now(part))
+            self._notify(part, self._now(part))
         self._deliver(Confirmed())
 
     def changed(self, parts: set[CacheSection]) -> None:
         """Emit the changed sections. Member changes are batched."""
         if CacheSection.RECORDS in parts:
             # A record must not be compared with an older list of members.
-            self._tell(CacheSection.MEMBERS, self._now(CacheSection.MEMBERS))
+            self._notify(CacheSection.MEMBERS, self._now(CacheSection.MEMBERS))
         for part in CacheSection:
             if part in parts and part is not CacheSection.MEMBERS:
-                self._tell(part, self._now(part))
+                self._notify(part, self._now(part))
         if CacheSection.MEMBERS in parts and self._due is None:
             loop = asyncio.get_running_loop()
             self._due = loop.call_later(self._gather_s, self._gathered)
 
     def _gathered(self) -> None:
         self._due = None
-        self._tell(CacheSection.MEMBERS, self._now(CacheSection.MEMBERS))
+        self._notify(CacheSection.MEMBERS, self._now(CacheSection.MEMBERS))
 
     def _now(self, part: CacheSection) -> StoreEvent:
         match part:
             case CacheSection.STATUS:
-                return self._mirror.status
+                return self._cache.status
             case CacheSection.MEMBERS:
-                return self._mirror.members
+                return self._cache.members
             case CacheSection.RECORDS:
-                return self._mirror.records
+                return self._cache.records
             case CacheSection.LOCK:
-                return self._mirror.lock
+                return self._cache.lock
             case CacheSection.NUMBERS:
-                return self._mirror.numbers
+                return self._cache.numbers
             case CacheSection.VALUES:
-                return self._mirror.values
+                return self._cache.values
 
-    def _tell(self, part: CacheSection, event: StoreEvent) -> None:
-        if self._told.get(part) != event:
-            self._told[part] = event
+    def _notify(self, part: CacheSection, event: StoreEvent) -> None:
+        if self._emitted.get(part) != event:
+            self._emitted[part] = event
             self._deliver(event)

@@ -89,7 +89,7 @@ class EtcdStore:
         is_observing: bool = False,
         discovery: str = "",
     ) -> None:
-        self._access = validate_config(access)
+        self._config = validate_config(access)
         self._rng = rng
         self._workload = workload
         place = KeyScope(
@@ -99,7 +99,7 @@ class EtcdStore:
             is_observing=is_observing,
         )
         self._keys = workload_keys(place)
-        self._looking = WatchedFolders()
+        self._watched = WatchedFolders()
         self._gateway = EtcdGateway(access)
         self._leases = EtcdLeases(self._gateway)
         self._values = EtcdValues(self._leases, place)
@@ -126,17 +126,17 @@ class EtcdStore:
         return self._gateway.asked
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        ranges = workload_ranges(self._keys, members_prefix(self._access.discovery))
+        ranges = workload_ranges(self._keys, members_prefix(self._config.discovery))
         cache = EtcdWatchCache(self._keys, ranges, self._workload)
-        notifier = EtcdNotifier(cache, deliver, gather_s=self._access.pace.gather_s)
+        notifier = EtcdNotifier(cache, deliver, gather_s=self._config.pace.gather_s)
         watcher = EtcdWatcher(
             self._gateway,
             mirror=cache,
             teller=notifier,
             membership=self._membership,
-            pace=self._access.pace,
+            pace=self._config.pace,
             rng=self._rng,
-            looking=self._looking,
+            looking=self._watched,
             key_of=self._values.key_of,
         )
         try:
@@ -195,11 +195,12 @@ class EtcdStore:
             if (await self._leases.ask(txn, TxnResponse)).succeeded:
                 return
         raise StoreConflictError(
-            FenceReason.CHANGED, f"The record of {index} is written again and again."
+            FenceReason.CHANGED,
+            f"The record of index {index} changed on every attempt to delete it.",
         )
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        self._looking.at(folders)
+        self._watched.at(folders)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
         return await self._values.put(key, text)
@@ -209,7 +210,7 @@ class EtcdStore:
 
     async def set_cost(self, member: str, cost: int) -> None:
         raise StoreDeniedError(
-            f"{member} cannot cost {cost}: only pods in a cluster have a deletion cost."
+            f"Cannot set cost {cost} on {member}: only Kubernetes pods have a deletion cost."
         )
 
     async def replicas(self) -> int | None:
@@ -254,7 +255,7 @@ def etcd_store(
     is_observing: bool = False,
     path: FieldPath = ("store", "etcd"),
 ) -> EtcdStore:
-    """Create a store from a configuration section; raises `InvalidDocument`."""
+    """Create a store from a configuration section; raises `InvalidDocumentError`."""
 
     def seconds(text: str, field: str) -> float:
         return parse_ms(text, origin, (*path, field)) / 1000

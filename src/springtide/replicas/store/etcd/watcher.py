@@ -52,7 +52,7 @@ async def watch_ranges(
     async with gateway.stream(WATCH_PATH, watch_requests(looked_at, seen)) as parts:
         async for line in split_lines(parts):
             yield parse_watch_line(line, has_user=gateway.has_user)
-    raise WatchClosedError("etcd ended the watch.")
+    raise WatchClosedError("etcd closed the watch.")
 
 
 async def split_lines(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
@@ -68,7 +68,9 @@ async def split_lines(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
         kept.append(rest)
         size += len(rest)
         if size > LINE_BYTES_MAX:
-            raise StoreDataError(f"etcd told more than {LINE_BYTES_MAX >> 20} MiB at once.")
+            raise StoreDataError(
+                f"etcd sent a watch message of more than {LINE_BYTES_MAX >> 20} MiB."
+            )
 
 
 def _complete_lines(kept: list[bytes], ended: list[bytes]) -> Iterator[bytes]:
@@ -84,17 +86,19 @@ def parse_watch_line(line: bytes, *, has_user: bool) -> WatchResponse:
     if event.error is not None:
         raise errors.from_stream(event.error.words, has_user=has_user)
     if event.result is None:
-        raise StoreDataError("A line of the watch says nothing. Correct the endpoints.")
+        raise StoreDataError("A watch message has no result. Correct the endpoints.")
     if event.result.compact_revision:
-        raise CompactedError(f"etcd forgot what came before {event.result.compact_revision}.")
+        raise CompactedError(
+            f"etcd compacted the revisions before {event.result.compact_revision}."
+        )
     if event.result.canceled:
         why = event.result.cancel_reason
         if errors.COMPACTED in why:
-            raise CompactedError(f"etcd forgot what was to be watched ({why}).")
+            raise CompactedError(f"etcd compacted the start revision of the watch ({why}).")
         raise (
             errors.from_stream(why, has_user=has_user)
             if why
-            else StoreUnreachableError("The watch was ended.")
+            else StoreUnreachableError("The watch was cancelled.")
         )
     return event.result
 
@@ -113,12 +117,12 @@ class EtcdWatcher:
         key_of: Callable[[ValueFolder], str],
     ) -> None:
         self._gateway = gateway
-        self._looking = looking
+        self._watched = looking
         self._key_of = key_of
-        self._mirror = mirror
-        self._teller = teller
+        self._cache = mirror
+        self._notifier = teller
         self._membership = membership
-        self._pace = pace
+        self._timing = pace
         self._rng = rng
         self._known = ResponseHeader()
         self._owed: dict[int, int] = {}
@@ -128,12 +132,12 @@ class EtcdWatcher:
     async def run(self) -> Never:
         """Emit the current state and then changes, until cancelled."""
         while True:
-            watched = self._looking.folders
-            self._mirror.look_at({each: self._key_of(each) for each in sorted(watched)})
+            watched = self._watched.folders
+            self._cache.look_at({each: self._key_of(each) for each in sorted(watched)})
             try:
                 await self._catch_up()
             except StoreError as error:
-                self._teller.away(str(error))
+                self._notifier.away(str(error))
             else:
                 await self._session_from(asyncio.get_running_loop().time(), watched)
             await self._wait()
@@ -141,13 +145,13 @@ class EtcdWatcher:
     async def _catch_up(self) -> None:
         """Read incrementally, and relist if a deletion was missed."""
         if not await self._read():
-            self._mirror.forget()
+            self._cache.forget()
             await self._read()
-        self._teller.confirmed()
+        self._notifier.confirmed()
 
     async def _session_from(self, started_s: float, watched: frozenset[ValueFolder]) -> None:
         await self._session(watched)
-        if asyncio.get_running_loop().time() - started_s > self._pace.again_s_max:
+        if asyncio.get_running_loop().time() - started_s > self._timing.again_s_max:
             # The session was stable, so reset the backoff.
             self._tries = 0
 
@@ -157,7 +161,7 @@ class EtcdWatcher:
         try:
             async with asyncio.TaskGroup() as group:
                 for work in (
-                    *(self._watch(span) for span in range(len(self._mirror.spans))),
+                    *(self._watch(span) for span in range(len(self._cache.spans))),
                     self._confirm(),
                     self._membership.keep(),
                     self._until_other(watched),
@@ -165,14 +169,14 @@ class EtcdWatcher:
                 ):
                     group.create_task(work)
         except* CompactedError:
-            self._mirror.forget()
+            self._cache.forget()
         except* StoreError:
             # The next read shows whether the store is unavailable.
             pass
 
     async def _until_other(self, watched: frozenset[ValueFolder]) -> Never:
-        await self._looking.until_other(watched)
-        raise WatchClosedError("Other values are to be watched.")
+        await self._watched.until_other(watched)
+        raise WatchClosedError("The watched folders changed.")
 
     async def _until_failover(self) -> Never:
         await self._gateway.wait_for_failover()
@@ -184,51 +188,47 @@ class EtcdWatcher:
         The gateway may discard the rest of a request once it starts to respond, which silently drops
         further watches on the same stream.
         """
-        stream = watch_ranges(
-            self._gateway, (self._mirror.spans[span],), (self._mirror.seen[span],)
-        )
+        stream = watch_ranges(self._gateway, (self._cache.spans[span],), (self._cache.seen[span],))
         async with aclosing(stream):
             async for event in stream:
                 await self._see(event, span)
-        raise AssertionError("a watch ends with a fault")
+        raise AssertionError("a watch always ends with an error")
 
     async def _see(self, event: WatchResponse, span: int) -> None:
-        changed = self._mirror.see(event.events)
+        changed = self._cache.see(event.events)
         for each in event.events[-1:]:
-            self._mirror.reach(span, each.kv.mod_revision)
+            self._cache.reach(span, each.kv.mod_revision)
         self._watched_to[span] = max(self._watched_to.get(span, ABSENT), event.header.revision)
         self._know(event.header)
-        self._membership.seen(self._mirror)
+        self._membership.seen(self._cache)
         if CacheSection.RECORDS in changed and self._has_record_without_member():
             # The watch of members may lag: read both at one revision.
             if not await self._read():
                 raise WatchClosedError("A watch missed a deletion.")
             changed = set(CacheSection)
-        self._teller.changed(changed)
+        self._notifier.changed(changed)
 
     def _has_record_without_member(self) -> bool:
-        boots = {each.boot for each in self._mirror.members.members}
-        return any(each.boot not in boots for each in self._mirror.records.records.values())
+        boots = {each.boot for each in self._cache.members.members}
+        return any(each.boot not in boots for each in self._cache.records.records.values())
 
     async def _confirm(self) -> Never:
         while True:
-            await asyncio.sleep(self._pace.confirm_s * (0.9 + self._chance() / 10))
+            await asyncio.sleep(self._timing.confirm_s * (0.9 + self._jitter() / 10))
             if any(self._watched_to.get(span, ABSENT) < owed for span, owed in self._owed.items()):
-                raise WatchClosedError("The watch did not tell what a read had found long before.")
+                raise WatchClosedError("The watch is lagging behind reads.")
             if not await self._read():
-                raise WatchClosedError("The watch did not tell that something was deleted.")
-            self._teller.confirmed()
+                raise WatchClosedError("A watch missed a deletion.")
+            self._notifier.confirmed()
 
     async def _read(self) -> bool:
         """Apply an incremental read; return whether the cache is now complete."""
-        since, known = self._mirror.seen, self._known
-        response = await self._gateway.ask(
-            TXN, read_request(self._mirror.spans, since), TxnResponse
-        )
+        since, known = self._cache.seen, self._known
+        response = await self._gateway.ask(TXN, read_request(self._cache.spans, since), TxnResponse)
         if _was_reset(known, response.header):
             self._known = ResponseHeader()
-            self._mirror.forget()
-            self._teller.lost()
+            self._cache.forget()
+            self._notifier.lost()
             self._membership.lost()
             return False
         self._know(response.header)
@@ -238,10 +238,10 @@ class EtcdWatcher:
             if found.kvs
         }
         revision = response.header.revision
-        is_complete = self._mirror.take(
+        is_complete = self._cache.take(
             RangeSnapshot(revision=revision, found=response.found, since=since)
         )
-        self._membership.seen(self._mirror)
+        self._membership.seen(self._cache)
         return is_complete
 
     def _know(self, header: ResponseHeader) -> None:
@@ -249,12 +249,12 @@ class EtcdWatcher:
             self._known = header
 
     async def _wait(self) -> None:
-        pace = self._pace
+        pace = self._timing
         delay_s = backoff_delay(self._tries, pace.again_s_min, pace.again_s_max, jitter=self._rng)
         self._tries += 1
         await asyncio.sleep(delay_s)
 
-    def _chance(self) -> float:
+    def _jitter(self) -> float:
         return self._rng.choice_index(_JITTER_STEPS) / _JITTER_STEPS
 
 

@@ -105,24 +105,22 @@ def validate_config(access: KubernetesStoreConfig) -> KubernetesStoreConfig:
     for field in _REQUIRED + _NAMED:
         name = getattr(access, field)
         if not name and field in _REQUIRED:
-            raise _config_error(field, "it is empty; give its name.")
+            raise _config_error(field, "a name is required.")
         if name and not is_subdomain(name):
             raise _config_error(
-                field, f'"{name}" is no name of an object; write it as kubectl shows it.'
+                field, f'"{name}" is not a valid object name; use a DNS subdomain name.'
             )
     if access.names.status == access.names.records:
         raise _config_error(
-            "records_name", "the status has this name; give the records another one."
+            "records_name", "the status ConfigMap has the same name; choose another."
         )
     if access.names.values in (access.names.status, access.names.records):
-        raise _config_error(
-            "values_name", "another ConfigMap has this name; give the values their own."
-        )
+        raise _config_error("values_name", "another ConfigMap has the same name; choose another.")
     if not 0 <= access.port <= PORT_MAX:
-        raise _config_error("port", f"{access.port} is no port; give 0 to {PORT_MAX}.")
+        raise _config_error("port", f"{access.port} is not a valid port; use 0 to {PORT_MAX}.")
     if (access.ordinals_start or 0) < 0:
         raise _config_error(
-            "ordinals_start", "ordinals are not negative; give what the StatefulSet has."
+            "ordinals_start", "must not be negative; use the StatefulSet's spec.ordinals.start."
         )
     _check_selector(access.selector)
     return access
@@ -132,14 +130,15 @@ def _check_selector(text: str) -> None:
     try:
         requirements = parse_selector(text).requirements
     except MalformedSelectorError as error:
-        raise _config_error("selector", f"{error}; write it as kubectl's -l takes it.") from error
+        raise _config_error("selector", f"{error}; use the syntax of kubectl -l.") from error
     if not requirements:
         raise _config_error(
-            "selector", "it chooses every pod; give the labels of the workload's pods."
+            "selector", "an empty selector matches every pod; use the workload's pod labels."
         )
     if any(each.key in (TARGET_LABEL, READY_LABEL) for each in requirements):
         raise _config_error(
-            "selector", "members would be lost when their labels change; leave those two out."
+            "selector",
+            "the Target and Ready labels change at run time; remove them from the selector.",
         )
 
 

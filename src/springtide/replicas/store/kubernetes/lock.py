@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.edge.cluster import Cluster, NotFoundError
-from springtide.edge.cluster import errors as cluster_faults
+from springtide.edge.cluster import errors as cluster_errors
 from springtide.model.lease import Lease
 from springtide.replicas.store.errors import StoreConflictError
 from springtide.replicas.store.events import ABSENT
@@ -60,17 +60,17 @@ class FencedLeaseLock:
         self._cluster = cluster
         self._empty = lease
         self._fence = fence
-        self._sighting = sighting
-        self._pace = pace
+        self._observed = sighting
+        self._timing = pace
         self._token_max = 0
         self._holding: _HeldLease | None = None
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
         found = await self.read()
-        if not self._sighting.is_free(self._pace.now_s()):
+        if not self._observed.is_free(self._timing.now_s()):
             return None
         token = 1 + max(token_of(found), await self._fence.token(), self._token_max)
-        sent_s, now = self._pace.now_s(), self._pace.written_now()
+        sent_s, now = self._timing.now_s(), self._timing.written_now()
         wanted = replace(
             found or self._empty,
             holder=holder,
@@ -93,15 +93,15 @@ class FencedLeaseLock:
     async def renew(self, token: int) -> None:
         holding = self._held(token)
         for _ in range(TRIES_MAX):
-            sent_s = self._pace.now_s()
+            sent_s = self._timing.now_s()
             try:
                 lease = await self._cluster.replace_lease(
-                    replace(holding.lease, renewed=self._pace.written_now())
+                    replace(holding.lease, renewed=self._timing.written_now())
                 )
-            except (cluster_faults.ConflictError, NotFoundError):
+            except (cluster_errors.ConflictError, NotFoundError):
                 holding = replace(holding, lease=await self._still(holding))
                 continue
-            self._sighting.see(lease, sent_s)
+            self._observed.see(lease, sent_s)
             self._holding = replace(holding, lease=lease, renewed_s=sent_s)
             return
         raise self._deposed()
@@ -120,14 +120,14 @@ class FencedLeaseLock:
         if holding is not None:
             self._held(token)
         found = await self.read()
-        is_free = self._sighting.is_free(self._pace.now_s())
+        is_free = self._observed.is_free(self._timing.now_s())
         now = ABSENT if is_free else token_of(found)
         if now != token or (holding is not None and not holding.is_still(found)):
             raise self._deposed()
 
     def _held(self, token: int) -> _HeldLease:
         holding = self._holding
-        if holding is None or holding.token != token or self._pace.now_s() >= holding.ends_s:
+        if holding is None or holding.token != token or self._timing.now_s() >= holding.ends_s:
             raise self._deposed()
         return holding
 
@@ -145,7 +145,7 @@ class FencedLeaseLock:
             found = await self._cluster.read_lease(self._empty.namespace, self._empty.name)
         except NotFoundError:
             found = None
-        self._sighting.see(found, self._pace.now_s())
+        self._observed.see(found, self._timing.now_s())
         return found
 
     async def _taken(self, lease: Lease, sent_s: float) -> Lease | None:
@@ -153,15 +153,15 @@ class FencedLeaseLock:
         write = self._cluster.replace_lease if lease.version else self._cluster.create_lease
         try:
             taken = await write(lease)
-        except (cluster_faults.ConflictError, NotFoundError):
+        except (cluster_errors.ConflictError, NotFoundError):
             return None
-        self._sighting.see(taken, sent_s)
+        self._observed.see(taken, sent_s)
         return taken
 
     async def _free(self, lease: Lease) -> None:
-        freed = replace(lease, holder="", duration_s=RELEASED_S, renewed=self._pace.written_now())
-        await self._taken(freed, self._pace.now_s())
+        freed = replace(lease, holder="", duration_s=RELEASED_S, renewed=self._timing.written_now())
+        await self._taken(freed, self._timing.now_s())
 
     def _deposed(self) -> StoreConflictError:
-        message = "The lock ran out, and somebody else may hold it."
+        message = "The lock expired; another member may hold it."
         return StoreConflictError(FenceReason.DEPOSED, message)

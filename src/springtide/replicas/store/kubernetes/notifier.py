@@ -25,10 +25,10 @@ class KubernetesNotifier:
         self, deliver: StoreEventHandler, hearing: KubernetesWatchCache, *, looking: WatchedFolders
     ) -> None:
         self._deliver = deliver
-        self._hearing = hearing
-        self._looking = looking
-        self._is_sure = False
-        self._is_away = False
+        self._cache = hearing
+        self._watched = looking
+        self._is_confirmed = False
+        self._is_unavailable = False
         self._status: StatusRead | StatusDamaged | None = None
         self._status_of: ConfigMap | None = None
         self._members: MembersRead | None = None
@@ -42,59 +42,59 @@ class KubernetesNotifier:
 
     def away(self, why: str) -> None:
         """Report an outage once. The full state is emitted again after it."""
-        self._is_sure = False
+        self._is_confirmed = False
         self._status = self._members = self._records = self._lock = None
         self._values = _NO_VALUES
-        if not self._is_away:
-            self._is_away = True
+        if not self._is_unavailable:
+            self._is_unavailable = True
             self._deliver(StoreUnavailable(why))
 
     def confirm(self, now_s: float) -> None:
         """Emit pending changes and `Confirmed`, after a successful read of the status."""
-        if self._hearing.is_whole:
-            self._is_sure, self._is_away = True, False
+        if self._cache.is_whole:
+            self._is_confirmed, self._is_unavailable = True, False
             self.tell(now_s)
             self._deliver(Confirmed())
 
     def tell(self, now_s: float) -> float | None:
         """Emit pending changes; return when to call again if no event arrives."""
-        if not (self._is_sure and self._hearing.is_whole):
+        if not (self._is_confirmed and self._cache.is_whole):
             return None
-        self._tell_status()
-        wait_s = self._tell_members(now_s)
-        self._tell_records()
-        self._tell_values()
-        return min(filter(None, (wait_s, self._tell_lock(now_s))), default=None)
+        self._emit_status()
+        wait_s = self._emit_members(now_s)
+        self._emit_records()
+        self._emit_values()
+        return min(filter(None, (wait_s, self._emit_lock(now_s))), default=None)
 
-    def _tell_status(self) -> None:
-        before, config = self._status_of, self._hearing.status.config
+    def _emit_status(self) -> None:
+        before, config = self._status_of, self._cache.status.config
         if self._status is not None and config is before:
             return
         if before is not None and config is not None and config.uid != before.uid:
             # The ConfigMap was recreated.
-            self._tell_of_status(StatusRead(status=None))
-        self._tell_of_status(status_read(config))
+            self._emit_status_event(StatusRead(status=None))
+        self._emit_status_event(status_read(config))
         self._status_of = config
 
-    def _tell_of_status(self, status: StatusRead | StatusDamaged) -> None:
+    def _emit_status_event(self, status: StatusRead | StatusDamaged) -> None:
         if status != self._status:
             self._status = status
             self._deliver(status)
 
-    def _tell_members(self, now_s: float) -> float | None:
+    def _emit_members(self, now_s: float) -> float | None:
         """Emit the members, or return the time at which the rate limit allows it."""
-        if self._members is not None and self._members_at == self._hearing.pod_changes:
+        if self._members is not None and self._members_at == self._cache.pod_changes:
             return None
         if self._members is not None and now_s < self._members_from_s:
             return self._members_from_s
-        members, self._members_at = self._hearing.members(), self._hearing.pod_changes
+        members, self._members_at = self._cache.members(), self._cache.pod_changes
         if members != self._members:
             self._members, self._members_from_s = members, now_s + MEMBERS_S_MIN
             self._deliver(members)
         return None
 
-    def _tell_records(self) -> None:
-        config = self._hearing.records.config
+    def _emit_records(self) -> None:
+        config = self._cache.records.config
         if self._records is not None and config is self._records_of:
             return
         records, self._records_of = RecordsRead(read_records(config)), config
@@ -102,20 +102,20 @@ class KubernetesNotifier:
             self._records = records
             self._deliver(records)
 
-    def _tell_values(self) -> None:
-        folders = sorted(self._looking.folders) if self._hearing.has_values else []
-        config = self._hearing.values.config
+    def _emit_values(self) -> None:
+        folders = sorted(self._watched.folders) if self._cache.has_values else []
+        config = self._cache.values.config
         if config is self._values_of and self._values.values.keys() == set(folders):
             return
-        values, self._values_of = self._hearing.values_read(folders), config
+        values, self._values_of = self._cache.values_read(folders), config
         if values != self._values:
             self._values = values
             self._deliver(values)
 
-    def _tell_lock(self, now_s: float) -> float | None:
-        lock = self._hearing.sighting.read(now_s)
+    def _emit_lock(self, now_s: float) -> float | None:
+        lock = self._cache.sighting.read(now_s)
         if lock != self._lock:
             self._lock = lock
             self._deliver(lock)
-        ends_s = self._hearing.sighting.ends_s
+        ends_s = self._cache.sighting.ends_s
         return ends_s if ends_s is not None and ends_s > now_s else None

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.edge.cluster import PODS, Cluster, MetadataPatch, NotFoundError, TypedResource
-from springtide.edge.cluster import errors as cluster_faults
+from springtide.edge.cluster import errors as cluster_errors
 from springtide.replicas.model.member import Member
 from springtide.replicas.store.errors import StoreConflictError, StoreDeniedError
 from springtide.replicas.store.fencing import FenceReason
@@ -33,13 +33,13 @@ class OwnPod:
         self._target = access.own_pod
         self._turn = asyncio.Lock()
         self._member: Member | None = None
-        self._is_seated = False
+        self._is_registered = False
 
     async def sit(self, member: Member) -> None:
         """Publish the member and keep it published."""
-        assert member.name == self._target.name, "the name of a member is that of its pod"
+        assert member.name == self._target.name, "a member must be named after its pod"
         if self._member is None or self._member.boot != member.boot:
-            self._is_seated = False
+            self._is_registered = False
         self._member = member
         try:
             await self.publish()
@@ -61,8 +61,8 @@ class OwnPod:
         """Write pending changes, unless a later boot has taken over."""
         async with self._turn:
             if self._member is not None:
-                await self._write(self._member, has_left=False, is_first=not self._is_seated)
-                self._is_seated = True
+                await self._write(self._member, has_left=False, is_first=not self._is_registered)
+                self._is_registered = True
 
     def see(self, pod: ReplicaPod) -> None:
         """Set `due` if a watch event shows that this pod has drifted."""
@@ -82,8 +82,8 @@ class OwnPod:
             self._target = replace(self._target, uid=pod.uid)
         if pod.uid != self._target.uid:
             raise StoreDeniedError(
-                f"{self._target} is not the one that this process is in: it was made anew. "
-                "Nothing is written on it; end this process."
+                f"{self._target} was recreated and no longer belongs to this process. It will not "
+                "be updated; stop this process."
             )
         return pod
 
@@ -100,11 +100,11 @@ class OwnPod:
                 await self._cluster.patch(
                     self._target, MetadataPatch(labels=labels, annotations=annotations)
                 )
-            except cluster_faults.ConflictError:
+            except cluster_errors.ConflictError:
                 # The pod was recreated, or is under heavy contention.
                 continue
             return
-        message = f"{self._target} was changed by others {TRIES_MAX} times in a row."
+        message = f"Patching {self._target} conflicted {TRIES_MAX} times in a row."
         raise StoreConflictError(FenceReason.CHANGED, message)
 
 

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.edge.cluster import AlreadyExistsError, NotFoundError
-from springtide.edge.cluster import errors as cluster_faults
+from springtide.edge.cluster import errors as cluster_errors
 from springtide.model.config_map import ConfigMap
 from springtide.replicas.model.member import ProtectionRecord
 from springtide.replicas.store.errors import StoreConflictError
@@ -38,7 +38,7 @@ class RecordsMap(StoreConfigMap):
             target = replace(self._target, uid=config.uid, version=config.version)
             try:
                 await self._cluster.patch_data(target, record_data(index, None))
-            except cluster_faults.ConflictError:
+            except cluster_errors.ConflictError:
                 continue
             except NotFoundError:
                 pass
@@ -48,7 +48,7 @@ class RecordsMap(StoreConfigMap):
     async def _patched(self, index: int, record: ProtectionRecord) -> bool:
         try:
             await self._cluster.patch_data(self._target, record_data(index, record))
-        except (cluster_faults.ConflictError, NotFoundError):
+        except (cluster_errors.ConflictError, NotFoundError):
             # Even an unconditional patch can conflict under heavy contention.
             return False
         return True
@@ -64,5 +64,5 @@ class RecordsMap(StoreConfigMap):
 
 
 def _conflict_error(index: int) -> StoreConflictError:
-    message = f"The record of number {index} met changes by others {TRIES_MAX} times in a row."
+    message = f"Writing the record of index {index} conflicted {TRIES_MAX} times in a row."
     return StoreConflictError(FenceReason.CHANGED, message)

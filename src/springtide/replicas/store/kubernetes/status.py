@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from springtide.edge.cluster import AlreadyExistsError, NotFoundError
-from springtide.edge.cluster import errors as cluster_faults
+from springtide.edge.cluster import errors as cluster_errors
 from springtide.model.config_map import ConfigMap
 from springtide.replicas.store.errors import StoreConflictError
 from springtide.replicas.store.events import ABSENT, StatusDamaged, StatusRead
@@ -79,7 +79,7 @@ class StatusMap(StoreConfigMap):
         target = replace(self._target, uid=config.uid, version=config.version)
         try:
             await self._cluster.patch_data(target, data)
-        except (cluster_faults.ConflictError, NotFoundError):
+        except (cluster_errors.ConflictError, NotFoundError):
             return False
         return True
 
@@ -92,5 +92,5 @@ def status_read(config: ConfigMap | None) -> StatusRead | StatusDamaged:
 
 
 def _conflict_error() -> StoreConflictError:
-    message = f"The ConfigMap of the status was changed by others {TRIES_MAX} times in a row."
+    message = f"Writing the status ConfigMap conflicted {TRIES_MAX} times in a row."
     return StoreConflictError(FenceReason.CHANGED, message)

@@ -6,7 +6,7 @@ from typing import Never
 from msgspec.structs import replace
 
 from springtide.edge.cluster import STATEFUL_SETS, Cluster, MetadataPatch, TypedResource, pod_ref
-from springtide.edge.cluster import errors as cluster_faults
+from springtide.edge.cluster import errors as cluster_errors
 from springtide.model.lease import Lease
 from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.values import ValueFolder, ValueKey
@@ -41,37 +41,37 @@ class KubernetesStore:
     ) -> None:
         """Raises an error for invalid settings."""
         self._cluster = cluster
-        self._access = validate_config(access)
-        self._pace = pace
-        self._sighting = ObservedLease()
+        self._config = validate_config(access)
+        self._timing = pace
+        self._observed = ObservedLease()
         status = StatusMap(cluster, access.status)
         lock = FencedLeaseLock(
             cluster,
             Lease(namespace=access.namespace, name=access.names.lock),
             fence=status,
-            sighting=self._sighting,
+            sighting=self._observed,
             pace=pace,
         )
         records = RecordsMap(cluster, access.records)
-        self._looking = WatchedFolders()
+        self._watched = WatchedFolders()
         self._shared = StoreObjects(
             seat=OwnPod(cluster, access),
             status=status,
             records=records,
             lock=lock,
             values=ValuesMap(cluster, access.values),
-            looking=self._looking,
+            looking=self._watched,
         )
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        cache = KubernetesWatchCache(self._sighting, await self._numbering_told(deliver))
+        cache = KubernetesWatchCache(self._observed, await self._wait_for_indexing(deliver))
         watcher = KubernetesWatcher(
             self._cluster,
-            self._access,
+            self._config,
             shared=self._shared,
             hearing=cache,
-            telling=KubernetesNotifier(deliver, cache, looking=self._looking),
-            pace=self._pace,
+            telling=KubernetesNotifier(deliver, cache, looking=self._watched),
+            pace=self._timing,
         )
         await watcher.run()
 
@@ -115,7 +115,7 @@ class KubernetesStore:
         """Watch these folders, which must all belong to this workload."""
         for each in folders:
             check_owned(each)
-        self._looking.at(folders)
+        self._watched.at(folders)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
         with translate_errors():
@@ -123,29 +123,29 @@ class KubernetesStore:
 
     async def claim_index(self, index: int) -> bool:
         raise StoreDeniedError(
-            f"{self._access.pod} cannot claim number {index}: numbers hang on leases, which pods do not have. "
-            "Let members meet in etcd, or use indexAllocation: sorted."
+            f"{self._config.pod} cannot claim index {index}: the Kubernetes store has no "
+            "per-member leases. Use the etcd store, or indexAllocation: sorted."
         )
 
     async def set_cost(self, member: str, cost: int) -> None:
         change = MetadataPatch(annotations={COST: str(cost)})
         with translate_errors():
-            await self._cluster.patch(pod_ref(self._access.namespace, member), change)
+            await self._cluster.patch(pod_ref(self._config.namespace, member), change)
 
     async def replicas(self) -> int | None:
         """Return the workload's pod count, or None if it is missing or access is denied."""
-        owner = self._access.owner
+        owner = self._config.owner
         if owner is None:
             return None
         with translate_errors():
             try:
                 return (await self._cluster.read_scale(owner)).current
-            except (cluster_faults.ForbiddenError, cluster_faults.NotFoundError):
+            except (cluster_errors.ForbiddenError, cluster_errors.NotFoundError):
                 return None
 
     async def ordinals_start(self) -> int:
         """Return the first ordinal; raise StoreDeniedError if it is unset and unreadable."""
-        access = self._access
+        access = self._config
         if access.ordinals_start is not None or not access.has_ordinals:
             return access.ordinals_start or 0
         with translate_errors():
@@ -153,10 +153,10 @@ class KubernetesStore:
                 return await self._cluster.read(
                     _STARTS, access.workload, namespace=access.namespace
                 )
-            except (cluster_faults.ForbiddenError, cluster_faults.NotFoundError) as error:
+            except (cluster_errors.ForbiddenError, cluster_errors.NotFoundError) as error:
                 raise StoreDeniedError(
-                    f"Nobody can tell at which ordinal {access.workload} begins: {error} "
-                    "Grant get on this StatefulSet, or give ordinals_start."
+                    f"Cannot read the start ordinal of {access.workload}: {error} Grant get on "
+                    "this StatefulSet, or set ordinals_start."
                 ) from error
 
     async def own_member(self, *, boot: str) -> Member:
@@ -166,10 +166,10 @@ class KubernetesStore:
         """
         with translate_errors():
             own = await self._shared.seat.read()
-        return replace(unannotated_member(own, await self._numbering()), boot=boot)
+        return replace(unannotated_member(own, await self._indexing()), boot=boot)
 
-    async def _numbering(self) -> PodIndexing:
-        access = self._access
+    async def _indexing(self) -> PodIndexing:
+        access = self._config
         return PodIndexing(
             target=access.workload,
             ordinals_start=await self.ordinals_start(),
@@ -177,14 +177,14 @@ class KubernetesStore:
             port=access.port,
         )
 
-    async def _numbering_told(self, deliver: StoreEventHandler) -> PodIndexing:
+    async def _wait_for_indexing(self, deliver: StoreEventHandler) -> PodIndexing:
         """Retry until the pod indexing is known, reporting the outage once."""
         is_reported = False
         while True:
             try:
-                return await self._numbering()
+                return await self._indexing()
             except StoreError as error:
                 if not is_reported:
                     is_reported = True
                     deliver(StoreUnavailable(str(error)))
-            await self._pace.before_again()
+            await self._timing.before_again()

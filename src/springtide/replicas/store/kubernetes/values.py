@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.edge.cluster import AlreadyExistsError, NotFoundError
-from springtide.edge.cluster import errors as cluster_faults
+from springtide.edge.cluster import errors as cluster_errors
 from springtide.model.config_map import ConfigMap
 from springtide.replicas.model.values import (
     VALUES_MAX,
@@ -44,7 +44,7 @@ class ValuesMap(StoreConfigMap):
             )
             if made is not None:
                 return version_number(made)
-        message = f'The value of "{key.subkey}" met changes by others {TRIES_MAX} times in a row.'
+        message = f'Writing the value "{key.subkey}" conflicted {TRIES_MAX} times in a row.'
         raise StoreConflictError(FenceReason.CHANGED, message)
 
     async def _over(self, config: ConfigMap, key: ValueKey, text: str) -> ConfigMap | None:
@@ -54,7 +54,7 @@ class ValuesMap(StoreConfigMap):
         target = replace(self._target, uid=config.uid, version=config.version)
         try:
             return await self._cluster.patch_data(target, value_data(key, text))
-        except (cluster_faults.ConflictError, NotFoundError):
+        except (cluster_errors.ConflictError, NotFoundError):
             return None
 
     async def _created(self, key: ValueKey, text: str) -> ConfigMap | None:
@@ -70,8 +70,8 @@ def check_owned(folder: ValueFolder) -> None:
     """Raise StoreDeniedError for a folder shared between workloads."""
     if not folder.has_target:
         raise StoreDeniedError(
-            f'"{folder.name}" is to be shared by several workloads, and a ConfigMap of values belongs '
-            "to one. Make the discovery with its target, or let members meet in etcd."
+            f'"{folder.name}" is shared by several workloads, which the Kubernetes store does not '
+            "support. Create the discovery with with_target=True, or use the etcd store."
         )
 
 
@@ -84,6 +84,6 @@ def _check_capacity(config: ConfigMap | None, key: ValueKey, text: str) -> None:
     others = sum(len(f"{name}{each}".encode()) for name, each in config.data.items() if name != own)
     if others + len(f"{own}{text}".encode()) > MAP_BYTES_MAX:
         raise StoreLimitError(
-            f"The ConfigMap {config.name} would have more than {MAP_BYTES_MAX} bytes; "
-            "delete values, or keep them shorter."
+            f"The ConfigMap {config.name} would exceed {MAP_BYTES_MAX} bytes; delete or shorten "
+            "values."
         )

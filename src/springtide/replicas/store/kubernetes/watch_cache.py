@@ -66,8 +66,8 @@ class KubernetesWatchCache:
         self.values = CachedConfigMap()
         self.sighting = sighting
         self.pod_changes = 0
-        self._there: dict[str, Member] = {}
-        self._numbering = numbering
+        self._members: dict[str, Member] = {}
+        self._indexing = numbering
         self._wanted = set(WatchedResource) - {WatchedResource.VALUES}
         self._synced: set[WatchedResource] = set()
         self._silent: set[WatchedResource] = set()
@@ -102,7 +102,7 @@ class KubernetesWatchCache:
     def hear_pod(self, change: InformerEvent[ReplicaPod]) -> None:
         match change:
             case Added(key=key, record=pod) | Updated(key=key, record=pod):
-                self._put(key, member_of(pod, self._numbering))
+                self._put(key, member_of(pod, self._indexing))
             case Deleted(key=key):
                 self._put(key, None)
             case _:
@@ -118,17 +118,17 @@ class KubernetesWatchCache:
                 pass
 
     def members(self) -> MembersRead:
-        members = sorted(self._there.values(), key=lambda each: (each.id, each.name))
+        members = sorted(self._members.values(), key=lambda each: (each.id, each.name))
         return MembersRead(tuple(members))
 
     def _put(self, key: str, member: Member | None) -> None:
         """Update a member. Most pod status updates leave it unchanged."""
-        if self._there.get(key) != member:
+        if self._members.get(key) != member:
             self.pod_changes += 1
             if member is None:
-                del self._there[key]
+                del self._members[key]
             else:
-                self._there[key] = member
+                self._members[key] = member
 
     def values_read(self, folders: Iterable[ValueFolder]) -> ValuesRead:
         config = self.values.config

@@ -70,33 +70,33 @@ class KubernetesWatcher:
         pace: KubernetesStoreTiming,
     ) -> None:
         self._cluster = cluster
-        self._access = access
+        self._config = access
         self._shared = shared
-        self._hearing = hearing
-        self._telling = telling
-        self._pace = pace
-        self._news = asyncio.Event()
-        self._doubt = asyncio.Event()
+        self._cache = hearing
+        self._notifier = telling
+        self._timing = pace
+        self._changed = asyncio.Event()
+        self._resync = asyncio.Event()
 
     async def run(self) -> Never:
-        access, cache = self._access, self._hearing
+        access, cache = self._config, self._cache
         status, records = access.named(access.status.name), access.named(access.records.name)
         async with asyncio.TaskGroup() as group:
             for work in (
-                self._follow(WatchedResource.PODS, pod_kind(access), self._hear_pod, access.pods),
+                self._follow(WatchedResource.PODS, pod_kind(access), self._on_pod, access.pods),
                 self._follow(WatchedResource.STATUS, CONFIG_MAP, cache.status.hear, status),
                 self._follow(WatchedResource.RECORDS, CONFIG_MAP, cache.records.hear, records),
                 self._follow(
-                    WatchedResource.LOCK, LEASE, self._hear_lock, access.named(access.names.lock)
+                    WatchedResource.LOCK, LEASE, self._on_lease, access.named(access.names.lock)
                 ),
                 self._follow_values(),
-                self._look_anew(),
-                self._tell(),
+                self._watch_folders(),
+                self._notify(),
                 self._confirm(),
                 self._publish(),
             ):
                 group.create_task(work)
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("the watches never return")
 
     async def _follow(
         self,
@@ -107,46 +107,46 @@ class KubernetesWatcher:
     ) -> Never:
         async def deliver(change: InformerEvent[T]) -> None:
             handle(change)
-            if self._hearing.note(stream, change):
-                self._doubt.set()
+            if self._cache.note(stream, change):
+                self._resync.set()
             if isinstance(change, Interrupted):
-                self._telling.away(str(change.fault))
-            self._news.set()
+                self._notifier.away(str(change.fault))
+            self._changed.set()
 
         await self._cluster.follow(kind, deliver, scope=scope)
 
     async def _follow_values(self) -> Never:
         """Watch the values ConfigMap once any folder is requested."""
         await self._shared.looking.until_other(frozenset())
-        cache, scope = self._hearing, self._access.named(self._access.values.name)
+        cache, scope = self._cache, self._config.named(self._config.values.name)
         cache.want_values()
         await self._follow(WatchedResource.VALUES, CONFIG_MAP, cache.values.hear, scope)
 
-    async def _look_anew(self) -> Never:
+    async def _watch_folders(self) -> Never:
         watched, folders = self._shared.looking, self._shared.looking.folders
         while True:
             await watched.until_other(folders)
             folders = watched.folders
-            self._news.set()
+            self._changed.set()
 
-    def _hear_pod(self, change: InformerEvent[ReplicaPod]) -> None:
-        self._hearing.hear_pod(change)
+    def _on_pod(self, change: InformerEvent[ReplicaPod]) -> None:
+        self._cache.hear_pod(change)
         if isinstance(change, Added | Updated):
             self._shared.seat.see(change.record)
 
-    def _hear_lock(self, change: InformerEvent[Lease]) -> None:
-        self._hearing.hear_lock(change, self._pace.now_s())
+    def _on_lease(self, change: InformerEvent[Lease]) -> None:
+        self._cache.hear_lock(change, self._timing.now_s())
 
-    async def _tell(self) -> Never:
+    async def _notify(self) -> Never:
         while True:
-            again_s = self._telling.tell(self._pace.now_s())
-            await self._waited(self._news, again_s)
+            again_s = self._notifier.tell(self._timing.now_s())
+            await self._wait(self._changed, again_s)
 
     async def _confirm(self) -> Never:
         """Reread the status periodically, and everything after the watches recover."""
-        timing, cache = self._pace, self._hearing
+        timing, cache = self._timing, self._cache
         while True:
-            needs_resync = await self._waited(self._doubt, timing.now_s() + timing.confirm_again_s)
+            needs_resync = await self._wait(self._resync, timing.now_s() + timing.confirm_again_s)
             if needs_resync:
                 # Let resumed watches deliver missed events first.
                 await timing.pause(MEMBERS_S_MIN)
@@ -155,22 +155,22 @@ class KubernetesWatcher:
                 await timing.before_again()
 
     async def _is_confirmed(self, *, all_of_it: bool) -> bool:
-        why = await self._fault_of(self._read_all if all_of_it else self._read_status)
+        why = await self._attempt(self._read_all if all_of_it else self._read_status)
         if why:
-            self._telling.away(why)
+            self._notifier.away(why)
         else:
-            self._telling.confirm(self._pace.now_s())
-            self._news.set()
+            self._notifier.confirm(self._timing.now_s())
+            self._changed.set()
         return not why
 
     async def _read_status(self) -> None:
-        await _refresh(self._hearing.status, self._shared.status.read)
+        await _refresh(self._cache.status, self._shared.status.read)
 
     async def _read_all(self) -> None:
         await self._read_status()
-        await _refresh(self._hearing.records, self._shared.records.read)
-        if self._hearing.has_values:
-            await _refresh(self._hearing.values, self._shared.values.read)
+        await _refresh(self._cache.records, self._shared.records.read)
+        if self._cache.has_values:
+            await _refresh(self._cache.values, self._shared.values.read)
         await self._shared.lock.read()
 
     async def _publish(self) -> Never:
@@ -179,13 +179,13 @@ class KubernetesWatcher:
         while True:
             await own_pod.due.wait()
             own_pod.due.clear()
-            if await self._fault_of(own_pod.publish):
+            if await self._attempt(own_pod.publish):
                 own_pod.due.set()
-            await self._pace.before_again()
+            await self._timing.before_again()
 
-    async def _fault_of(self, work: Callable[[], Awaitable[None]]) -> str:
+    async def _attempt(self, work: Callable[[], Awaitable[None]]) -> str:
         """Run `work` with a timeout; return its error message, or an empty string."""
-        limit_s = self._pace.answer_s_max
+        limit_s = self._timing.answer_s_max
         try:
             async with asyncio.timeout(limit_s):
                 with translate_errors():
@@ -193,12 +193,12 @@ class KubernetesWatcher:
         except StoreError as error:
             return str(error)
         except TimeoutError:
-            return f"The API server gave no answer within {limit_s:g} s."
+            return f"The API server timed out after {limit_s:g} s."
         return ""
 
-    async def _waited(self, event: asyncio.Event, until_s: float | None) -> bool:
+    async def _wait(self, event: asyncio.Event, until_s: float | None) -> bool:
         """Wait for the event until the deadline; return whether it was set."""
-        left_s = None if until_s is None else max(WAIT_S_MIN, until_s - self._pace.now_s())
+        left_s = None if until_s is None else max(WAIT_S_MIN, until_s - self._timing.now_s())
         try:
             async with asyncio.timeout(left_s):
                 await event.wait()

@@ -1,7 +1,7 @@
 """Schema and validation of ReplicasAdapterConfiguration.
 
 By default the adapter serves the two replica metrics, and an index only if all members report. The
-`check_*` functions raise `InvalidDocument`.
+`check_*` functions raise `InvalidDocumentError`.
 """
 
 import re
@@ -102,9 +102,9 @@ class AdapterDocument(Strict, frozen=True, kw_only=True):
 
 
 def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
-    """Decode and validate the document, or raise `InvalidDocument`."""
+    """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, AdapterDocument, origin=origin)
     for name, text in (
         ("requestTimeout", document.request_timeout),
@@ -120,30 +120,28 @@ def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
 
 
 def seconds(text: str, path: FieldPath, *, origin: Origin) -> float:
-    """Parse a non-negative duration, or raise `InvalidDocument`."""
+    """Parse a non-negative duration, or raise `InvalidDocumentError`."""
     try:
         found = parse_duration_ns(text) / SECOND_NS
     except MalformedDurationError as error:
-        reason = f'"{text}" is no duration; write it like 30s, 5m or 1h.'
+        reason = f'"{text}" is not a duration; use a value like 30s, 5m or 1h.'
         raise origin.fault(path, reason) from error
     if found < 0:
-        raise origin.fault(path, f'"{text}" is before it began; write no sign.')
+        raise origin.fault(path, f'"{text}" is negative; use 0s or more.')
     return found
 
 
 def check_tls(tls: TlsFilesEntry, origin: Origin) -> None:
     for name, text in (("certFile", tls.cert_file), ("keyFile", tls.key_file)):
         if not text:
-            reason = (
-                "the API server speaks TLS only; name the PEM file of the server's certificate."
-            )
+            reason = "the API server requires TLS; set the path of the PEM file."
             raise origin.fault(("tls", name), reason)
 
 
 def check_prometheus(entry: PrometheusEntry, origin: Origin) -> None:
     check_server(entry, ("prometheus",), origin)
     if not 1 <= entry.queries <= QUERIES_MAX:
-        reason = f"{entry.queries} cannot be; write 1 to {QUERIES_MAX}."
+        reason = f"{entry.queries} is out of range; use 1 to {QUERIES_MAX}."
         raise origin.fault(("prometheus", "queries"), reason)
 
 
@@ -155,7 +153,7 @@ def check_server(entry: PrometheusEntry | UpstreamEntry, path: FieldPath, origin
 
 
 def check_headers(headers: Mapping[str, str], path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for a header that cannot be sent, without quoting its value."""
+    """Raise InvalidDocumentError for a header that cannot be sent, without quoting its value."""
     for name, value in headers.items():
         if not _HEADER_NAME.fullmatch(name):
             raise origin.fault(path, "a header name is invalid; use letters, digits and hyphens.")
@@ -171,24 +169,24 @@ def check_address(url: str, path: FieldPath, origin: Origin) -> None:
     except ValueError:
         is_good = False
     if not is_good:
-        reason = f'"{url}" is no address; write it like http://prometheus.monitoring:9090.'
+        reason = f'"{url}" is not a valid URL; use the form http://prometheus.monitoring:9090.'
         raise origin.fault(path, reason)
 
 
 def check_positive(text: str, path: FieldPath, origin: Origin) -> None:
     if seconds(text, path, origin=origin) <= 0:
-        raise origin.fault(path, f'"{text}" leaves no time at all; write more.')
+        raise origin.fault(path, f'the duration must be positive, got "{text}".')
 
 
 def _check_metrics(metrics: tuple[MetricEntry, ...], origin: Origin) -> None:
     if not 1 <= len(metrics) <= METRICS_MAX:
-        reason = f"{len(metrics)} metrics cannot be served; write 1 to {METRICS_MAX}."
+        reason = f"expected 1 to {METRICS_MAX} metrics, got {len(metrics)}."
         raise origin.fault(("metrics",), reason)
     names: set[str] = set()
     for index, each in enumerate(metrics):
         path = ("metrics", index)
         if each.name in names:
-            reason = f'"{each.name}" is there twice; give each metric a name of its own.'
+            reason = f'duplicate metric "{each.name}"; use unique names.'
             raise origin.fault((*path, "name"), reason)
         names.add(each.name)
         check_metric(each, path, origin)
@@ -196,10 +194,10 @@ def _check_metrics(metrics: tuple[MetricEntry, ...], origin: Origin) -> None:
 
 def check_metric(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
     if not _METRIC.fullmatch(metric.name) or len(metric.name) > NAME_CHARS_MAX:
-        reason = f'"{metric.name}" is no name of a metric; write letters, digits, _ . and -.'
+        reason = f'"{metric.name}" is not a valid metric name; use letters, digits, _ . and -.'
         raise origin.fault((*path, "name"), reason)
     if len(metric.names) > SERIES_MAX:
-        reason = f"{len(metric.names)} names are too many; write at most {SERIES_MAX}."
+        reason = f"expected at most {SERIES_MAX} names, got {len(metric.names)}."
         raise origin.fault((*path, "series"), reason)
     for each in metric.names:
         check_series(each, (*path, "series"), origin)
@@ -209,24 +207,24 @@ def check_metric(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
     ):  # fmt: skip
         check_positive(text, (*path, name), origin)
     if metric.coverage == "records" and metric.role != "index":
-        reason = "records say which index holds state; write pods or none, or `role: index`."
+        reason = "records requires `role: index`; set that role, or use pods or none."
         raise origin.fault((*path, "coverage"), reason)
     if metric.role != "plain" and metric.aggregator != "max":
-        reason = f"{metric.aggregator} would count replicas wrongly; write max, or another role."
+        reason = f"{metric.aggregator} would miscount replicas; use max, or `role: plain`."
         raise origin.fault((*path, "aggregator"), reason)
 
 
 def check_label(label: str, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for an invalid Prometheus label name."""
+    """Raise InvalidDocumentError for an invalid Prometheus label name."""
     if not _LABEL.fullmatch(label):
-        reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
+        reason = f'"{label}" is not a valid Prometheus label; use letters, digits and _.'
         raise origin.fault(path, reason)
 
 
 def check_series(name: str, path: FieldPath, origin: Origin) -> None:
-    """Raise InvalidDocument for an invalid Prometheus metric name."""
+    """Raise InvalidDocumentError for an invalid Prometheus metric name."""
     if not _SERIES.fullmatch(name):
-        reason = f'"{name}" is no series of Prometheus; write letters, digits, _ and :.'
+        reason = f'"{name}" is not a valid Prometheus metric name; use letters, digits, _ and :.'
         raise origin.fault(path, reason)
 
 
@@ -240,10 +238,12 @@ def _check_labels(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
         if label:
             check_label(label, (*path, name), origin)
     if not all(metric.required_selector) or not metric.required_selector:
-        reason = "without one, samples of all workloads would count as one; name a label."
+        reason = "a label is required, or the samples of all workloads would be mixed."
         raise origin.fault((*path, "requiredSelector"), reason)
     if not metric.member_label:
-        raise origin.fault((*path, "memberLabel"), "it tells members apart; name a label.")
+        raise origin.fault(
+            (*path, "memberLabel"), "a label that identifies the member is required."
+        )
     if metric.checks_members and metric.object.name_label not in metric.required_selector:
         reason = f'"{metric.object.name_label}" names the workload; add it to requiredSelector.'
         raise origin.fault((*path, "object", "nameLabel"), reason)

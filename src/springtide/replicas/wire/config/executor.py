@@ -152,15 +152,15 @@ class ExecutorDocument(Strict, frozen=True, kw_only=True):
 
 
 def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:
-    """Decode and validate the document, or raise `InvalidDocument`."""
+    """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, ExecutorDocument, origin=origin)
     if not 1 <= len(document.workload) <= NAME_CHARS_MAX:
-        reason = "this is no name; write what the members call themselves in hpa_target_name."
+        reason = "invalid workload name; use the members' hpa_target_name label."
         raise origin.fault(("workload",), reason)
     if not document.state_directory:
-        reason = "what was applied must outlive a restart; name a folder for this workload alone."
+        reason = "a directory is required to persist state; use a separate one per workload."
         raise origin.fault(("stateDirectory",), reason)
     _check_bounds(document.bounds, origin)
     _check_times(document, origin)
@@ -171,10 +171,10 @@ def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:
 
 def _check_bounds(bounds: ExecutorBoundsEntry, origin: Origin) -> None:
     if not 1 <= bounds.min <= REPLICAS_MAX:
-        reason = f"{bounds.min} cannot be; write 1 to {REPLICAS_MAX}."
+        reason = f"{bounds.min} is out of range; use 1 to {REPLICAS_MAX}."
         raise origin.fault(("bounds", "min"), reason)
     if not bounds.min <= bounds.max <= REPLICAS_MAX:
-        reason = f"{bounds.max} cannot be; write {bounds.min} to {REPLICAS_MAX}."
+        reason = f"{bounds.max} is out of range; use {bounds.min} to {REPLICAS_MAX}."
         raise origin.fault(("bounds", "max"), reason)
 
 
@@ -190,21 +190,21 @@ def _check_times(document: ExecutorDocument, origin: Origin) -> None:
         return
     grace_s = seconds(document.grace, ("grace",), origin=origin)
     if seconds(document.force_after, ("forceAfter",), origin=origin) < grace_s:
-        reason = f'"{document.force_after}" is less than the grace; write {document.grace} or more.'
+        reason = f'"{document.force_after}" is shorter than grace; use {document.grace} or more.'
         raise origin.fault(("forceAfter",), reason)
     if not BY_INDEX.intersection(document.executor.given):
-        reason = "members are killed by process and systemd alone; leave it out."
+        reason = "only the process and systemd executors can kill members; remove this field."
         raise origin.fault(("forceAfter",), reason)
 
 
 def _check_executor(entry: ExecutorEntry, origin: Origin) -> None:
     if len(entry.given) != 1:
-        count = "none is" if not entry.given else f"{' and '.join(entry.given)} are"
-        raise origin.fault(("executor",), f"{count} there; write one of {', '.join(KINDS)}.")
+        count = "no executor is" if not entry.given else f"{' and '.join(entry.given)} are"
+        raise origin.fault(("executor",), f"{count} set; use exactly one of {', '.join(KINDS)}.")
     if entry.process is not None:
         _check_command(entry.process.command, ("executor", "process", "command"), origin)
     if entry.systemd is not None and not _TEMPLATE.fullmatch(entry.systemd.template):
-        reason = f'"{entry.systemd.template}" is no template; write it like chat@.service.'
+        reason = f'"{entry.systemd.template}" is not a template unit; use the form chat@.service.'
         raise origin.fault(("executor", "systemd", "template"), reason)
     if entry.exec is not None:
         _check_command(entry.exec.command, ("executor", "exec", "command"), origin)
@@ -217,14 +217,14 @@ def _check_executor(entry: ExecutorEntry, origin: Origin) -> None:
 
 def _check_command(command: tuple[str, ...], path: FieldPath, origin: Origin) -> None:
     if not command or not command[0]:
-        raise origin.fault(path, "nothing can be run; write a list of program and arguments.")
+        raise origin.fault(path, "the command is empty; list the program and its arguments.")
     if any("\0" in each for each in command):
-        raise origin.fault(path, "a zero character ends a text for the system; leave it out.")
+        raise origin.fault(path, "arguments cannot contain a NUL character; remove it.")
 
 
 def _check_sources(source: SourceEntry, origin: Origin) -> None:
     if (source.prometheus is None) == (source.etcd is None):
-        reason = "one source says what is wanted; write either source.prometheus or source.etcd."
+        reason = "exactly one source is required; set either source.prometheus or source.etcd."
         raise origin.fault(("source",), reason)
     if source.prometheus is not None:
         _check_source(source.prometheus, origin)
@@ -243,7 +243,7 @@ def _check_source(entry: PrometheusSourceEntry, origin: Origin) -> None:
         ("generationSeries", entry.generation_series),
     ):
         if not 1 <= len(series) <= SERIES_MAX or not all(map(_SERIES.fullmatch, series)):
-            reason = f"write 1 to {SERIES_MAX} names of series of letters, digits, _ and :."
+            reason = f"expected 1 to {SERIES_MAX} series names made of letters, digits, _ and :."
             raise origin.fault((*path, name), reason)
     for name, label in (
         ("targetLabel", entry.target_label),
@@ -251,5 +251,5 @@ def _check_source(entry: PrometheusSourceEntry, origin: Origin) -> None:
         ("memberLabel", entry.member_label),
     ):
         if not _LABEL.fullmatch(label):
-            reason = f'"{label}" is no label of Prometheus; write letters, digits and _.'
+            reason = f'"{label}" is not a valid Prometheus label; use letters, digits and _.'
             raise origin.fault((*path, name), reason)

@@ -65,9 +65,9 @@ class GuardDocument(Strict, frozen=True, kw_only=True):
 
 
 def read_guard(value: object, *, origin: Origin) -> GuardDocument:
-    """Decode and validate the document, or raise `InvalidDocument`."""
+    """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, GuardDocument, origin=origin)
     check_positive(document.request_timeout, ("requestTimeout",), origin)
     seconds(document.shutdown_delay, ("shutdownDelay",), origin=origin)
@@ -81,32 +81,32 @@ def read_guard(value: object, *, origin: Origin) -> GuardDocument:
 def _check_index(metric: MetricEntry, origin: Origin) -> None:
     check_metric(metric, ("index",), origin)
     if metric.role != "index":
-        reason = f"{metric.role} says nothing of state; write index."
+        reason = f"the guard cannot use the role {metric.role}; use index."
         raise origin.fault(("index", "role"), reason)
     name = metric.object.name_label
     if metric.required_selector != (name,):
-        reason = f"a guard knows no more of a workload than its name; write [{name}]."
+        reason = f"the guard selects workloads only by name; use [{name}]."
         raise origin.fault(("index", "requiredSelector"), reason)
 
 
 def _check_guarded(document: GuardDocument, origin: Origin) -> None:
     if document.mark and not _MARK.fullmatch(document.mark):
-        reason = f'"{document.mark}" is no key of a label; write it like {MARK}.'
+        reason = f'"{document.mark}" is not a valid label key; use the form {MARK}.'
         raise origin.fault(("mark",), reason)
     if not document.mark and not document.workloads:
-        reason = "nothing at all would be guarded; write a mark, or list workloads."
+        reason = "no workload would be guarded; set mark, or list workloads."
         raise origin.fault(("mark",), reason)
     if len(document.workloads) > WORKLOADS_MAX:
-        reason = f"{len(document.workloads)} are too many; write {WORKLOADS_MAX} at most."
+        reason = f"expected at most {WORKLOADS_MAX} entries, got {len(document.workloads)}."
         raise origin.fault(("workloads",), reason)
     for index, each in enumerate(document.workloads):
         for name, text in (("namespace", each.namespace), ("name", each.name)):
             if not text:
-                raise origin.fault(("workloads", index, name), "it is empty; name it.")
+                raise origin.fault(("workloads", index, name), "a non-empty value is required.")
     for name, listed in (("users", document.exempt.users), ("groups", document.exempt.groups)):
         if len(listed) > EXEMPT_MAX:
-            reason = f"{len(listed)} are too many; write {EXEMPT_MAX} at most."
+            reason = f"expected at most {EXEMPT_MAX} entries, got {len(listed)}."
             raise origin.fault(("exempt", name), reason)
         if "" in listed:
-            reason = "an empty name would be nobody; take it out."
+            reason = "the list contains an empty name; remove it."
             raise origin.fault(("exempt", name), reason)

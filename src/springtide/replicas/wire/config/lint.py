@@ -43,8 +43,8 @@ def _lint_schedule(document: ReplicasDocument, origin: Origin) -> Iterator[tuple
     period_ms = parse_ms(document.schedule.period, origin, ("schedule", "period"))
     least_ms = 2 * CLOCK_SKEW_MS + PROPAGATION_MS
     if document.controller.enabled and 0 < period_ms < least_ms:
-        early = "Clocks may differ, so members may move before others see it"
-        yield ("schedule", "period"), f"{early}; write {least_ms // 1000}s or more."
+        early = "With clock skew, members may change labels before their peers notice"
+        yield ("schedule", "period"), f"{early}; use {least_ms // 1000}s or more."
 
 
 def _lint_windows(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
@@ -54,7 +54,7 @@ def _lint_windows(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[
     for name, text in windows.items():
         path: FieldPath = (name, "window")
         if 0 < parse_ms(text, origin, path) < pull_ms:
-            yield path, f"One answer alone opens it, as the next comes {pull} later; write more."
+            yield path, f"The window covers only one poll; use {pull} or more."
 
 
 def _lint_stop_grace(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
@@ -67,7 +67,7 @@ def _lint_stop_grace(document: ReplicasDocument, origin: Origin) -> Iterator[tup
     if parse_ms(grace, origin, path) < needed_ms:
         yield (
             path,
-            f"A member is killed before it has drained; write {needed_ms / 1000:g}s or more.",
+            f"A member would be killed before it has drained; use {needed_ms / 1000:g}s or more.",
         )
 
 
@@ -79,7 +79,10 @@ def _lint_status_age(document: ReplicasDocument, origin: Origin) -> Iterator[tup
     confirm_ms = parse_ms(etcd.confirm_interval, origin, ("store", "etcd", "confirmInterval"))
     if parse_ms(document.metrics.status_max_age, origin, path) <= confirm_ms:
         interval = f"The status is confirmed every {etcd.confirm_interval}"
-        yield path, f"{interval}, so replicas would not be shown all the time; write more."
+        yield (
+            path,
+            f"{interval}, so the exported replica count would have gaps; use a longer duration.",
+        )
 
 
 def _lint_policies(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]]:
@@ -102,7 +105,7 @@ def _lint_policy(entry: PolicyEntry, path: FieldPath) -> Iterator[tuple[FieldPat
     if entry.type is MetricKind.COUNTER and not entry.query and not _has_rate(entry):
         yield (
             (*path, "functions"),
-            "A counter only ever grows; take its rate or increase over a range.",
+            "A counter only increases; apply rate or increase over a range.",
         )
     grouping = (*entry.aggregation.by, *entry.aggregation.without) if entry.aggregation else ()
     for name in (entry.metric, *entry.selectors, *grouping):
@@ -115,18 +118,18 @@ def _lint_policy(entry: PolicyEntry, path: FieldPath) -> Iterator[tuple[FieldPat
         yield (
             (*path, "query"),
             (
-                "A quantile of each member's buckets is none of the workload's; "
-                "join the buckets first, as in histogram_quantile(0.9, sum by (le) (rate(...)))."
+                "This computes a quantile per member, not for the workload; aggregate the buckets "
+                "first, as in histogram_quantile(0.9, sum by (le) (rate(...)))."
             ),
         )
     if entry.query and not (entry.coverage_query and entry.age_query):
         field = "ageQuery" if entry.coverage_query else "coverageQuery"
-        problem = "Nobody can tell whether all members report and how old it is"
-        yield (*path, field), f"{problem}; give coverageQuery and ageQuery."
+        problem = "Member coverage and data age cannot both be checked"
+        yield (*path, field), f"{problem}; set coverageQuery and ageQuery."
     if entry.query and "hpa_target_name" not in entry.query:
         yield (
             (*path, "query"),
-            "The query does not name hpa_target_name, so other workloads may count; name it.",
+            "The query may match other workloads; add an hpa_target_name matcher.",
         )
 
 

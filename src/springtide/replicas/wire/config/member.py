@@ -91,10 +91,10 @@ class MemberSections(Protocol):
 
 
 def check_member(entry: MemberSections, origin: Origin) -> None:
-    """Raise `InvalidDocument` for the first invalid section."""
+    """Raise `InvalidDocumentError` for the first invalid section."""
     store = entry.store
     if store is None or (store.etcd is None) == (store.kubernetes is None):
-        reason = "members need one place to meet; write either store.etcd or store.kubernetes."
+        reason = "exactly one store is required; set either store.etcd or store.kubernetes."
         raise origin.fault(("store",), reason)
     if store.etcd is not None:
         check_etcd(store.etcd, origin, ("store", "etcd"))
@@ -110,16 +110,18 @@ def check_member(entry: MemberSections, origin: Origin) -> None:
 
 def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
     if not 1 <= len(entry.endpoints) <= ENDPOINTS_MAX:
-        reason = f"{len(entry.endpoints)} endpoints cannot be; write 1 to {ENDPOINTS_MAX}."
+        reason = f"expected 1 to {ENDPOINTS_MAX} endpoints, got {len(entry.endpoints)}."
         raise origin.fault((*path, "endpoints"), reason)
     for index, each in enumerate(entry.endpoints):
         _check_url(each, (*path, "endpoints", index), origin)
     for name, text in (("prefix", entry.prefix), ("discovery", entry.discovery)):
         if not text.startswith("/"):
-            raise origin.fault((*path, name), f'"{text}" is no key; begin it with a slash.')
+            raise origin.fault(
+                (*path, name), f'"{text}" is not a valid key prefix; start it with a slash.'
+            )
     if bool(entry.user) != bool(entry.password_file):
         missing = "passwordFile" if entry.user else "user"
-        raise origin.fault((*path, missing), "a user needs both a name and a password; write it.")
+        raise origin.fault((*path, missing), "user and passwordFile must be set together.")
     parse_ms(entry.timeout, origin, (*path, "timeout"), least_ms=TIMEOUT_MS_MIN)
     parse_whole_seconds_ms(entry.member_ttl, origin, (*path, "memberTtl"), least_ms=MEMBER_MS_MIN)
     path = (*path, "confirmInterval")
@@ -129,10 +131,12 @@ def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
 def _check_kubernetes(entry: KubernetesEntry, origin: Origin) -> None:
     path: FieldPath = ("store", "kubernetes")
     if not entry.selector:
-        reason = "without it the pods of others would be members; write the labels of the workload."
+        reason = "an empty selector matches every pod; use the workload's pod labels."
         raise origin.fault((*path, "selector"), reason)
     if not 0 <= entry.port <= PORT_MAX:
-        raise origin.fault((*path, "port"), f"{entry.port} is no port; write 0 to {PORT_MAX}.")
+        raise origin.fault(
+            (*path, "port"), f"{entry.port} is not a valid port; use 0 to {PORT_MAX}."
+        )
 
 
 def _check_application(entry: ApplicationEntry, origin: Origin) -> None:
@@ -151,8 +155,8 @@ def _check_process(entry: ProcessEntry, origin: Origin) -> None:
     if entry.token_file or host == "localhost" or _is_loopback(host):
         return
     reason = (
-        f"{entry.bind_address} is open to others, who could then order replicas; "
-        "listen on 127.0.0.1, or name a tokenFile."
+        f"{entry.bind_address} would expose manual overrides without authentication; listen on "
+        "127.0.0.1, or set tokenFile."
     )
     raise origin.fault(("process", "bindAddress"), reason)
 
@@ -167,5 +171,5 @@ def _is_loopback(host: str) -> bool:
 def _check_url(url: str, path: FieldPath, origin: Origin) -> None:
     parts = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
-        reason = f'"{url}" is no address; write it like http://127.0.0.1:8080/path.'
+        reason = f'"{url}" is not a valid URL; use the form http://127.0.0.1:8080/path.'
         raise origin.fault(path, reason)

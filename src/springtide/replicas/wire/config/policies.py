@@ -71,11 +71,11 @@ class PolicyContext(msgspec.Struct, frozen=True, kw_only=True):
 def read_policy(
     entry: PolicyEntry, reading: PolicyContext, built_in: BuiltInMetric | None = None
 ) -> MetricPolicy:
-    """Convert a policy, or raise `InvalidDocument`."""
+    """Convert a policy, or raise `InvalidDocumentError`."""
     origin, path = reading.origin, reading.path
     name = entry.metric or (built_in.metric if built_in is not None else "")
     if not name:
-        raise origin.fault((*path, "metric"), "the policy has no metric; name it.")
+        raise origin.fault((*path, "metric"), "the policy has no metric; set its name.")
     _check_thresholds(entry, reading)
     _check_steps(entry, reading)
     _check_fallback(entry, reading)
@@ -128,15 +128,15 @@ def matchers(entries: Mapping[str, str | MatcherEntry]) -> tuple[LabelMatcher, .
 def check_scope(
     selectors: Mapping[str, str | MatcherEntry], without: tuple[str, ...], reading: PolicyContext
 ) -> None:
-    """Raise InvalidDocument if queries could match the members of another workload."""
+    """Raise InvalidDocumentError if queries could match the members of another workload."""
     origin, path = reading.origin, reading.path
     scope = "hpa_target_name"
     if scope in without:
-        reason = f"without {scope} the metrics of other workloads count as well; remove it here."
+        reason = f"without {scope} the query would match other workloads; remove it from this list."
         raise origin.fault((*path, "withoutSelectors", without.index(scope)), reason)
     entry = selectors.get(scope)
     if isinstance(entry, MatcherEntry) and entry.op != "=":
-        reason = "this can match several workloads; write the name of one."
+        reason = "this can match several workloads; use one exact name."
         raise origin.fault((*path, "selectors", MapKey(scope)), reason)
 
 
@@ -145,9 +145,11 @@ def _check_thresholds(entry: PolicyEntry, context: PolicyContext) -> None:
     up, down = entry.thresholds.up, entry.thresholds.down
     for name, number in (("up", up), ("down", down)):
         if not 0 <= number <= THRESHOLD_MAX:
-            raise origin.fault((*path, name), f"{number} is below zero or too large; correct it.")
+            raise origin.fault((*path, name), f"{number} is out of range; use 0 to 2^63 - 1.")
     if up and down > up:
-        reason = f"{down} is above `up`, which is {up}: it would grow and shrink at once; lower it."
+        reason = (
+            f"{down} is above `up` ({up}), which would scale in both directions at once; lower it."
+        )
         raise origin.fault((*path, "down"), reason)
     is_mean = bool(_MEAN.match(entry.query)) or (
         not entry.query
@@ -156,8 +158,8 @@ def _check_thresholds(entry: PolicyEntry, context: PolicyContext) -> None:
     )
     if (up or down) and is_mean and not entry.semantics:
         reason = (
-            "a mean over members cannot be divided by what one replica carries; "
-            "write sum, or `semantics: total` if the query makes a total of it."
+            "thresholds apply to a workload total, not an average; use sum, or `semantics: total` "
+            "if the query returns a total."
         )
         field: FieldPath = ("query",) if entry.query else ("aggregation", "operator")
         raise origin.fault((*context.path, *field), reason)
@@ -177,7 +179,7 @@ def _check_exact_names(
 def _check_steps(entry: PolicyEntry, context: PolicyContext) -> None:
     for name, number in (("up", entry.step_max.up), ("down", entry.step_max.down)):
         if not 0 <= number <= REPLICAS_MAX:
-            reason = f"{number} is no step; write 0 for no limit, or up to {REPLICAS_MAX}."
+            reason = f"{number} is out of range; use 0 for no limit, or up to {REPLICAS_MAX}."
             raise context.origin.fault((*context.path, "stepMax", name), reason)
 
 
@@ -185,10 +187,10 @@ def _check_fallback(entry: PolicyEntry, context: PolicyContext) -> None:
     origin, path = context.origin, (*context.path, "fallback")
     replicas, failures = entry.fallback.replicas, entry.fallback.failure_threshold
     if not 0 <= replicas <= REPLICAS_MAX:
-        reason = f"{replicas} replicas cannot be; write 0 for none, or up to {REPLICAS_MAX}."
+        reason = f"{replicas} is out of range; use 0 for no fallback, or up to {REPLICAS_MAX}."
         raise origin.fault((*path, "replicas"), reason)
     if not 1 <= failures <= FAILURES_MAX:
-        reason = f"{failures} is no number of failures; write 1 to {FAILURES_MAX}."
+        reason = f"{failures} is out of range; use 1 to {FAILURES_MAX}."
         raise origin.fault((*path, "failureThreshold"), reason)
 
 
@@ -198,13 +200,13 @@ def _aggregation(entry: PolicyEntry, context: PolicyContext) -> Aggregation:
         return Aggregation()
     path = (*context.path, "aggregation")
     if found.by and found.without:
-        raise context.origin.fault((*path, "without"), "`by` is given as well; remove one of them.")
-    if found.operator in {AggregationOperator.TOPK, AggregationOperator.BOTTOMK} and found.k < 1:
         raise context.origin.fault(
-            (*path, "k"), f"{found.operator} needs how many; write 1 or more."
+            (*path, "without"), "`by` and `without` are mutually exclusive; remove one."
         )
+    if found.operator in {AggregationOperator.TOPK, AggregationOperator.BOTTOMK} and found.k < 1:
+        raise context.origin.fault((*path, "k"), f"{found.operator} requires k; use 1 or more.")
     if found.operator is AggregationOperator.COUNT_VALUES and not found.value_label:
-        reason = "count_values needs a label for the values; name one."
+        reason = "count_values requires a label name; set one."
         raise context.origin.fault((*path, "valueLabel"), reason)
     if found.operator is AggregationOperator.COUNT_VALUES:
         check_label(found.value_label, (*path, "valueLabel"), context.origin)
@@ -231,13 +233,13 @@ def _validity(
         ("coverageDownPermille", entry.coverage_down_permille),
     ):
         if not 0 <= permille <= PERMILLE:
-            raise origin.fault((*path, name), f"{permille} is not from 0 to 1000; correct it.")
+            raise origin.fault((*path, name), f"{permille} is out of range; use 0 to 1000.")
     least, most = entry.value_min, entry.value_max
     for name, bound in (("valueMin", least), ("valueMax", most)):
         if isinstance(bound, float) and math.isnan(bound):
-            raise origin.fault((*path, name), "NaN is not a bound; write a number.")
+            raise origin.fault((*path, name), "NaN is not a bound; use a number.")
     if least is not None and most is not None and least > most:
-        raise origin.fault((*path, "valueMin"), f"{least} is above valueMax, {most}; lower it.")
+        raise origin.fault((*path, "valueMin"), f"{least} is above valueMax ({most}); lower it.")
     age_ms = max(EXPORTS_MISSED * context.export_interval_ms, DATA_AGE_MIN_MS)
     if entry.data_age_max:
         age_ms = parse_ms(entry.data_age_max, origin, (*path, "dataAgeMax"))

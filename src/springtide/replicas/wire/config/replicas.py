@@ -55,7 +55,7 @@ _SECOND_MS: Final = 1000
 
 
 def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
-    """Return validated settings, or raise `InvalidDocument`."""
+    """Return validated settings, or raise `InvalidDocumentError`."""
     document = read_document(value, origin=origin)
     _check_allocation(document, origin)
     pull = _pull(document, origin)
@@ -92,9 +92,9 @@ def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
 
 
 def read_document(value: object, *, origin: Origin) -> ReplicasDocument:
-    """Return the document as written, or raise InvalidDocument."""
+    """Return the document as written, or raise InvalidDocumentError."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"this is no {KIND}; write `kind: {KIND}`.")
+        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     return strict.read(value, ReplicasDocument, origin=origin)
 
 
@@ -103,8 +103,8 @@ def _check_allocation(document: ReplicasDocument, origin: Origin) -> None:
     is_in_cluster = document.store is not None and document.store.kubernetes is not None
     if is_in_cluster and document.index_allocation == "allocated":
         reason = (
-            "a number that is kept hangs on a lease, and pods have none; "
-            "write store.etcd instead of store.kubernetes, or sorted here."
+            "allocated indexes need per-member leases, which store.kubernetes lacks; use "
+            "store.etcd, or sorted."
         )
         raise origin.fault(("indexAllocation",), reason)
 
@@ -112,7 +112,7 @@ def _check_allocation(document: ReplicasDocument, origin: Origin) -> None:
 def _workload(document: ReplicasDocument, origin: Origin) -> WorkloadIdentity:
     entry = document.workload
     if not entry.name:
-        reason = "without it the metrics of other workloads would count; write its name."
+        reason = "a name is required, or queries would match other workloads."
         raise origin.fault(("workload", "name"), reason)
     return WorkloadIdentity(
         name=entry.name,
@@ -127,7 +127,10 @@ def _workload(document: ReplicasDocument, origin: Origin) -> WorkloadIdentity:
 def _is_coordinated(document: ReplicasDocument, origin: Origin) -> bool:
     is_coordinated = document.deployment.coordination
     if is_coordinated and document.workload.kind != "Deployment":
-        reason = f"a {document.workload.kind} removes its pods in its own order; remove this."
+        reason = (
+            f"coordination applies only to a Deployment, not a {document.workload.kind}; remove "
+            "this field."
+        )
         raise origin.fault(("deployment", "coordination"), reason)
     return is_coordinated
 
@@ -158,11 +161,11 @@ def _limits(document: ReplicasDocument, origin: Origin) -> ReplicaLimits:
     }
     for path, number in counts.items():
         if not 0 <= number <= REPLICAS_MAX:
-            reason = f"{number} replicas cannot be; write 0 for no limit, or up to {REPLICAS_MAX}."
+            reason = f"{number} is out of range; use 0 for no limit, or up to {REPLICAS_MAX}."
             raise origin.fault(path, reason)
     least, most = document.replicas.min, document.replicas.max
     if most and least > most:
-        raise origin.fault(("replicas", "min"), f"{least} is above max, which is {most}; lower it.")
+        raise origin.fault(("replicas", "min"), f"{least} is above max ({most}); lower it.")
     return ReplicaLimits(
         step_up_max=document.scale_up.step_max,
         step_down_max=document.scale_down.step_max,
@@ -229,9 +232,7 @@ def _retry_ms(entry: MetricsEntry, origin: Origin, interval_ms: int) -> int:
         return min(RETRY_MS, interval_ms)
     retry_ms = parse_ms(entry.pull_retry_interval, origin, path, least_ms=_SECOND_MS)
     if retry_ms > interval_ms:
-        reason = (
-            f"a retry after {entry.pull_retry_interval} is later than the next pull; shorten it."
-        )
+        reason = f"{entry.pull_retry_interval} is longer than pullInterval; shorten it."
         raise origin.fault(path, reason)
     return retry_ms
 
@@ -257,14 +258,14 @@ def _custom(
 ) -> tuple[MetricPolicy, ...]:
     entries = document.policies.custom
     if len(entries) > POLICIES_MAX:
-        reason = f"{len(entries)} policies are more than {POLICIES_MAX}; remove some."
+        reason = f"expected at most {POLICIES_MAX} policies, got {len(entries)}."
         raise origin.fault(("policies", "custom"), reason)
     found: dict[str, MetricPolicy] = {}
     for index, entry in enumerate(entries):
         path: FieldPath = ("policies", "custom", index)
         policy = _policy(entry, origin, path, pull, None)
         if policy.name in found:
-            reason = f"{policy.name} is given twice; remove one of the two."
+            reason = f"duplicate policy {policy.name}; remove one."
             raise origin.fault((*path, "metric"), reason)
         found[policy.name] = policy
     return tuple(found.values())

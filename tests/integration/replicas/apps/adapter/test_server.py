@@ -401,6 +401,9 @@ def test_what_fails_behind_it_is_a_refusal_and_stays_one_metric_s(tmp_path: Path
             assert ready.status == 200
             (told,) = (each for each in adapter.log.of("query_failed") if each["metric"] == E)
             assert "timeout" in str(told["message"])
+            labels = {"metric": E, "outcome": "Refused"}
+            registry = adapter.process.registry
+            assert registry.get_sample_value("springtide_adapter_queries_total", labels)
 
     with prometheus() as api:
         run(work(api))

@@ -215,7 +215,7 @@ def test_what_is_no_review_is_refused_in_words(tmp_path: Path) -> None:
             nonsense = await guard.review(maximum(3, target=""))
 
             assert not is_allowed
-            assert message.startswith("This review cannot be understood: ")
+            assert message.startswith("Invalid AdmissionReview: ")
             assert nonsense[0] is False
 
     with prometheus() as api:

@@ -234,7 +234,7 @@ def test_a_mode_that_is_none_is_refused_with_those_that_are() -> None:
         async with running() as member:
             status, text = await member.ask("GET", "/v1/members?mode=both")
 
-            assert (status, text) == (400, '"both" is no mode; ask for ready, target or all.')
+            assert (status, text) == (400, 'Invalid mode "both"; use ready, target or all.')
 
     asyncio.run(work())
 
@@ -250,8 +250,8 @@ def test_an_order_is_taken_by_the_leader_alone() -> None:
             await until(lambda: (leader.controller.snapshot().ordered) == 6)
             back = await leader.ask("POST", "/v1/replicas", {"replicas": None})
 
-            assert refused == (409, "This member does not lead; ask chat-0.")
-            assert taken == (200, {"message": "6 replicas are ordered, within the bounds."})
+            assert refused == (409, "This member is not the leader; send the request to chat-0.")
+            assert taken == (200, {"message": "Override set to 6 replicas, subject to the bounds."})
             assert back[0] == 200
 
     asyncio.run(work())
@@ -308,7 +308,7 @@ def test_the_hook_before_a_stop_waits_for_the_drain() -> None:
             drained = await member.ask("GET", "/hpa/prestop?timeout=5")
             wrong = await member.ask("GET", "/hpa/prestop?timeout=soon")
 
-            assert held == (504, "This member still holds something, and goes on draining.")
+            assert held == (504, "Timed out; this member is still draining.")
             assert drained == (200, "drained")
             assert wrong[0] == 400
 

@@ -39,7 +39,7 @@ def test_what_is_wanted_is_the_status_and_who_must_serve_the_records() -> None:
             following.cancel()
 
             assert (before.expect, before.floor) == (None, None)
-            assert before.why == "the store has told nothing yet"
+            assert before.why == "the store has not been read yet"
             assert (wish.expect, wish.floor) == (3, 3)
             assert wish.generation
             assert wish.ready == frozenset({1, 2, 3})
@@ -80,7 +80,7 @@ def test_what_the_store_has_not_confirmed_is_unknown() -> None:
 
             assert soon.expect == 2
             assert (late.expect, late.floor) == (None, None)
-            assert late.why.startswith("the store is away")
+            assert late.why.startswith("the store is unavailable")
 
     run(work())
 

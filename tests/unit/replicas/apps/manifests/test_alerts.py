@@ -63,7 +63,7 @@ def test_an_alert_says_what_is_and_what_to_do(alert: Alert) -> None:
     for text in (alert.summary, alert.description):
         assert text.endswith(".")
         assert text[0].isupper() or text.startswith("{{")
-    assert re.search(r"\b(Look|Restart|Raise)\b", alert.description)
+    assert re.search(r"\b(Check|Restart|Raise)\b", alert.description)
 
 
 @pytest.mark.parametrize("alert", ONE, ids=lambda each: each.name)

@@ -55,7 +55,7 @@ def test_k_7_a_grace_that_is_too_short_is_a_fault() -> None:
 
     assert (finding.rule, finding.where) == (LintRule.GRACE, f"{POD}.terminationGracePeriodSeconds")
     assert finding.is_fault
-    assert "write 180 or more" in str(finding)
+    assert "use 180 or more" in str(finding)
     assert str(finding).endswith("(grace)")
 
 
@@ -91,12 +91,13 @@ def test_a_workload_elsewhere_is_another_one() -> None:
     scaled = read(workload())
 
     with pytest.raises(
-        WorkloadNotFoundError, match="holds no StatefulSet lobby/chat, but StatefulSet game/chat"
+        WorkloadNotFoundError,
+        match=r"does not contain StatefulSet lobby/chat \(found StatefulSet game/chat",
     ):
         find_workload(scaled, settings(), "lobby")
-    with pytest.raises(WorkloadNotFoundError, match="holds no Deployment chat"):
+    with pytest.raises(WorkloadNotFoundError, match="does not contain Deployment chat"):
         find_workload(scaled, settings(workload={"name": "chat", "kind": "Deployment"}), "")
-    with pytest.raises(WorkloadNotFoundError, match="no workload at all"):
+    with pytest.raises(WorkloadNotFoundError, match="found no workloads"):
         find_workload(read(scaler()), settings(), "")
 
 
@@ -104,7 +105,7 @@ def test_a_container_that_is_not_there_is_told_with_those_that_are() -> None:
     ((finding,), _) = lint_objects(workload(), choices=ManifestOptions(container="main"))
 
     assert finding.rule is LintRule.CONTAINER
-    assert 'none is called "main", which --container names; there are chat.' in finding.reason
+    assert '--container: no container is named "main"; found chat.' in finding.reason
 
 
 def test_a_deployment_has_no_order_of_its_own() -> None:
@@ -128,7 +129,7 @@ def test_f_26_a_selector_without_its_workload_is_a_fault() -> None:
     ((finding,), _) = lint_objects(scaler(metrics=[metric(E, labels={"app": "x"}), metric(S)]))
 
     assert finding.is_fault
-    assert "the replicas of other workloads count" in finding.reason
+    assert "other workloads would count" in finding.reason
 
 
 def test_h_12_a_limit_is_not_lowered_by_who_does_not_know_what_holds_state() -> None:
@@ -144,7 +145,7 @@ def test_h_12_a_limit_below_what_holds_state_is_told() -> None:
     findings, _ = lint_objects(scaler(maxReplicas=12), choices=chosen(floor=13))
 
     assert [each.rule for each in findings] == [LintRule.MAX, LintRule.MAX]
-    assert "write 13 or more" in findings[1].reason
+    assert "use 13 or more" in findings[1].reason
 
 
 def test_an_open_autoscaler_stays_so_if_it_is_allowed() -> None:

@@ -34,7 +34,7 @@ def test_k_6_a_deployment_needs_coordination() -> None:
         demanded(workload=DEPLOYMENT)
 
     assert refused.value.field == "deployment.coordination"
-    assert "write true, or make the workload a StatefulSet" in str(refused.value)
+    assert "set this to true, or use a StatefulSet" in str(refused.value)
 
 
 def test_h_12_a_limit_below_what_holds_state_is_refused() -> None:
@@ -68,7 +68,7 @@ def test_what_cannot_be_names_its_field(fields: dict[str, Any], field: str) -> N
 
 def test_older_servers_demand_a_choice() -> None:
     with pytest.raises(
-        MissingOptionError, match=r"11 is never reached from 10.*--tolerance-fallback"
+        MissingOptionError, match=r"ignores a change from 10 to 11.*--tolerance-fallback"
     ):
         demanded(chosen(kubernetes=(1, 32)))
 

@@ -48,10 +48,10 @@ def test_the_refusal_says_what_to_wait_for_and_what_else_helps() -> None:
     assert found is not None
     assert found.reason is GuardReason.HOLDS_STATE
     assert found.message == (
-        "StatefulSet game/chat cannot be scaled to 8: replica 11 still holds state, and fewer replicas would "
-        "delete it. Wait until 9 to 11 are drained; if nothing of what they held is left to save, release "
-        "their protection with `springtide replicas release-protection 11`, or let a user change it who is exempt in the "
-        "configuration of the guard."
+        "StatefulSet game/chat cannot be scaled to 8: replica 11 still holds state, and scaling "
+        "down would delete it. Wait until 9 to 11 are drained. If the state cannot be saved, run "
+        "`springtide replicas release-protection 11`, or make the change as a user who is exempt "
+        "in the guard's configuration."
     )
 
 
@@ -61,9 +61,9 @@ def test_h_12_a_maximum_below_what_holds_state_is_refused() -> None:
 
     assert found is not None
     assert found.message.startswith(
-        "HorizontalPodAutoscaler game/chat-scaler cannot have a maximum of 11 for StatefulSet game/chat: "
-        "replica 12 still holds state, and an autoscaler removes at once what is above its maximum. "
-        "Wait until it is drained;"
+        "HorizontalPodAutoscaler game/chat-scaler cannot have a maximum of 11 for StatefulSet "
+        "game/chat: replica 12 still holds state, and the HPA immediately deletes replicas above "
+        "its maximum. Wait until it is drained."
     )
 
 
@@ -73,7 +73,7 @@ def test_doubt_never_lowers_and_says_what_is_in_doubt() -> None:
     assert found is not None
     assert found.reason is GuardReason.FLOOR_UNKNOWN
     assert found.message == (
-        "StatefulSet game/chat cannot be scaled to 11: it is not known which of its replicas hold state. "
-        "Nobody has spoken. Try again when that is known, or let a user change it who is exempt in the "
-        "configuration of the guard."
+        "StatefulSet game/chat cannot be scaled to 11: it is not known which of its replicas hold "
+        "state. Nobody has spoken. Retry later, or make the change as a user who is exempt in the "
+        "guard's configuration."
     )

@@ -54,7 +54,7 @@ def test_who_names_no_user_is_told_to() -> None:
     found = from_stream("etcdserver: user name is empty", has_user=False)
 
     assert type(found) is StoreDeniedError
-    assert "Give user and passwordFile" in str(found)
+    assert "Set user and passwordFile" in str(found)
 
 
 def test_an_expired_token_is_recognized_in_the_error_of_a_streaming_call():

@@ -10,16 +10,19 @@ from springtide.replicas.store.kubernetes.config import validate_config
 from tests.unit.replicas.store.kubernetes.harness import ACCESS
 
 WRONG: dict[str, tuple[dict[str, Any], str]] = {
-    "no namespace": ({"namespace": ""}, r"namespace: it is empty"),
-    "no pod": ({"pod": ""}, r"pod: it is empty; give its name"),
-    "no name": ({"workload": "Chat_1"}, r'workload: "Chat_1" is no name'),
-    "no name of a lock": ({"lock_name": "a/b"}, r"lock_name: .* as kubectl shows it"),
-    "one name for two": ({"records_name": "chat-hpa-status"}, r"records_name: .* another one"),
-    "no port": ({"port": 65_536}, r"port: 65536 is no port; give 0 to 65535"),
-    "no start": ({"ordinals_start": -1}, r"ordinals_start: ordinals are not negative"),
-    "every pod": ({"selector": ""}, r"selector: it chooses every pod"),
-    "no selector": ({"selector": "app in"}, r"selector: .* as kubectl's -l takes it"),
-    "our labels": ({"selector": "app=chat,hpa_scaling_ready=1"}, r"selector: .* leave those two"),
+    "no namespace": ({"namespace": ""}, "namespace: a name is required"),
+    "no pod": ({"pod": ""}, "pod: a name is required"),
+    "no name": ({"workload": "Chat_1"}, 'workload: "Chat_1" is not a valid object name'),
+    "no name of a lock": ({"lock_name": "a/b"}, "lock_name: .* DNS subdomain name"),
+    "one name for two": ({"records_name": "chat-hpa-status"}, "records_name: .* choose another"),
+    "no port": ({"port": 65_536}, "port: 65536 is not a valid port; use 0 to 65535"),
+    "no start": ({"ordinals_start": -1}, "ordinals_start: must not be negative"),
+    "every pod": ({"selector": ""}, "selector: an empty selector matches every pod"),
+    "no selector": ({"selector": "app in"}, "selector: .* syntax of kubectl -l"),
+    "our labels": (
+        {"selector": "app=chat,hpa_scaling_ready=1"},
+        "selector: .* remove them from the selector",
+    ),
 }
 
 

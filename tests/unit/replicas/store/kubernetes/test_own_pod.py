@@ -111,7 +111,7 @@ def test_nothing_is_written_on_a_later_pod_of_the_same_name() -> None:
             place.pod("chat-0")
             await asyncio.sleep(5)
 
-            with pytest.raises(StoreDeniedError, match="made anew"):
+            with pytest.raises(StoreDeniedError, match="was recreated"):
                 await store.join(msgspec.structs.replace(MEMBER, is_ready=False))
             assert "annotations" not in place.read_pod()["metadata"]
 

@@ -92,8 +92,8 @@ def test_a_read_that_fails_is_away_although_the_watches_stand() -> None:
             await asyncio.sleep(CONFIRM_S + 10)
 
             kinds = [type(each).__name__ for each in told.all[mark:]]
-            assert kinds[0] == "Away"
-            assert kinds.count("Away") == 1
+            assert kinds[0] == "StoreUnavailable"
+            assert kinds.count("StoreUnavailable") == 1
             assert kinds.count("StatusRead") == kinds.count("MembersRead") == 1
             assert "Confirmed" in kinds
 
@@ -165,7 +165,7 @@ def test_without_the_right_to_read_them_ordinals_have_to_be_said() -> None:
 
     async def scene(place: FakeNamespace) -> None:
         place.refuse(SETS, 403, times=1)
-        with pytest.raises(StoreDeniedError, match=r"Grant get .* or give ordinals_start"):
+        with pytest.raises(StoreDeniedError, match=r"Grant get .* or set ordinals_start"):
             await place.store(ordinals_start=None).ordinals_start()
         assert await place.store(ordinals_start=5).ordinals_start() == 5
         assert await place.store(ordinals_start=None, kind="Deployment").ordinals_start() == 0

@@ -202,7 +202,7 @@ REFUSED: dict[str, tuple[dict[str, Any], str, str]] = {
     "P-10": (
         custom(aggregation={"operator": "avg"}, thresholds={"up": 5}),
         "policies.custom[0].aggregation.operator",
-        "write sum",
+        "use sum",
     ),
     "P-10 in a query": (
         custom(query="avg(rooms)", thresholds={"down": 5}),
@@ -217,39 +217,39 @@ REFUSED: dict[str, tuple[dict[str, Any], str, str]] = {
     "a negative threshold": (
         custom(thresholds={"up": -1}),
         "policies.custom[0].thresholds.up",
-        "correct it",
+        "use 0 to 2^63 - 1",
     ),
-    "no name": ({"workload": {"name": ""}}, "workload.name", "write its name"),
+    "no name": ({"workload": {"name": ""}}, "workload.name", "a name is required"),
     "another kind": ({"kind": "Deployment"}, "kind", "kind: ReplicasConfiguration"),
     "min above max": ({"replicas": {"min": 5, "max": 4}}, "replicas.min", "lower it"),
-    "a negative bound": ({"replicas": {"min": -1}}, "replicas.min", "write 0 for no limit"),
-    "a negative step": ({"scaleDown": {"stepMax": -1}}, "scaleDown.stepMax", "write 0"),
+    "a negative bound": ({"replicas": {"min": -1}}, "replicas.min", "use 0 for no limit"),
+    "a negative step": ({"scaleDown": {"stepMax": -1}}, "scaleDown.stepMax", "use 0"),
     "a negative step of a policy": (
         custom(stepMax={"down": -1}),
         "policies.custom[0].stepMax.down",
-        "write 0 for no limit",
+        "use 0 for no limit",
     ),
     "a fallback of no replicas": (
         custom(fallback={"replicas": -1}),
         "policies.custom[0].fallback.replicas",
-        "write 0 for none",
+        "use 0 for no fallback",
     ),
     "a fallback at once": (
         custom(fallback={"failureThreshold": 0}),
         "policies.custom[0].fallback.failureThreshold",
-        "write 1 to 1000",
+        "use 1 to 1000",
     ),
     "no window of a policy": (
         custom(window={"up": "soon"}),
         "policies.custom[0].window.up",
-        "write it like 30s",
+        "use a value like 30s",
     ),
     "coordination of a set that has an order": (
         {"deployment": {"coordination": True}},
         "deployment.coordination",
         "remove this",
     ),
-    "no duration": ({"schedule": {"period": "60"}}, "schedule.period", "write it like 30s"),
+    "no duration": ({"schedule": {"period": "60"}}, "schedule.period", "use a value like 30s"),
     "a retry after the pull": (
         {"metrics": {"pullInterval": "5s", "pullRetryInterval": "6s"}},
         "metrics.pullRetryInterval",
@@ -258,34 +258,34 @@ REFUSED: dict[str, tuple[dict[str, Any], str, str]] = {
     "a lease that is over at once": (
         {"controller": {"leaseTtl": "1s"}},
         "controller.leaseTtl",
-        "write at least 2s",
+        "use at least 2s",
     ),
     "a retry too soon": (
         {"metrics": {"pullRetryInterval": "10ms"}},
         "metrics.pullRetryInterval",
-        "write at least 1s",
+        "use at least 1s",
     ),
     "parts of a second": (
         {"metrics": {"exportInterval": "1500ms"}},
         "metrics.exportInterval",
-        "write whole ones",
+        "use whole seconds",
     ),
     "without its scope": (
         {"metrics": {"withoutSelectors": ["zone", "hpa_target_name"]}},
         "metrics.withoutSelectors[1]",
-        "remove it here",
+        "remove it from this list",
     ),
     "without its scope in a policy": (
         custom(selectors={"hpa_target_name": {"op": "=~", "value": ".*"}}),
         'policies.custom[0].selectors["hpa_target_name"]',
-        "write the name of one",
+        "use one exact name",
     ),
     "twice": (
         {"policies": {"custom": [{"metric": "a"}, {"metric": "a"}]}},
         "policies.custom[1].metric",
-        "remove one of the two",
+        "duplicate policy",
     ),
-    "no metric": ({"policies": {"custom": [{}]}}, "policies.custom[0].metric", "name it"),
+    "no metric": ({"policies": {"custom": [{}]}}, "policies.custom[0].metric", "set its name"),
     "by and without": (
         custom(aggregation={"operator": "sum", "by": ["a"], "without": ["b"]}),
         "policies.custom[0].aggregation.without",
@@ -294,22 +294,22 @@ REFUSED: dict[str, tuple[dict[str, Any], str, str]] = {
     "topk of none": (
         custom(aggregation={"operator": "topk"}),
         "policies.custom[0].aggregation.k",
-        "write 1 or more",
+        "use 1 or more",
     ),
     "values without a label": (
         custom(aggregation={"operator": "count_values"}),
         "policies.custom[0].aggregation.valueLabel",
-        "name one",
+        "requires a label name",
     ),
     "a range of nothing": (
         custom(functions=[{"name": "rate", "range": "0s"}]),
         "policies.custom[0].functions[0].range",
-        "write at least 1s",
+        "use at least 1s",
     ),
     "more than all members": (
         custom(validity={"coverageDownPermille": 1001}),
         "policies.custom[0].validity.coverageDownPermille",
-        "not from 0 to 1000",
+        "use 0 to 1000",
     ),
     "an empty range of values": (
         custom(validity={"valueMin": 2, "valueMax": 1}),
@@ -356,7 +356,7 @@ def test_what_cannot_be_is_refused_with_its_field_and_the_remedy(
 def test_too_many_policies_are_refused() -> None:
     many = [{"metric": f"m{index}"} for index in range(257)]
 
-    with pytest.raises(InvalidDocumentError, match="more than 256"):
+    with pytest.raises(InvalidDocumentError, match="at most 256"):
         read(policies={"custom": many})
 
 
@@ -371,17 +371,17 @@ WARNED: dict[str, tuple[dict[str, Any], str, str]] = {
     "unchecked": (
         custom(query='x{hpa_target_name="chat"}'),
         "policies.custom[0].coverageQuery",
-        "give coverageQuery and ageQuery",
+        "set coverageQuery and ageQuery",
     ),
     "no age": (
         custom(query='x{hpa_target_name="chat"}', coverageQuery="count(y)"),
         "policies.custom[0].ageQuery",
-        "give coverageQuery",
+        "set coverageQuery",
     ),
     "unscoped": (
         custom(query="x", coverageQuery="count(y)", ageQuery="z"),
         "policies.custom[0].query",
-        "name it",
+        "add an hpa_target_name matcher",
     ),
     "a quantile of each": (
         custom(
@@ -390,22 +390,22 @@ WARNED: dict[str, tuple[dict[str, Any], str, str]] = {
             ageQuery="z",
         ),
         "policies.custom[0].query",
-        "join the buckets first",
+        "aggregate the buckets first",
     ),
     "a short period": (
         {"controller": {"enabled": True}, "schedule": {"period": "60s"}},
         "schedule.period",
-        "write 65s or more",
+        "use 65s or more",
     ),
     "a window within two pulls": (
         {"scaleDown": {"window": "60s"}, "metrics": {"pullInterval": "90s"}},
         "scaleDown.window",
-        "the next comes 90s later; write more",
+        "only one poll; use 90s or more",
     ),
     "a short grace": (
         {"controller": {"stopGrace": "90s"}, "schedule": {"startDelay": "60s", "period": "60s"}},
         "controller.stopGrace",
-        "write 120s or more",
+        "use 120s or more",
     ),
     "a status that is old before it is confirmed": (
         {
@@ -413,7 +413,7 @@ WARNED: dict[str, tuple[dict[str, Any], str, str]] = {
             "metrics": {"statusMaxAge": "20s"},
         },
         "metrics.statusMaxAge",
-        "confirmed every 20s, so replicas would not be shown all the time; write more",
+        "confirmed every 20s, so the exported replica count would have gaps; use a longer duration",
     ),
 }
 
