@@ -1,5 +1,5 @@
-# Springtide from a shell: every target sets up what it needs first, and `make` alone lists them.
-# Needs Python 3.11 to 3.14 and make, nothing else. Works offline once set up.
+# Run `make` to list the targets. Each installs its own prerequisites.
+# Requires Python 3.11 to 3.14. Works offline once set up.
 
 PYTHON ?= python3
 VENV ?= .venv
@@ -10,7 +10,7 @@ MATRIX ?= 1.30 1.34
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/springtide
 
 BIN := $(VENV)/bin
-# Written last, so that an interrupted installation has no stamp and is done again from the start.
+# Stamps are written last, so that an interrupted installation is repeated.
 LOCKED := $(VENV)/.locked
 INSTALLED := $(VENV)/.installed
 DEV_INSTALLED := $(VENV)/.dev-installed
@@ -21,7 +21,7 @@ PYTEST := $(BIN)/python -m pytest
 COMPILE := $(BIN)/uv pip compile --universal --generate-hashes --no-annotate \
 	--custom-compile-command "make lock" --quiet
 
-# A Python asked for by name replaces an environment that was made with another one.
+# Recreate the environment if PYTHON selects a different version.
 ifneq ($(filter environment command,$(firstword $(origin PYTHON))),)
 version_of = $(shell $(1) -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null)
 ifneq ($(filter-out $(call version_of,$(BIN)/python),$(call version_of,$(PYTHON))),)
@@ -68,7 +68,7 @@ test: setup ## Run the tests that need no cluster, in parallel (ARGS="tests/unit
 	$(PYTEST) -n $(JOBS) -m "not e2e and not soak" $(ARGS)
 
 .PHONY: coverage
-coverage: setup ## Run the tests and report the branches that none of them took
+coverage: setup ## Run the tests and report branch coverage
 	$(BIN)/coverage run -m pytest -m "not e2e and not soak" $(ARGS)
 	$(BIN)/coverage report
 
@@ -90,11 +90,11 @@ bench: setup ## Run the benchmarks
 	$(BIN)/python bench/run.py $(ARGS)
 
 .PHONY: golden
-golden: setup ## Write the golden files anew; read the difference before you commit it
+golden: setup ## Regenerate the golden files; review the diff before committing
 	SPRINGTIDE_REGENERATE=1 $(BIN)/python -m pytest tests/golden $(ARGS)
 
 .PHONY: schema
-schema: setup ## Write docs/schema anew from the records of answers and the tables of routes
+schema: setup ## Regenerate the JSON Schemas and OpenAPI documents in docs/schema
 	$(BIN)/python tools/schema.py plan > docs/schema/plan.v1alpha1.json
 	$(BIN)/python tools/schema.py why > docs/schema/why.v1alpha1.json
 	$(BIN)/python tools/schema.py headroom > docs/schema/headroom.v1alpha1.json
@@ -105,20 +105,20 @@ schema: setup ## Write docs/schema anew from the records of answers and the tabl
 	$(BIN)/python tools/schema.py simulation > docs/schema/simulation.openapi.json
 
 .PHONY: crds
-crds: setup ## Write deploy/crds anew from the records of our stored documents
+crds: setup ## Regenerate deploy/crds
 	$(BIN)/python tools/crd.py > deploy/crds/deviceprofiles.springtide.io.yaml
 
 .PHONY: pages
-pages: setup ## Write the parts of docs/*.md that are made from the commands and from the tests
+pages: setup ## Regenerate the command reference and the requirements page
 	$(BIN)/python tools/command_pages.py
 	$(BIN)/python tools/requirements.py
 
 .PHONY: kubectl
-kubectl: setup ## Fetch a real kubectl for the tests of the plugin, into a cache outside the tree
+kubectl: setup ## Download kubectl for the plugin tests into the user's cache
 	@$(BIN)/python tools/kubectl.py
 
 .PHONY: controlplane
-controlplane: setup ## Build the control plane for tests with Go, once, into a cache outside the tree
+controlplane: setup ## Build the test control plane into the user's cache (needs Go)
 	@$(BIN)/python tools/controlplane/build.py
 
 .PHONY: e2e

@@ -92,18 +92,21 @@ async def _figures(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]
     )
     wall_s, spent_s = time.perf_counter() - begun_s, time.process_time() - cpu_s
     pages = sorted(await time_requests(adapter, [f"{ROOT}", "/apis"] * 100))
-    how = f"{ANSWERS:,} answers about {WORKLOADS:,} workloads with {MEMBERS} members, over TLS"
+    how = f"{ANSWERS:,} requests for {WORKLOADS:,} workloads with {MEMBERS} members, over TLS"
     return [
-        Figure("answers", ANSWERS / spent_s, "/s", f"by CPU, the caller's included; {how}"),
-        Figure("half", latencies[len(latencies) // 2] * 1e3, "ms", how),
-        Figure("99 of 100", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
+        Figure("throughput", ANSWERS / spent_s, "/s", f"per CPU second, client included; {how}"),
+        Figure("p50", latencies[len(latencies) // 2] * 1e3, "ms", how),
+        Figure("p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
         Figure(
-            "queries", (len(api.asked) - queries) / wall_s, "/s", f"{wall_s:.1f} s of questions"
+            "queries",
+            (len(api.asked) - queries) / wall_s,
+            "/s",
+            f"to Prometheus, over {wall_s:.1f} s",
         ),
         Figure(
-            "discovery, 99 of 100", pages[len(pages) * 99 // 100] * 1e3, "ms", "both of its forms"
+            "discovery, p99", pages[len(pages) * 99 // 100] * 1e3, "ms", "both discovery endpoints"
         ),
-        Figure("memory", peak_mib(), "MiB", "caller, API server and Prometheus included"),
+        Figure("memory", peak_mib(), "MiB", "client, API server and Prometheus included"),
     ]
 
 

@@ -52,10 +52,10 @@ async def _run(folder: Path, api: FakePrometheus) -> list[Figure]:
         begun_s = time.perf_counter()
         taken = sorted(await time_requests(adapter, paths))
         wall_s = time.perf_counter() - begun_s
-    how = f"{WORKLOADS:,} workloads of {MEMBERS} members; {ANSWERS} answers in {wall_s:.1f} s"
+    how = f"{WORKLOADS:,} workloads of {MEMBERS} members; {ANSWERS} requests in {wall_s:.1f} s"
     return [
-        Figure("half", taken[len(taken) // 2] * 1e3, "ms", how),
-        Figure("99 of 100", taken[len(taken) * 99 // 100] * 1e3, "ms", how),
+        Figure("p50", taken[len(taken) // 2] * 1e3, "ms", how),
+        Figure("p99", taken[len(taken) * 99 // 100] * 1e3, "ms", how),
     ]
 
 

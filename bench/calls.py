@@ -52,11 +52,11 @@ async def _by_names(nodes: int, named: int) -> list[Figure]:
     world = SchedulerFixture(nodes)
     bodies = [body(index, NodeNames=world.called(named)) for index in range(CALLS + WARM_CALLS)]
     latencies = sorted((await time_filter_calls(world, bodies))[WARM_CALLS:])
-    name = f"{nodes:,} nodes, {named:,} named"
+    name = f"{nodes:,} nodes, {named:,} candidates"
     how = f"{CALLS:,} calls; HAMi's filter takes {PEER_MS[nodes, named]} ms without HTTP"
     return [
-        Figure(f"{name}, half", latencies[len(latencies) // 2] * 1e3, "ms", how),
-        Figure(f"{name}, 99 of 100", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
+        Figure(f"{name}, p50", latencies[len(latencies) // 2] * 1e3, "ms", how),
+        Figure(f"{name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
     ]
 
 
@@ -74,12 +74,12 @@ async def _full_nodes() -> list[Figure]:
             await pause.during(asyncio.to_thread(_time_post, listener, each)) for each in bodies
         ]
     return [
-        Figure("5,000 whole nodes", min(latencies), "s", how),
+        Figure("5,000 full nodes", min(latencies), "s", how),
         Figure(
-            "longest pause of the loop meanwhile",
+            "longest event loop stall",
             min(pause.longest_s) * 1e3,
             "ms",
-            f"of its own work; {how}",
+            f"thread CPU time; {how}",
         ),
     ]
 

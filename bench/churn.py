@@ -103,7 +103,7 @@ def measure() -> Iterator[Figure]:
     for name in ("prod", *BASELINES):
         found = run_churn("default", name, seed=42, load=LOAD)
         how = f"{found.allocated_pct:.2f} % of all GPUs allocated, at a load of {LOAD:.0%}"
-        yield Figure(name, found.refused_pct, "% refused", how)
+        yield Figure(name, found.refused_pct, "% rejected", how)
 
 
 def run_churn(trace: str, name: str, *, seed: int, load: float) -> ChurnResult:
@@ -156,7 +156,7 @@ def main(words: list[str]) -> None:
             run_churn(trace, name, seed=seed, load=float(load)) for seed in range(first, last + 1)
         ]
         refused, allocated = np.mean(found, axis=0)
-        print(f"{trace} {load} {name:10s} refused {refused:6.3f} % allocated {allocated:6.2f} %")
+        print(f"{trace} {load} {name:10s} rejected {refused:6.3f} % allocated {allocated:6.2f} %")
 
 
 if __name__ == "__main__":

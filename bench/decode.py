@@ -23,7 +23,9 @@ def measure() -> Iterator[Figure]:
     plain = cpu_s(lambda: json.loads(data), repeat=2)
     yield Figure("typed pass", size / typed, "MB/s", f"{size:.0f} MB in {typed:.3f} s of CPU")
     yield Figure("to records", size / whole, "MB/s", f"{whole:.3f} s of CPU for 5,000 nodes")
-    yield Figure("against json.loads", plain / whole, "times", "the same bytes in the same run")
+    yield Figure(
+        "speed-up over json.loads", plain / whole, "times", "the same bytes in the same run"
+    )
     yield from _to_ledgers()
 
 

@@ -86,7 +86,7 @@ class RunningCluster(msgspec.Struct, frozen=True, kw_only=True):
 def measure() -> Iterator[Figure]:
     programs = all_programs()
     if programs is None:
-        print(f"end_to_end: nothing is measured. {MISSING}.")
+        print(f"end_to_end: skipped. {MISSING}.")
         return
     for nodes, pods in SIZES:
         yield from figures(Scenario(programs=programs, nodes=nodes, pods=pods))
@@ -102,18 +102,18 @@ def figures(situation: Scenario) -> Iterator[Figure]:
     name, pods = situation.name, situation.pods
     yield _rate(situation, seen)
     for call in ("filter", "bind"):
-        how = "at most, whole calls by our metrics"
-        yield Figure(f"{name}, {call}, half", _quantile(seen.told, call, 0.5) * 1e3, "ms", how)
-        yield Figure(
-            f"{name}, {call}, 99 of 100", _quantile(seen.told, call, 0.99) * 1e3, "ms", how
-        )
+        how = "histogram bucket upper bound"
+        yield Figure(f"{name}, {call}, p50", _quantile(seen.told, call, 0.5) * 1e3, "ms", how)
+        yield Figure(f"{name}, {call}, p99", _quantile(seen.told, call, 0.99) * 1e3, "ms", how)
     failed = seen.told.get(f'{PREFIX}_binds_total{{outcome="failed"}}', 0.0)
-    yield Figure(f"{name}, failed binds", failed, "binds", "that go to the scheduler's backoff")
+    yield Figure(f"{name}, failed binds", failed, "binds", "retried after scheduler backoff")
     asked = ", ".join(f"{count / pods:.2f} {what}" for what, count in seen.requests.items())
-    yield Figure(f"{name}, requests", sum(seen.requests.values()) / pods, "a pod", asked)
+    yield Figure(f"{name}, requests", sum(seen.requests.values()) / pods, "per pod", asked)
     spent = ", ".join(f"{whose} {used / pods * 1e3:.1f}" for whose, used in seen.cpu_s.items())
-    yield Figure(f"{name}, our CPU", seen.cpu_s[EXTENDER] / pods * 1e3, "ms a pod", f"of {spent}")
-    yield Figure(f"{name}, our memory", seen.memory_mib, "MiB", "of the whole process")
+    yield Figure(
+        f"{name}, extender CPU", seen.cpu_s[EXTENDER] / pods * 1e3, "ms/pod", f"of {spent}"
+    )
+    yield Figure(f"{name}, extender memory", seen.memory_mib, "MiB", "process RSS")
 
 
 def run(situation: Scenario) -> ScenarioResult:

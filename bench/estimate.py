@@ -34,7 +34,7 @@ def measure() -> Iterator[Figure]:
     yield Figure("50,000 pods in 100 shapes", many[0], "s", f"{many[1].node_count} new nodes")
     few, lot = _devices(pods=10, shape_count=1)[0], _devices(pods=10_000, shape_count=1)[0]
     how = f"{lot[0] * 1e3:.1f} ms for {lot[1].node_count} nodes, {few[0] * 1e3:.1f} ms for 10 pods"
-    yield Figure("10,000 equal pods against 10", lot[0] / few[0], "times", how)
+    yield Figure("10,000 identical pods vs 10", lot[0] / few[0], "times", how)
     took_s, answer = _plain()
     how = f"{took_s:.2f} s, {answer.node_count} nodes, {len(answer.placed)} pods"
     yield Figure("no devices, 51,000 pods", 51_000 / took_s, "pods/s", how)

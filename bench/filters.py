@@ -38,18 +38,18 @@ def measure() -> Iterator[Figure]:
     yield from _filter_figures(_ledger(1_000))
     yield from _filter_figures(ledger)
     took_s, told = _fit_error_s(ledger)
-    yield Figure("the sentence, 5,000 nodes", took_s * 1e3, "ms", told)
+    yield Figure("FitError, 5,000 nodes", took_s * 1e3, "ms", told)
     took_s = _revert_s(ledger)
-    yield Figure("fork, hold, revert", took_s * 1e6, "us", "a pod that others ask about")
+    yield Figure("fork, hold, revert", took_s * 1e6, "us", "a pod with inter-pod constraints")
 
 
 def _filter_figures(ledger: Ledger) -> Iterator[Figure]:
     nodes, pods = ledger.count, len(ledger.holdings)
     took_s = _unconstrained_s(ledger)
-    yield Figure(f"a pod alone, {nodes:,} nodes", took_s * 1e3, "ms", "a class never seen")
+    yield Figure(f"simple pod, {nodes:,} nodes", took_s * 1e3, "ms", "uncached class")
     took_s = _constrained_s(ledger)
     how = f"after each placement, among {pods:,} pods"
-    yield Figure(f"a pod among others, {nodes:,} nodes", took_s * 1e3, "ms", how)
+    yield Figure(f"inter-pod constraints, {nodes:,} nodes", took_s * 1e3, "ms", how)
 
 
 def _ledger(nodes: int) -> Ledger:

@@ -47,10 +47,13 @@ def measure() -> Iterator[Figure]:
             family.evaluate(ask, copy.copy(columns), rows)
 
     fits_s = cpu_s(fits, repeat=5) / len(asks)
-    yield Figure("device fit", fits_s * 1e3, "ms", f"{len(asks)} asks, {NODES} nodes x 8 cards")
+    yield Figure("device fit", fits_s * 1e3, "ms", f"{len(asks)} requests, {NODES} nodes x 8 cards")
 
     views = [view for row in range(500) if (view := ledger.view(row, "NVIDIA")) is not None]
     plain_s = cpu_s(lambda: [family.place(asks[0], view) for view in views]) * NODES / len(views)
     yield Figure(
-        "node by node", plain_s / fits_s, "times", f"{plain_s * 1e3:.0f} ms for {NODES} nodes"
+        "speed-up over per-node loop",
+        plain_s / fits_s,
+        "times",
+        f"{plain_s * 1e3:.0f} ms for {NODES} nodes",
     )

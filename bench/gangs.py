@@ -24,9 +24,9 @@ NODES, GANGS, SIZE, SHAPES, GROUPS = 1_000, 1_000, 8, 40, 20
 
 def measure() -> Iterator[Figure]:
     for name, share, max_size in (
-        ("room for all", 0.0, 50),
-        ("room for a few", 0.49, 50),
-        ("room for some", 0.49, 52),
+        ("all fit", 0.0, 50),
+        ("few fit", 0.49, 50),
+        ("some fit", 0.49, 52),
     ):
         yield _figure(name, _snapshot(share, max_size))
 

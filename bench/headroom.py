@@ -49,11 +49,11 @@ def measure() -> Iterator[Figure]:
         total = sum(int(each.counts.sum()) for each in answers)
 
     took_s = cpu_s(all_at_once, repeat=3)
-    yield Figure("30 asks", took_s, "s", f"{NODES} nodes x 8 cards, room for {total} pods")
+    yield Figure("30 requests", took_s, "s", f"{NODES} nodes x 8 cards, headroom for {total} pods")
     tables = ClassTables(picture.ledger, framework, kinds)
     each_s = cpu_s(lambda: _one_by_one(asks, tables)) / STEPPED
-    how = f"{each_s * 1e6:.0f} us a pod, over {STEPPED} pods"
-    yield Figure("one by one", each_s * total / took_s, "times", how)
+    how = f"{each_s * 1e6:.0f} us per pod, over {STEPPED} pods"
+    yield Figure("speed-up over pod-by-pod", each_s * total / took_s, "times", how)
 
 
 def _use(row: int) -> Holding:

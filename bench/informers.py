@@ -51,11 +51,11 @@ def measure() -> Iterator[Figure]:
         finally:
             process.kill()
     found = json.loads(run.stdout)
-    how = f"{found['cpu_s']:.1f} s of CPU, 5,000 nodes among them"
+    how = f"{found['cpu_s']:.1f} s of CPU, including 5,000 nodes"
     yield Figure("list, 150,000 pods", found["list_s"], "s", how)
-    yield Figure("memory, records kept", found["kept_mib"], "MiB", "of the whole process")
-    yield Figure("memory, at most", found["peak_mib"], "MiB", "of the whole process")
-    yield Figure("changes of pods", found["changes_per_s"], "1/s", f"{CHANGES:,} of them told")
+    yield Figure("memory after sync", found["kept_mib"], "MiB", "process RSS")
+    yield Figure("peak memory", found["peak_mib"], "MiB", "process RSS")
+    yield Figure("pod updates", found["changes_per_s"], "1/s", f"{CHANGES:,} watch events")
 
 
 class _Pages(BaseHTTPRequestHandler):

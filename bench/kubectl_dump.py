@@ -29,7 +29,7 @@ CREATED = "2026-11-01T06:55:24Z"
 
 def main(arguments: list[str]) -> int:
     if len(arguments) != 2 or not all(each.isdigit() for each in arguments):
-        print("Give the number of nodes and of pods, as in: bench/kubectl_dump.py 1000 5000")
+        print("usage: bench/kubectl_dump.py NODES PODS")
         return 2
     nodes, pods = map(int, arguments)
     json.dump(dump(nodes=nodes, pods=pods), sys.stdout, indent=4)

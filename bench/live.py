@@ -90,10 +90,10 @@ def _decisions(nodes: int, named: int) -> Iterator[Figure]:
     took.sort()
     median_ms, late_ms = took[len(took) // 2] / 1e6, took[len(took) * 99 // 100] / 1e6
     peer = PEER_MS[nodes, named]
-    label = f"{nodes:,} nodes, {named:,} named"
-    how = f"median; {peer / median_ms:,.0f} times faster than HAMi's {peer} ms"
+    label = f"{nodes:,} nodes, {named:,} candidates"
+    how = f"p50; {peer / median_ms:,.0f} times faster than HAMi's {peer} ms"
     yield Figure(label, median_ms, "ms", how)
-    yield Figure(f"{label}, p99", late_ms, "ms", "one decision in a hundred takes longer")
+    yield Figure(f"{label}, p99", late_ms, "ms", "CPU time")
 
 
 def _time_filter(world: SchedulerFixture, named: int) -> int:
@@ -117,7 +117,7 @@ def _rejection(world: SchedulerFixture) -> Figure:
         answer = world.live.filter(pod, names, now_s=NOW_S)
         took.append(process_time_ns() - begun)
         assert len(answer.refusals) == len(names)
-    return Figure("all of 5,000 nodes refuse", min(took) / 1e6, "ms", "with each one's reasons")
+    return Figure("5,000 nodes rejected", min(took) / 1e6, "ms", "with per-node reasons")
 
 
 def _lifecycle(world: SchedulerFixture) -> Figure:
@@ -127,7 +127,7 @@ def _lifecycle(world: SchedulerFixture) -> Figure:
     for pod, names in pods:
         _run_lifecycle(world.live, pod, names)
     rate = MEASURED / (process_time_ns() - begun) * 1e9
-    return Figure("pods all the way, nobody else", rate, "pods/s", "5,000 nodes, 500 named")
+    return Figure("filter to bind, without I/O", rate, "pods/s", "5,000 nodes, 500 candidates")
 
 
 def _run_lifecycle(live: DeviceScheduler, pod: Pod, names: Sequence[str]) -> None:

@@ -28,7 +28,7 @@ PLAIN_PODS = 12
 TIMES = 10
 REPLAYS = {
     "FGD": ("default", "fgd"),
-    "FGD, models asked for": ("gpuspec33", "fgd"),
+    "FGD, model constraints": ("gpuspec33", "fgd"),
     "BestFit": ("default", "bestfit"),
     "HAMi": ("default", "hami-default"),
 }
@@ -67,8 +67,8 @@ def _against_plain(workload: TraceWorkload) -> Figure:
     plain_s = cpu_s(lambda: [world.place(pod, "fgd") for pod in first]) / PLAIN_PODS
     count = len(workload.arrivals)
     ours_s = cpu_s(lambda: _decided(workload, "fgd", count), repeat=3) / count
-    how = f"{ours_s * 1e6:.0f} µs a pod, plain {plain_s * 1e3:.0f} ms on {PLAIN_PODS} pods"
-    return Figure("against the plain rules", plain_s / ours_s, "times", how)
+    how = f"{ours_s * 1e6:.0f} µs per pod, reference {plain_s * 1e3:.0f} ms on {PLAIN_PODS} pods"
+    return Figure("speed-up over reference", plain_s / ours_s, "times", how)
 
 
 def _memory(workload: TraceWorkload) -> Figure:

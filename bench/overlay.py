@@ -15,9 +15,7 @@ ROUNDS = 2_000
 def measure() -> Iterator[Figure]:
     small, large = _round_s(100), _round_s(5_000)
     yield Figure("fork, add, hold, revert", large * 1e6, "us", "on 5,000 nodes x 8 cards")
-    yield Figure(
-        "5,000 nodes against 100", large / small, "times", "the same round in the same run"
-    )
+    yield Figure("5,000 nodes vs 100", large / small, "times", "the same round in the same run")
 
 
 def _round_s(nodes: int) -> float:

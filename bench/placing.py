@@ -40,18 +40,18 @@ def measure() -> Iterator[Figure]:
     how = f"5,000 nodes x 8, 100 classes; {1 / rate_s / PEER:,.0f} times HAMi's {PEER}"
     yield Figure("100 classes", 1 / rate_s, "pods/s", how)
     plain_s = world.place_plainly(10)
-    how = f"{plain_s * 1e3:.0f} ms a pod when every node is asked"
-    yield Figure("100 classes against node by node", plain_s / rate_s, "times", how)
+    how = f"{plain_s * 1e3:.0f} ms per pod with a per-node loop"
+    yield Figure("100 classes, speed-up over per-node loop", plain_s / rate_s, "times", how)
     yield from _trial_figures(world)
     del world
     gc.collect()
     many_s = PlacementFixture(5_000, classes=1_000).place(MEASURED)
-    yield Figure("1,000 classes", 1 / many_s, "pods/s", "more than tables are kept for")
+    yield Figure("1,000 classes", 1 / many_s, "pods/s", "exceeds the table cache")
     gc.collect()
     large = PlacementFixture(20_000, classes=100)
     large_s = large.place(MEASURED)
-    how = f"{large_s * 1e6:.0f} us a pod against {rate_s * 1e6:.0f} us"
-    yield Figure("20,000 nodes against 5,000", large_s / rate_s, "times", how)
+    how = f"{large_s * 1e6:.0f} us per pod vs {rate_s * 1e6:.0f} us"
+    yield Figure("20,000 nodes vs 5,000", large_s / rate_s, "times", how)
     del large
     gc.collect()
     yield _memory()
@@ -118,7 +118,7 @@ def _first_sight(world: PlacementFixture) -> Figure:
         for index in range(200, 240)
     ]
     took_s = cpu_s(lambda: [best_fit(each, world.tables) for each in classes]) / len(classes)
-    return Figure("first sight of a class", took_s * 1e3, "ms", "5,000 nodes x 8, best node chosen")
+    return Figure("uncached class", took_s * 1e3, "ms", "5,000 nodes x 8, best node chosen")
 
 
 def _trial_figures(world: PlacementFixture) -> Iterator[Figure]:
@@ -126,8 +126,8 @@ def _trial_figures(world: PlacementFixture) -> Iterator[Figure]:
     small = PlacementFixture(500, classes=100)
     large_s, small_s = _trial_s(world), _trial_s(small)
     yield Figure("fork, place, revert", large_s * 1e6, "us", "one pod with a card, 5,000 nodes x 8")
-    how = f"{large_s * 1e6:.0f} us against {small_s * 1e6:.0f} us"
-    yield Figure("fork, place, revert: 5,000 nodes against 500", large_s / small_s, "times", how)
+    how = f"{large_s * 1e6:.0f} us vs {small_s * 1e6:.0f} us"
+    yield Figure("fork, place, revert: 5,000 nodes vs 500", large_s / small_s, "times", how)
 
 
 def _trial_s(world: PlacementFixture) -> float:
@@ -160,7 +160,7 @@ def _memory() -> Figure:
     del kept
     each = (devices - without) / (5_000 * 8)
     return Figure(
-        "memory", each, "bytes", "a device, with its record; nodes without devices deducted"
+        "memory", each, "bytes", "per device, with its record; nodes without devices deducted"
     )
 
 

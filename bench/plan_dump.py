@@ -17,7 +17,7 @@ NODES, PLACED, PENDING, SHAPES, GROUPS = 1_000, 18_000, 2_000, 40, 20
 
 
 def measure() -> Iterator[Figure]:
-    for name, share in (("with room", 0.05), ("full nodes", 0.49)):
+    for name, share in (("free nodes", 0.05), ("full nodes", 0.49)):
         dump = clusters.dump(
             nodes=NODES,
             placed=PLACED,

@@ -19,8 +19,8 @@ def measure() -> Iterator[Figure]:
     judged = sum(report.judged for report in reports)
     unlike = sum(len(report.unlike) for report in reports)
     how = f"{len(reports):,} scenarios, one pod on one node each"
-    yield Figure("answers", judged, "answers", how)
-    yield Figure("differ with tables off", unlike, "answers", f"of {judged:,}")
+    yield Figure("results", judged, "results", how)
+    yield Figure("cache mismatches", unlike, "results", f"of {judged:,}")
 
 
 def _reports() -> Iterator[ScenarioReport]:

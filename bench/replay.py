@@ -16,8 +16,8 @@ REQUEST = ReplayRequest(policy="binpack/spread", against="spread/binpack")
 
 
 def measure() -> Iterator[Figure]:
-    yield _measured("room for all", nodes=5_000, placed=PODS)
-    yield _measured("room for a few", nodes=500, placed=0)
+    yield _measured("all fit", nodes=5_000, placed=PODS)
+    yield _measured("few fit", nodes=500, placed=0)
 
 
 def _measured(name: str, *, nodes: int, placed: int) -> Figure:
@@ -28,4 +28,4 @@ def _measured(name: str, *, nodes: int, placed: int) -> Figure:
     reports: list[ReplayReport] = []
     took_s = cpu_s(lambda: reports.append(run(found, REQUEST, clock=world.MonotonicClock())))
     refused = reports[-1].runs[0].refused
-    return Figure(name, took_s, "s", f"{nodes} nodes x 8, {PODS} pods, {refused} refused")
+    return Figure(name, took_s, "s", f"{nodes} nodes x 8, {PODS} pods, {refused} rejected")

@@ -41,7 +41,7 @@ LISTED: Final = tuple(
 
 def measure() -> Iterator[Figure]:
     seconds = cpu_s(_evaluations, repeat=3) / EVALUATIONS
-    how = f"{POLICIES} policies, from the bytes of their answers to the decision"
+    how = f"{POLICIES} policies, from response bytes to decision"
     yield Figure("evaluation", 1000 * seconds, "ms", how)
     yield Figure(
         "snapshot", 1e6 * run(_snapshots()), "µs", f"{MEMBERS} members, {POLICIES} policies"

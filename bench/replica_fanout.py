@@ -42,8 +42,8 @@ def measure() -> Iterator[Figure]:
     with tempfile.TemporaryDirectory() as folder:
         took = sorted(asyncio.run(_measured(Path(folder))))
     how = f"{MEMBERS:,} members in {PROCESSES} processes, the slowest of {CHANGES} changes"
-    yield Figure("seen by all", took[-1], "s", how)
-    yield Figure("seen by all, median", took[len(took) // 2], "s", "of the changes")
+    yield Figure("propagation, max", took[-1], "s", how)
+    yield Figure("propagation, p50", took[len(took) // 2], "s", f"{CHANGES} changes")
 
 
 async def _measured(folder: Path) -> list[float]:

@@ -68,7 +68,7 @@ def _idle(fleet: MemberGroup) -> Iterator[Figure]:
     rate = (_etcd_requests(followers) - asked) / for_s / len(followers)
     yield Figure("CPU of an idle member", idle, "% of a core", f"the mean over {for_s:.0f} s")
     yield Figure("CPU of a leader", shares[leader.name], "% of a core", "one metric every 20 s")
-    yield Figure("requests of an idle member", rate, "/s", "that etcd is asked")
+    yield Figure("requests of an idle member", rate, "/s", "to etcd")
     yield Figure("memory of a member", max(map(_rss_mib, followers)), "MiB", "resident")
 
 
@@ -89,7 +89,7 @@ def _labels(fleet: MemberGroup) -> Figure:
             time.sleep(0.01)
         took_s.append(last.application.news("target_changed")[-1].at_s - begun_s)
     return Figure(
-        "label after a change", max(took_s), "s", f"from the order, the slowest of {CHANGES}"
+        "label propagation", max(took_s), "s", f"from a manual override, the slowest of {CHANGES}"
     )
 
 
@@ -100,7 +100,7 @@ def _fail_over(fleet: MemberGroup) -> Figure:
     begun_s = time.monotonic()
     fleet.leader(but=killed)
     return Figure(
-        "leader fail-over", time.monotonic() - begun_s, "s", "after a kill, with a lease of 15 s"
+        "leader failover", time.monotonic() - begun_s, "s", "after a kill, with a lease of 15 s"
     )
 
 

@@ -90,7 +90,7 @@ def main(names: list[str]) -> int:
     """Run these benchmarks, all if none is named, and return the exit status."""
     unknown = sorted(set(names) - set(BENCHES))
     if unknown:
-        print(f"{', '.join(unknown)}: no such benchmark; there are {', '.join(BENCHES)}")
+        print(f"{', '.join(unknown)}: unknown benchmark; choose from {', '.join(BENCHES)}")
         return 2
     gc.disable()  # As in the CLI.
     budgets = tomllib.loads((ROOT / "budgets.toml").read_text())

@@ -39,7 +39,7 @@ def measure() -> Iterator[Figure]:
     pods = [_pod(app, REPLICAS) for app in range(ROUNDS)]
     asks = [build_scoring_info(pod) for pod in pods]
     first_s = cpu_s(lambda: [scoring.score(ask, ledger, rows) for ask in asks]) / ROUNDS
-    yield Figure("first of a kind", first_s * 1e3, "ms", f"{NODES} nodes, {APPS * REPLICAS} pods")
+    yield Figure("uncached class", first_s * 1e3, "ms", f"{NODES} nodes, {APPS * REPLICAS} pods")
 
     def place_and_score() -> None:
         for ask, pod in zip(asks, pods, strict=True):
@@ -52,10 +52,10 @@ def measure() -> Iterator[Figure]:
 
     next_s = cpu_s(place_and_score, repeat=5) / ROUNDS / 2
     count = len(scoring.score(asks[0], ledger, rows).plugins)
-    yield Figure("next of a kind", next_s * 1e3, "ms", f"{count} plugins on {NODES} nodes")
+    yield Figure("cached class", next_s * 1e3, "ms", f"{count} plugins on {NODES} nodes")
     plain_s = _plain_s(pods[0], ledger)
     how = f"{plain_s:.0f} s for {NODES} nodes, in clusters of {PLAIN_NODES}"
-    yield Figure("node by node", plain_s / next_s, "times", how)
+    yield Figure("speed-up over per-node loop", plain_s / next_s, "times", how)
 
 
 def _ledger() -> Ledger:

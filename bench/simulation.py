@@ -40,7 +40,7 @@ def measure() -> Iterator[Figure]:
         yield from _called(f"{nodes:,} nodes", bare, peer=peer)
         gc.collect()
     whole = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
-    yield from _called("5,000 whole nodes", whole)
+    yield from _called("5,000 full nodes", whole)
     gc.collect()
     yield from _placed()
     yield from _evaluated()
@@ -57,7 +57,7 @@ def _called(name: str, nodes: list[Json], *, peer: int = 0) -> Iterator[Figure]:
     size = f"{len(body) / 1e6:.0f} MB"
     how = f"{size}, HAMi takes {peer} ms" if peer else size
     yield Figure(name, min(first_ms), "ms", how)
-    yield Figure(f"{name}, seen again", min(again_ms), "ms", size)
+    yield Figure(f"{name}, cached", min(again_ms), "ms", size)
 
 
 def _placed() -> Iterator[Figure]:
@@ -89,8 +89,8 @@ def _placed() -> Iterator[Figure]:
     one = encoded({"Pod": pod(0, gpumem=1000), "Nodes": {"items": nodes}})
     given = build_context()
     call_s = cpu_s(lambda: filter_simulation(one, given).body, repeat=TRIES)
-    how = f"{call_s * 1e3:.1f} ms for 1,000 nodes, {1e6 / rate:.0f} µs a pod"
-    yield Figure("a call against a place", call_s * rate, "times", how)
+    how = f"{call_s * 1e3:.1f} ms for 1,000 nodes, {1e6 / rate:.0f} µs per pod"
+    yield Figure("session speed-up over stateless call", call_s * rate, "times", how)
 
 
 def _evaluated() -> Iterator[Figure]:
@@ -100,10 +100,8 @@ def _evaluated() -> Iterator[Figure]:
     def evaluate() -> None:
         assert service.call("client", "session", "evaluate", body, AT).status == 200
 
-    yield Figure(
-        "first evaluation, 5,000 nodes", cpu_s(evaluate) * 1e3, "ms", "a class not met before"
-    )
-    yield Figure("evaluation, 5,000 nodes", cpu_s(evaluate, repeat=20) * 1e3, "ms", "a known class")
+    yield Figure("first evaluation, 5,000 nodes", cpu_s(evaluate) * 1e3, "ms", "uncached class")
+    yield Figure("evaluation, 5,000 nodes", cpu_s(evaluate, repeat=20) * 1e3, "ms", "cached class")
 
 
 def _estimated() -> Iterator[Figure]:

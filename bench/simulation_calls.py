@@ -56,7 +56,7 @@ def measure() -> Iterator[Figure]:
             yield from _concurrent("5,000 nodes", nodes, server, process)
         whole = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
         with serving(pki) as (server, process):
-            yield from _concurrent("5,000 whole nodes", whole, server, process)
+            yield from _concurrent("5,000 full nodes", whole, server, process)
         yield from _interference(pki, nodes)
 
 
@@ -131,7 +131,7 @@ def _placed(server: Server) -> Figure:
             answer = client.call(ApiCall(method="POST", path=path, body=body, answer=PlaceAnswer))
             assert all(each.placed for each in answer.results)
         took_s = time.perf_counter() - begun_s
-    how = f"{NODES:,} nodes, batches of {BATCH}, one after the other"
+    how = f"{NODES:,} nodes, batches of {BATCH}, sequential"
     return Figure("pods placed over HTTP", BATCH * BATCHES / took_s, "pods/s", how)
 
 
@@ -151,12 +151,10 @@ def _concurrent(
         latencies = sorted(each for many in callers.map(ask, range(CALLERS)) for each in many)
         took_s = time.perf_counter() - begun_s
     size = f"{len(body) / 1e6:.0f} MB"
-    yield Figure(f"{name}, one caller", min(alone) * 1e3, "ms", f"{size}, the best")
-    how = f"{size}, {len(latencies)} calls, {len(latencies) / took_s:.1f} a second"
-    yield Figure(
-        f"{name}, {CALLERS} callers, half", latencies[len(latencies) // 2] * 1e3, "ms", how
-    )
-    yield Figure(f"{name}, {CALLERS} callers, memory", _peak_mib(process), "MiB", "the most it had")
+    yield Figure(f"{name}, 1 client", min(alone) * 1e3, "ms", f"{size}, the best")
+    how = f"{size}, {len(latencies)} calls, {len(latencies) / took_s:.1f} per second"
+    yield Figure(f"{name}, {CALLERS} clients, p50", latencies[len(latencies) // 2] * 1e3, "ms", how)
+    yield Figure(f"{name}, {CALLERS} clients, memory", _peak_mib(process), "MiB", "peak RSS")
 
 
 def _timed(client: Client, call: ApiCall[IgnoredResponse]) -> float:
@@ -184,9 +182,9 @@ def _interference(pki: SimulationPki, nodes: list[dict[str, Any]]) -> Iterator[F
         meanwhile = asyncio.run(calls.time_filter_calls(world, bodies))[calls.WARM_CALLS :]
     for name, latencies in (("without simulations", alone), ("with simulations", meanwhile)):
         latencies.sort()
-        how = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, half {latencies[len(latencies) // 2] * 1e3:.2f} ms"
+        how = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, p50 {latencies[len(latencies) // 2] * 1e3:.2f} ms"
         yield Figure(
-            f"live filter {name}, 99 of 100", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how
+            f"live filter {name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how
         )
 
 

@@ -26,7 +26,7 @@ def measure() -> Iterator[Figure]:
         f"{len(as_yaml) / 1e6:.0f} MB of YAML in {yaml_s:.2f} s of CPU, "
         f"{len(as_json) / 1e6:.0f} MB of JSON in {json_s:.2f} s"
     )
-    yield Figure("YAML against JSON", yaml_s / json_s, "times", how)
+    yield Figure("YAML vs JSON", yaml_s / json_s, "times", how)
 
 
 def _plan_cpu_s(text: str) -> float:

@@ -28,10 +28,10 @@ REGION: Final = re.compile(
     re.DOTALL,
 )
 VERBATIM: Final = "\b\n"
-STALE: Final = "The part about {} is out of date: run `make pages`."
-UNKNOWN: Final = "There is no command for the part `{}`: remove it or correct its name."
+STALE: Final = "The section for {} is out of date: run `make pages`."
+UNKNOWN: Final = "No command matches the section `{}`: remove it or correct its name."
 MISSING_REGION: Final = (
-    "The {part} of `springtide {command}` has no place in any page: add the lines "
+    "The {part} of `springtide {command}` is missing from the docs: add the lines "
     "`<!-- made by tools/command_pages.py: {command} {part} -->` and `<!-- end -->`, "
     "and run `make pages`."
 )
@@ -39,7 +39,7 @@ MISSING_REGION: Final = (
 
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--check", action="store_true", help="write nothing, say what is stale")
+    parser.add_argument("--check", action="store_true", help="report stale pages without writing")
     if not parser.parse_args(arguments).check:
         for page in pages(DOCS):
             page.write_text(regenerate(page.read_text("utf-8")), "utf-8")
@@ -166,9 +166,9 @@ def meaning(option: click.Option) -> str:
     if isinstance(option.type, click.Choice):
         sentences.append(f"One of {', '.join(f'`{word}`' for word in option.type.choices)}.")
     if isinstance(option.show_default, str):
-        sentences.append(f"Unless given: {plain(option.show_default)}.")
+        sentences.append(f"Default: {plain(option.show_default)}.")
     elif option.show_default and not option.is_flag:
-        sentences.append(f"Unless given: `{option.default}`.")
+        sentences.append(f"Default: `{option.default}`.")
     return " ".join(sentences)
 
 

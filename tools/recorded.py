@@ -56,7 +56,7 @@ Replay = Callable[[Case, Path], CaseResult]
 def main(arguments: list[str] | None = None) -> int:
     options = _parser().parse_args(arguments)
     if options.strict and options.peer != "hami":
-        print("--strict is about hami alone: leave it out.", file=sys.stderr)
+        print("--strict applies only to hami.", file=sys.stderr)
         return 2
     replay = replay_hami_strictly if options.strict else REPLAYS[options.peer]
     passed, failed, shown = 0, 0, 0
@@ -84,11 +84,11 @@ def replay_kube(case: Case, path: Path) -> CaseResult:
     if kind in PLAIN:
         differences = PLAIN[kind](case)
         if differences and kind == "quantities" and base.is_listed_difference(case):
-            return skipped("quantity outside 64 bits, negative or out of reach")
+            return skipped("quantity outside 64 bits, negative or with an extreme exponent")
         return compared(differences)
     differences = kube.replay_filters(case)
     if differences and kube_attempt.is_listed_difference(case, differences):
-        return skipped("spread counts from which preemption takes pods that they never held")
+        return skipped("preemption subtracts terminating pods from topology spread counts")
     return compared(differences)
 
 
@@ -168,8 +168,8 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("peer", choices=sorted(REPLAYS))
     parser.add_argument("paths", nargs="+", type=Path, metavar="PATH")
     parser.add_argument("--topic", default="", help="only scenarios whose id begins with this")
-    parser.add_argument("--show", type=int, default=10, help="how many failed scenarios to print")
-    parser.add_argument("--strict", action="store_true", help="answer as HAMi does, oddities too")
+    parser.add_argument("--show", type=int, default=10, help="number of failed scenarios to print")
+    parser.add_argument("--strict", action="store_true", help="reproduce HAMi's quirks")
     return parser
 
 

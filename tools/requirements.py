@@ -31,62 +31,62 @@ ROW: Final = re.compile(
 STALE: Final = "The page is out of date: run `make pages`."
 
 REQUIREMENTS: Final = {
-    1: "the controller lives in the members; nothing else is needed for suggestions",
+    1: "the controller runs in the members and needs no other component",
     2: "the library never writes the replicas of a workload",
     3: "a metrics adapter and a native HPA object can be deployed",
-    4: "expected replicas, Target and Ready are told separately, and each can be seen",
-    5: "nothing is on unless controller and metrics are; members still get their labels",
-    6: "built-in policies, and any number of one's own",
+    4: "expected replicas, Target and Ready are reported separately",
+    5: "scaling requires the controller and metrics to be enabled; labels do not",
+    6: "built-in policies and any number of custom ones",
     7: "a suggestion is the total over the threshold, rounded up exactly",
     8: "of several policies the largest suggestion wins",
     9: "step, window and bounds, in this order; bounds last",
-    10: "thresholds each way, and nothing changes between them",
-    11: "a mean is never divided by what one replica carries",
-    12: "an unknown input never lowers anything, and is told",
-    13: "applications plug providers in",
+    10: "separate scale-up and scale-down thresholds, with no change between them",
+    11: "a mean is never divided by the per-replica threshold",
+    12: "unknown input is reported and never causes a scale-down",
+    13: "applications can register providers",
     14: "age, coverage, bounds, step and window for each policy",
-    15: "counters through rates; histograms joined first, then their quantile",
-    16: "defaults of the schema, and those of a deployment",
+    15: "counters use rates; histograms are merged before taking a quantile",
+    16: "schema defaults and deployment defaults",
     17: "the two label keys, with values 1 and 0",
     18: "members are selected by Ready or by Target",
-    19: "readiness of Kubernetes, Ready and Target do not follow from each other",
-    20: "a round has a start, an end and a scaling",
-    21: "from the start on a leaving member is no Target",
-    22: "from the end on it stays Ready while it holds state",
-    23: "without a check nothing protects, and that is told",
-    24: "a new member is Ready when its application says so",
+    19: "Kubernetes readiness, Ready and Target are independent",
+    20: "a round has a start, an end and a scaling time",
+    21: "a departing member leaves the Target when the round starts",
+    22: "after the round ends, it stays Ready while it holds state",
+    23: "a missing stateful check means no protection, and is reported",
+    24: "a new member is Ready when its application reports ready",
     25: "the first time takes about a minute",
-    26: "labels move nothing: they tell the application",
-    27: "hooks for whatever moves state without interruption",
+    26: "labels only notify the application; they move no state",
+    27: "hooks for migrating state without interruption",
     28: "skewed clocks, partitions, kills and late executors each have a test",
-    29: "labels are published once a change, and again after a reconnect",
-    30: "expected replicas of one workload are joined by the maximum",
-    31: "the number of a member is its floor while it is Ready",
-    32: "a pod's number is its ordinal and one",
-    33: "elsewhere it is the place in the order of all",
+    29: "labels are published once per change and after a reconnect",
+    30: "a workload's expected replicas are aggregated by maximum",
+    31: "a Ready member exports its index as the floor",
+    32: "a pod's member index is its ordinal plus one",
+    33: "without ordinals, the index is the position among all members",
     34: "the floor follows Ready, not a count of objects",
     35: "the exported name is verified, at the start and each minute",
     36: "the floor keeps a StatefulSet from deleting a stateful ordinal",
     37: "ordinals that do not start at zero are corrected",
-    38: "Deployments need coordination, or are refused",
-    39: "both metrics stand in one HPA",
+    38: "Deployments are rejected unless coordination is enabled",
+    39: "both metrics are in one HPA",
     40: "an HPA never multiplies by the current replicas",
     41: "metrics cover one workload only",
     42: "step 1: observe without moving anything",
     43: "step 2: callbacks and migration, with old members serving",
     44: "step 3: adapter and HPA, or an executor",
-    45: "step 4: scale-down is opened last",
+    45: "step 4: scale-down is enabled last",
     46: "failed, old or missing metrics cause no wrong scale-down",
-    47: "a new leader or a repeated policy causes nothing twice",
-    48: "a migration that is slow keeps its member",
-    49: "a kill is told from a drain",
-    50: "without adapter or store things stay visible, and are checked afterwards",
-    51: "a write that began is not yet durable, and can be waited for",
+    47: "a new leader or a repeated policy causes no duplicate action",
+    48: "a slow migration keeps its member running",
+    49: "a kill is distinguished from a drain",
+    50: "adapter and store outages are visible, and state is rechecked afterwards",
+    51: "callers can wait for a write to become durable",
     52: "watchers reconnect, compact and read again in order",
-    53: "a new leader waits for one pull",
-    54: "observers never block, and labels stay few",
+    53: "a new leader waits for one metric poll",
+    54: "observers never block, and label cardinality is bounded",
     55: "one leader at most changes the status",
-    56: "executors do nothing twice and spare who is Ready",
+    56: "executors are idempotent and spare Ready members",
     57: "no configuration deletes protected members silently",
     58: "a crash never lowers the floor",
 }
@@ -94,29 +94,29 @@ ROWS: Final = {
     "A": ("arithmetic", 16), "P": ("combination and validity", 19), "C": ("windows", 13),
     "W": ("rounds", 13), "L": ("labels", 21), "N": ("leadership", 6), "M": ("adapter", 19),
     "H": ("arithmetic of the HPA", 17), "K": ("workloads", 7), "X": ("executors", 6),
-    "Z": ("answers of Prometheus", 14), "F": ("faults", 28),
+    "Z": ("Prometheus responses", 14), "F": ("faults", 28),
 }  # fmt: skip
 HEAD: Final = """# Requirements on stateful replicas, and their tests
 
 <!-- made by tools/requirements.py: run `make pages` -->
 
-"In part" means that the tests show what the engine does of it; the rest needs parts that are not
-there yet. "Not yet" means that nothing is tested. How a number comes about is told in [replicas.md](replicas.md).
+"In part" means that the tests cover only part of the requirement, and "not yet" that none covers it.
+The replica calculation is described in [replicas.md](replicas.md).
 
-| requirement | what is asked | tests |
+| requirement | description | tests |
 | --- | --- | --- |
 """
 ROWS_HEAD: Final = """
-## Rows of the tables of cases
+## Case coverage
 
-| table | about | rows with a test | on real processes | not yet |
+| table | topic | tested cases | on real processes | not yet |
 | --- | --- | --- | --- | --- |
 """
 
 
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--check", action="store_true", help="write nothing, say what is stale")
+    parser.add_argument("--check", action="store_true", help="report stale pages without writing")
     if not parser.parse_args(arguments).check:
         (ROOT / PAGE).write_text(page(ROOT), "utf-8")
     findings = list(find_problems(ROOT))
@@ -128,11 +128,11 @@ def main(arguments: list[str]) -> int:
 def find_problems(root: Path) -> Iterator[str]:
     """Yield messages for unknown IDs and a stale page."""
     for number in sorted(claims(root).keys() - REQUIREMENTS.keys()):
-        yield f"A test covers R-{number}, which nobody asks for: correct its number."
+        yield f"A test covers R-{number}, which is not a requirement: correct its number."
     for row in sorted(rows(root)):
         group, _, place = row.partition("-")
         if not 1 <= int(place) <= ROWS[group][1]:
-            yield f"A test is named after {row}, which no table has: correct its number."
+            yield f"A test is named after {row}, which is not a known case: correct its number."
     path = root / PAGE
     if not path.exists() or path.read_text("utf-8") != page(root):
         yield STALE

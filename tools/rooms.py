@@ -48,7 +48,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 bad.append(outcome.seed)
                 _print_violations(outcome)
     print(_summary(outcomes, time.monotonic() - began_s))
-    print(f"{len(bad)} of {len(seeds)} seeds went wrong{_listed(bad)}.")
+    print(f"{len(bad)} of {len(seeds)} seeds failed{_listed(bad)}.")
     return 1 if bad else 0
 
 
@@ -72,14 +72,14 @@ def _real(seeds: range, faults: tuple[str, ...], *, seconds: float, etcd: str) -
         outcome = asyncio.run(run_demo(plan, said.append))
         tally = outcome.checker.tally
         print(
-            f"run {seed}: {outcome.moved} moves, {tally.asked} requests, {tally.again} again, "
+            f"run {seed}: {outcome.moved} moves, {tally.asked} requests, {tally.again} retried, "
             f"{tally.failed} failed",
             flush=True,
         )
         if not outcome.is_well:
             bad.append(seed)
             print("\n".join(said), flush=True)
-    print(f"{len(bad)} of {len(seeds)} runs went wrong{_listed(bad)}.")
+    print(f"{len(bad)} of {len(seeds)} runs failed{_listed(bad)}.")
     return 1 if bad else 0
 
 
@@ -93,9 +93,9 @@ def _summary(outcomes: Sequence[ScenarioOutcome], seconds: float) -> str:
     failed = sum(each.tally.failed for each in outcomes)
     again = sum(each.tally.again for each in outcomes)
     return (
-        f"{len(outcomes)} lives in {seconds:.0f} s: {sum(each.moves for each in outcomes)} moves, "
+        f"{len(outcomes)} scenarios in {seconds:.0f} s: {sum(each.moves for each in outcomes)} moves, "
         f"{sum(each.boots for each in outcomes)} starts, {options} requests, of which {again} were "
-        f"answered by another member than the first and {failed} not in time."
+        f"retried and {failed} timed out."
     )
 
 
@@ -105,15 +105,23 @@ def _listed(seeds: Sequence[int]) -> str:
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--seeds", type=int, default=20, help="so many seeds")
-    parser.add_argument("--first", type=int, default=1, help="the first of them")
-    parser.add_argument("--seed", type=int, help="only this one")
-    parser.add_argument("--real", action="store_true", help="with processes, in real time")
-    parser.add_argument("--runs", type=int, default=10, help="so many, with --real")
-    parser.add_argument("--seconds", type=float, default=20.0, help="so long each, with --real")
-    parser.add_argument("--etcd", default="", help="the program of an etcd to meet in, with --real")
-    parser.add_argument("--story", action="store_true", help="print what broke, with --seed")
-    parser.add_argument("--faults", default=",".join(FAULTS), help="what may break")
+    parser.add_argument("--seeds", type=int, default=20, help="number of seeds")
+    parser.add_argument("--first", type=int, default=1, help="first seed")
+    parser.add_argument("--seed", type=int, help="run only this seed")
+    parser.add_argument(
+        "--real", action="store_true", help="use real processes instead of virtual time"
+    )
+    parser.add_argument("--runs", type=int, default=10, help="number of runs, with --real")
+    parser.add_argument(
+        "--seconds", type=float, default=20.0, help="duration of each run, with --real"
+    )
+    parser.add_argument("--etcd", default="", help="path of an etcd binary, with --real")
+    parser.add_argument(
+        "--story", action="store_true", help="print the injected faults, with --seed"
+    )
+    parser.add_argument(
+        "--faults", default=",".join(FAULTS), help="comma-separated faults to inject"
+    )
     parser.add_argument("--processes", type=int, default=PROCESSES)
     return parser
 

@@ -45,7 +45,7 @@ def schema(command: str) -> dict[str, object]:
     definitions = {name: made["$defs"][name] for name in sorted(made["$defs"])}
     return {
         "$schema": DIALECT,
-        "title": f"{command.title()} of {API_VERSION}: what `springtide {called} -o json` prints",
+        "title": f"{command.title()} of {API_VERSION}: output of `springtide {called} -o json`",
         "$ref": made["$ref"],
         "$defs": definitions,
     }

@@ -138,7 +138,9 @@ def resident_mib(pid: int) -> float:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--pods", type=int, default=20_000, help="how many (%(default)s)")
+    parser.add_argument(
+        "--pods", type=int, default=20_000, help="number of pods (default: %(default)s)"
+    )
     asked = parser.parse_args()
     programs = all_programs()
     if programs is None:
@@ -149,11 +151,11 @@ def main() -> int:
             programs, Path(folder), pods=asked.pods, tell=lambda text: print(text, flush=True)
         )
     rate = came.pods / came.took_s
-    print(f"{came.pods:,} pods came and went in {came.took_s:.0f} s, {rate:.0f} a second.")
+    print(f"{came.pods:,} pods created and deleted in {came.took_s:.0f} s, {rate:.0f} per second.")
     print(
         f"Binds: {came.outcomes}. Memory: {came.memory_mib[0]:.0f} to {came.memory_mib[-1]:.0f} MiB."
     )
-    print("Nothing is left." if not came.left else f"Left: {came.left}")
+    print("No leaks." if not came.left else f"Leaked: {came.left}")
     return 1 if came.left else 0
 
 

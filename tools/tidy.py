@@ -69,9 +69,7 @@ def undocumented_reasons(root: Path) -> Iterator[Finding]:
     for path in sorted((root / "src").rglob("*.py")):
         for line, reason in reasons_in(path):
             if f"`{reason}`" not in text:
-                sentence = (
-                    f"Reason {reason} is not in {REASONS}: add a line that says what it means."
-                )
+                sentence = f"Reason {reason} is not in {REASONS}: document it there."
                 yield make_finding(root, path, line, sentence)
 
 
@@ -98,7 +96,7 @@ def addresses_in_locks(root: Path) -> Iterator[Finding]:
         for line, text in lines_of(path):
             if ADDRESS.search(text):
                 yield make_finding(
-                    root, path, line, "A lock names no address: compile it by `make lock`."
+                    root, path, line, "Lock files must not contain URLs: run `make lock`."
                 )
 
 
@@ -108,9 +106,7 @@ def incomplete_locks(root: Path) -> Iterator[Finding]:
     for lock, names in ((RUN_LOCK, runtime), (DEV_LOCK, runtime | development)):
         locked = {package_name(text) for _, text in lines_of(root / lock) if "==" in text}
         for name in sorted(names - locked):
-            yield make_finding(
-                root, root / lock, 1, f"The lock lacks {name}: compile it by `make lock`."
-            )
+            yield make_finding(root, root / lock, 1, f"The lock lacks {name}: run `make lock`.")
 
 
 def unexplained_dependencies(root: Path) -> Iterator[Finding]:
@@ -118,7 +114,7 @@ def unexplained_dependencies(root: Path) -> Iterator[Finding]:
     runtime, development = declared(root)
     explained = {word.lower() for word in PACKAGE.findall(read(root / DEPENDENCIES))}
     for name in sorted((runtime | development) - explained):
-        sentence = f"{name} is not in {DEPENDENCIES}: add a line that says why it is needed."
+        sentence = f"{name} is not in {DEPENDENCIES}: explain there why it is needed."
         yield make_finding(root, root / "pyproject.toml", 1, sentence)
 
 
@@ -127,9 +123,7 @@ def machine_paths(root: Path) -> Iterator[Finding]:
     for path in sources(root, SOURCE_SUFFIXES):
         for line, text in lines_of(path):
             if hit := MACHINE_PATH.search(text):
-                sentence = (
-                    f"{hit[0]} is a folder of one machine: write a path relative to the root."
-                )
+                sentence = f"{hit[0]} is machine-specific: use a path relative to the root."
                 yield make_finding(root, path, line, sentence)
 
 
@@ -162,8 +156,10 @@ def stale_schema(root: Path) -> Iterator[Finding]:
         command = [sys.executable, str(SCHEMA_TOOL), path.name.partition(".")[0]]
         made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
         if made.returncode != 0:
-            last = (made.stderr.strip().splitlines() or ["it said nothing"])[-1]
-            yield make_finding(root, root / SCHEMA_TOOL, 1, f"The schema cannot be made: {last}.")
+            last = (made.stderr.strip().splitlines() or ["no error output"])[-1]
+            yield make_finding(
+                root, root / SCHEMA_TOOL, 1, f"The schema cannot be generated: {last}."
+            )
         elif made.stdout != read(path):
             yield make_finding(root, path, 1, "The schema is out of date: run `make schema`.")
 
@@ -175,9 +171,9 @@ def stale_definition(root: Path) -> Iterator[Finding]:
     command = [sys.executable, str(DEFINITION_TOOL)]
     made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     if made.returncode != 0:
-        last = (made.stderr.strip().splitlines() or ["it said nothing"])[-1]
+        last = (made.stderr.strip().splitlines() or ["no error output"])[-1]
         yield make_finding(
-            root, root / DEFINITION_TOOL, 1, f"The definition cannot be made: {last}."
+            root, root / DEFINITION_TOOL, 1, f"The definition cannot be generated: {last}."
         )
     elif made.stdout != read(root / DEFINITION):
         yield make_finding(
@@ -200,7 +196,7 @@ def stale_by(root: Path, tool: Path) -> Iterator[Finding]:
         page, _, sentence = line.partition("\t")
         yield make_finding(root, root / page, 1, sentence)
     if checked.returncode != 0 and not checked.stdout:
-        last = (checked.stderr.strip().splitlines() or ["it said nothing"])[-1]
+        last = (checked.stderr.strip().splitlines() or ["no error output"])[-1]
         yield make_finding(root, root / tool, 1, f"The pages cannot be checked: {last}.")
 
 

@@ -1,4 +1,4 @@
-# The kube-scheduler that calls the extender, and how the extender is set up.
+# Configuration of the extender and of the kube-scheduler that calls it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -57,7 +57,7 @@ data:
     # Needs deploy/crds/deviceprofiles.springtide.io.yaml.
     deviceProfiles:
       enabled: true
-    # HAMi's device configuration, as it is; deviceConfigFile names a file with it instead.
+    # HAMi's device configuration, unchanged. Use deviceConfigFile to read it from a file.
     deviceConfig:
       nvidia:
         resourceCountName: nvidia.com/gpu

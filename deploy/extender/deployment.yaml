@@ -1,5 +1,5 @@
-# Replace the image names by your own. The Secret holds tls.crt and tls.key for springtide-extender.kube-system.svc;
-# it may be renewed at any time.
+# Set your own image names. The Secret holds tls.crt and tls.key for springtide-extender.kube-system.svc and can be
+# rotated without a restart.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -7,7 +7,7 @@ metadata:
   namespace: kube-system
   labels: &labels
     app.kubernetes.io/name: springtide-extender
-    # By this label the leader finds the replicas, and says which of them leads.
+    # The leader uses this label to find the replicas and set their role labels.
     app.kubernetes.io/component: hami-scheduler
 spec:
   replicas: 2
@@ -68,7 +68,7 @@ metadata:
   name: springtide-extender
   namespace: kube-system
   labels:
-    # By this label 'springtide why' finds whom to ask.
+    # 'springtide why' finds the Service by this label.
     app.kubernetes.io/component: hami-scheduler
 spec:
   selector:

@@ -1,4 +1,4 @@
-# All that `springtide extender` may do. `resourceNames` of the lease is the one of --leader-elect-resource-name.
+# RBAC for `springtide extender`. The Lease in `resourceNames` must match --leader-elect-resource-name.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -10,7 +10,7 @@ kind: ClusterRole
 metadata:
   name: springtide-extender
 rules:
-  # What is followed: devices and locks of nodes, what pods ask and hold, limits of namespaces.
+  # Watched for devices, node locks, pod requests and allocations, and namespace quotas.
   - apiGroups: [""]
     resources: [nodes, pods]
     verbs: [get, list, watch, patch]
@@ -27,15 +27,15 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch]
-  # Only with deviceProfiles.enabled: profiles are followed, and what is found out is said on them. The taint of a
-  # node that differs is patched as the node's locks are.
+  # Only with deviceProfiles.enabled: watch profiles and update their status. Tainting mismatched nodes uses the node
+  # patch permission above.
   - apiGroups: [springtide.io]
     resources: [deviceprofiles]
     verbs: [list, watch]
   - apiGroups: [springtide.io]
     resources: [deviceprofiles/status]
     verbs: [patch]
-  # What happened to a pod or node is told on it; what happens again is counted.
+  # Record events on pods and nodes, and update the count of repeated ones.
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
@@ -83,7 +83,7 @@ subjects:
     name: springtide-extender
     namespace: kube-system
 ---
-# What the kube-scheduler in the same pod needs.
+# Permissions of the kube-scheduler in the same pod.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -160,8 +160,8 @@ metadata:
   namespace: kube-system
 automountServiceAccountToken: false
 ---
-# For people, to be bound to whoever may ask the extender why a pod has no node ('springtide why'): they find
-# its Service, and are let through to it by the API server.
+# Bind this to users of 'springtide why'. It lets them find the extender's Service and reach it through the API
+# server's proxy.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,4 +1,4 @@
-# Put the authority that signed tls.crt into caBundle, as base64.
+# Set caBundle to the base64-encoded CA that signed tls.crt.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:

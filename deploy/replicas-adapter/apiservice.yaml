@@ -1,4 +1,4 @@
-# Put the authority that signed tls.crt into caBundle, as base64. A cluster has one server of external metrics only:
+# Set caBundle to the base64-encoded CA that signed tls.crt. A cluster has only one external metrics server:
 # if KEDA or another server owns it, read "Running with KEDA" in docs/adapter.md before applying this file.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService

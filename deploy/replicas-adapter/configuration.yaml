@@ -1,4 +1,4 @@
-# Which metrics are served, and where they come from. Both metrics are found by the labels that pods export.
+# The served metrics and their source. Both are selected by the labels that the pods export.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -16,9 +16,9 @@ data:
     prometheus:
       url: http://prometheus.monitoring:9090
     metrics:
-      # How many replicas are wanted.
+      # The desired replica count.
       - name: hpa_expect_replicas
         role: expected
-      # The highest replica that still holds state.
+      # The highest member index that still holds state.
       - name: hpa_stateful_index
         role: index

@@ -1,4 +1,4 @@
-# All that `springtide replicas adapter` may do, and what lets autoscalers ask it.
+# RBAC for `springtide replicas adapter` and for the HPA controller that queries it.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -10,7 +10,7 @@ kind: ClusterRole
 metadata:
   name: springtide-replicas-adapter
 rules:
-  # An index is held against its workload, and against the pods that have been ready where some have not spoken.
+  # Validate the stateful index against the workload, and against its pods when samples are missing.
   - apiGroups: [apps]
     resources: [statefulsets/scale, deployments/scale, replicasets/scale]
     verbs: [get]
@@ -31,7 +31,7 @@ subjects:
     name: springtide-replicas-adapter
     namespace: kube-system
 ---
-# To ask who has a token, and who may do what.
+# Delegated authentication and authorization.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -45,7 +45,7 @@ subjects:
     name: springtide-replicas-adapter
     namespace: kube-system
 ---
-# To know the front proxy of the API server.
+# Read the API server's front-proxy CA.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -60,7 +60,7 @@ subjects:
     name: springtide-replicas-adapter
     namespace: kube-system
 ---
-# For autoscalers.
+# For the HPA controller.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,4 +1,4 @@
-# Who is kept from lowering what. The metric is the one by which autoscalers are kept from it, too.
+# Configuration of the scale-down guard. It uses the same stateful index metric as the HPAs.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -17,5 +17,5 @@ data:
       url: http://prometheus.monitoring:9090
     exempt:
       groups: ["system:masters"]
-    # Workloads with this label or annotation of the value "true" are guarded.
+    # Workloads with this label or annotation set to "true" are guarded.
     mark: springtide.io/guard-replicas

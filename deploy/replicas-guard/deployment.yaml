@@ -1,5 +1,5 @@
-# Replace the image name by your own. The Secret holds tls.crt and tls.key for
-# springtide-replicas-guard.kube-system.svc; it may be renewed at any time.
+# Set your own image name. The Secret holds tls.crt and tls.key for springtide-replicas-guard.kube-system.svc and can
+# be rotated without a restart.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# All that `springtide replicas guard` may do: it changes nothing.
+# RBAC for `springtide replicas guard`. It is read-only.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -10,7 +10,7 @@ kind: ClusterRole
 metadata:
   name: springtide-replicas-guard
 rules:
-  # Whether a workload is guarded, how many replicas it has, and whether its pods have spoken.
+  # Read a workload's guard marker and replica count, and check that its pods report metrics.
   - apiGroups: [apps]
     resources: [statefulsets, deployments, statefulsets/scale, deployments/scale]
     verbs: [get]

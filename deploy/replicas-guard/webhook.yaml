@@ -1,8 +1,7 @@
-# Put the authority that signed tls.crt into caBundle, as base64.
+# Set caBundle to the base64-encoded CA that signed tls.crt.
 #
-# failurePolicy is Ignore: with Fail, nobody in the whole cluster could lower replicas while the guard is away,
-# the autoscalers included, which keep away from replicas with state by themselves. Write Fail where a
-# lost replica is worse than that, and then narrow namespaceSelector to the namespaces that it is about.
+# With failurePolicy Fail, a guard outage would block every scale-down in the cluster, including those of HPAs, which
+# already spare stateful replicas. Use Fail only if losing a replica is worse, and narrow namespaceSelector.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
@@ -28,7 +27,7 @@ webhooks:
         operations: [UPDATE]
         resources: [statefulsets, deployments, statefulsets/scale, deployments/scale]
         scope: Namespaced
-    # Nobody is asked about anything but fewer replicas. A scale leaves a zero out.
+    # Call the guard only for scale-downs. A Scale omits `replicas` when it is zero.
     matchConditions:
       - name: fewer-replicas
         expression: >-

@@ -1,6 +1,6 @@
-# All that the members of the StatefulSet `chat` may do: write on their own pods, and meet in four objects of their
-# namespace. There is no right to scale anything. Replace `chat` by the name of the workload, and `default` by its
-# namespace; names that are set in the access of the store belong here, too.
+# RBAC for the members of the StatefulSet `chat`: patch their pods and coordinate through four objects in their
+# namespace. They cannot scale anything. Replace `chat` and `default` with your workload and namespace, and update the
+# object names if the store configuration overrides them.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -13,28 +13,28 @@ metadata:
   name: chat-replicas
   namespace: default
 rules:
-  # Members are pods. A role cannot tell one's own pod from another.
+  # RBAC cannot restrict a member to its own pod.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch]
-  # The status, the records of who may hold state, and values of the application's own.
+  # The status, protection records and application values.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [chat-hpa-status, chat-hpa-records, chat-hpa-values]
     verbs: [get, list, watch, patch]
-  # The lock.
+  # The leader lock.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [chat-hpa-leader]
     verbs: [get, list, watch, update]
-  # What is to be created cannot be granted by name. Without this rule, create the four by hand.
+  # `create` cannot be restricted by name. To drop this rule, create the four objects yourself.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # Optional: where ordinals start, unless it is configured, and how many replicas there are.
+  # Optional: read the start ordinal, unless it is configured, and the replica count.
   - apiGroups: [apps]
     resources: [statefulsets, statefulsets/scale]
     resourceNames: [chat]

@@ -1,5 +1,5 @@
-# What the adapter and the guard need besides, to count what the members of `chat` have written down: `coverage: records`.
-# Replace `chat` by the name of the workload, and `default` by its namespace.
+# Lets the adapter and the guard read the protection records of `chat`, for `coverage: records`. Replace `chat` and
+# `default` with your workload and namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,4 +1,4 @@
-# How the simulation is served. The live scheduler's device configuration belongs here as well, as it is.
+# Configuration of the simulation server. Use the same device configuration as the extender.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -15,7 +15,7 @@ data:
         certFile: /tls/tls.crt
         keyFile: /tls/tls.key
         clientCAFile: /clients/ca.crt
-      # Common names and SANs of certificates, and names of users.
+      # Certificate common names, SANs or usernames.
       identities:
         - cluster-autoscaler
         - system:serviceaccount:kube-system:cluster-autoscaler

@@ -1,6 +1,6 @@
-# Replace the image name by your own. springtide-simulation-tls holds tls.crt and tls.key for
-# springtide-simulation.kube-system.svc, springtide-simulation-clients ca.crt, the authority of its callers; both may
-# be renewed at any time. A session lives in one replica: callers that open sessions stay with it by ClientIP.
+# Set your own image name. springtide-simulation-tls holds tls.crt and tls.key for
+# springtide-simulation.kube-system.svc, and springtide-simulation-clients holds ca.crt, the client CA. Both can be
+# rotated without a restart. Sessions are local to a replica, so the Service uses ClientIP affinity.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -39,7 +39,7 @@ spec:
             timeoutSeconds: 5
           resources:
             requests: {cpu: 500m, memory: 512Mi}
-            # Bodies of all calls and their answers (twice limits.bodiesMib), and what is remembered.
+            # Request and response bodies (twice limits.bodiesMib), plus caches.
             limits: {memory: 3Gi}
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,5 +1,5 @@
-# Who may connect: the autoscaler to simulate, and Prometheus to the metrics. Put the labels of your own here; probes
-# come from the node, which policies let through. Outwards only the API server and names are needed.
+# Allows ingress from the autoscaler and from Prometheus; adjust the labels. Probes come from the node and are always
+# allowed. Egress is needed only to the API server and DNS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# All that the simulation may do: read device profiles, nodes and pods, and review tokens. It writes nothing.
+# RBAC for the simulation server: read device profiles, nodes and pods, and review tokens. It writes nothing.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -17,7 +17,7 @@ rules:
   - apiGroups: [""]
     resources: [nodes, pods]
     verbs: [list, watch]
-  # Only with tokenReview; nothing is stored of a review.
+  # Only with tokenReview. TokenReviews are not persisted.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]

@@ -1,4 +1,4 @@
-# Two L4 cards on the only node, and a namespace that may hold as much of cards as 40,000 MiB.
+# One node with two L4 cards, and a namespace with a device memory quota of 40,000 MiB.
 apiVersion: v1
 kind: Node
 metadata:

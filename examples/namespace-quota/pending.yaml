@@ -21,7 +21,7 @@ spec:
       limits: {nvidia.com/gpu: '1', nvidia.com/gpucores: '100'}
 status: {phase: Pending}
 ---
-# The same in a namespace without a quota, and without room on the node that is there.
+# The same request in a namespace without a quota; the existing node has no capacity for it.
 apiVersion: v1
 kind: Pod
 metadata: {name: train-0, namespace: team-b, uid: 0b8f6b0a-7e39-4b0f-9a0d-6a0c8c1f0a12}
@@ -33,7 +33,7 @@ spec:
       limits: {nvidia.com/gpu: '1', nvidia.com/gpucores: '100'}
 status: {phase: Pending}
 ---
-# What a manifest states outright is held against the quota when the pod is created.
+# Explicit memory requests are checked against the quota at admission.
 apiVersion: batch/v1
 kind: Job
 metadata: {name: render, namespace: team-a}

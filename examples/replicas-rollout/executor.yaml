@@ -1,4 +1,4 @@
-# The third step outside Kubernetes: members are units of systemd, and two numbers say how many there should be.
+# Step 3 outside Kubernetes: members are systemd units, scaled by the two replica metrics.
 apiVersion: springtide.io/v1alpha1
 kind: ReplicasExecutorConfiguration
 workload: chat

@@ -1,4 +1,4 @@
-# The workload before anything is patched: the application, and a member beside it.
+# The unpatched workload: the application and the replicas sidecar.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: chat, namespace: game}

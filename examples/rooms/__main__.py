@@ -20,7 +20,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     faults = tuple(each for each in options.faults.split(",") if each)
     unknown = [each for each in faults if each not in FAULTS]
     if unknown:
-        parser.error(f"--faults: {unknown[0]} is none of {', '.join(FAULTS)}.")
+        parser.error(f"--faults: {unknown[0]} is not one of {', '.join(FAULTS)}.")
     if options.members not in MEMBERS:
         parser.error(f"--members: {options.members} is not between 4 and 12.")
     plan = DemoOptions(
@@ -59,18 +59,22 @@ def _parser() -> argparse.ArgumentParser:
         prog="python -m examples.rooms",
         description="Run members of a chat service as processes, with users and a checker.",
     )
-    parser.add_argument("--seconds", type=float, default=60.0, help="so long (60)")
-    parser.add_argument("--members", type=int, default=6, help="at most so many, 4 to 12 (6)")
-    parser.add_argument("--rooms", type=int, default=24, help="so many rooms (24)")
-    parser.add_argument("--seed", type=int, default=1, help="what is drawn, is drawn from this (1)")
+    parser.add_argument("--seconds", type=float, default=60.0, help="duration (default: 60)")
     parser.add_argument(
-        "--faults", default="", help=f"what breaks: {','.join(FAULTS)}; nothing if left out"
+        "--members", type=int, default=6, help="maximum members, 4 to 12 (default: 6)"
     )
-    parser.add_argument("--pace", type=float, default=0.1, help="1 is as in production (0.1)")
+    parser.add_argument("--rooms", type=int, default=24, help="number of rooms (default: 24)")
+    parser.add_argument("--seed", type=int, default=1, help="random seed (default: 1)")
     parser.add_argument(
-        "--etcd", default="", metavar="PROGRAM", help="meet in an etcd, which is run for it"
+        "--faults", default="", help=f"faults to inject: {','.join(FAULTS)} (default: none)"
     )
-    parser.add_argument("--folder", default="", help="where journals and logs are kept")
+    parser.add_argument(
+        "--pace", type=float, default=0.1, help="interval scale; 1 is production (default: 0.1)"
+    )
+    parser.add_argument(
+        "--etcd", default="", metavar="PROGRAM", help="start this etcd binary as the store"
+    )
+    parser.add_argument("--folder", default="", help="directory for journals and logs")
     return parser
 
 

@@ -83,7 +83,7 @@ class RequestHandler:
         if book.accepts_writes(message.room):
             return self._serve(message)
         if message.room in book.giving:
-            return Later(retry_after_s=_RETRY_S, why=f"{message.room} is on its way.")
+            return Later(retry_after_s=_RETRY_S, why=f"{message.room} is being transferred.")
         return await self._elsewhere(message)
 
     def _serve(self, message: Say | Look) -> Answer:
@@ -135,7 +135,7 @@ class RequestHandler:
         if any(isinstance(each, Never) for each in (*answers, self._where(message.room))):
             return NotFound(room=message.room)
         heard = 1 + sum(isinstance(each, No) for each in answers)
-        why = f"{heard} members were asked, and none has {message.room}."
+        why = f"{heard} members responded, and none has {message.room}."
         return Later(retry_after_s=_RETRY_S, why=why)
 
     def _where(self, room: str) -> Answer:
@@ -152,7 +152,7 @@ class RequestHandler:
             case Unavailable(retry_after_s=retry_after_s, why=why):
                 return Later(retry_after_s=retry_after_s, why=why)
             case Serve():
-                raise AssertionError("what is here is not forwarded")
+                raise AssertionError("local requests are not forwarded")
             case _:
                 assert_never(found)
 
@@ -160,7 +160,7 @@ class RequestHandler:
         try:
             return await self._peers.ask(member.address, message, timeout_s=timeout_s)
         except PeerUnreachableError as fault:
-            return Later(retry_after_s=_RETRY_S, why=f"{member.name} does not answer: {fault}")
+            return Later(retry_after_s=_RETRY_S, why=f"{member.name} is unreachable: {fault}")
 
     # -- members
 
@@ -173,7 +173,7 @@ class RequestHandler:
         if not self._takes_rooms() or owner(
             message.room, self._controller.snapshot(), is_target=True
         ):
-            return No(f"{self._name} takes no such room.")
+            return No(f"{self._name} does not accept this room.")
         if message.room in self._holding.book.rooms:
             return No(f"{message.room} is here.")
         if self._holding.book.expecting.get(message.room) != message.giver:

@@ -31,7 +31,7 @@ class HttpPeers:
                 async with self._session.post(f"http://{address}/ask", data=body) as response:
                     said = await response.read()
                 if response.status != 200:  # noqa: PLR2004
-                    raise PeerUnreachableError(f"it answers {response.status}")
+                    raise PeerUnreachableError(f"HTTP {response.status}")
         except (aiohttp.ClientError, OSError, TimeoutError) as fault:
-            raise PeerUnreachableError(str(fault) or "no answer in time") from fault
+            raise PeerUnreachableError(str(fault) or "request timed out") from fault
         return _DECODER.decode(said)

@@ -70,7 +70,7 @@ class ConsistencyChecker:
     def gone(self, answers: Mapping[str, str]) -> None:
         """Record rooms that are still unavailable after all faults were cleared."""
         for room, why in answers.items():
-            self._wrong(f"{room} cannot be had at the end: {why}")
+            self._wrong(f"{room} is unavailable at the end: {why}")
 
     def _saw(self, room: Room, by: str, *, is_new: bool, since: int) -> None:
         if not is_new:

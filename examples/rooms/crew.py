@@ -128,7 +128,7 @@ class ProcessManager:
         if not address:
             code = await running.wait()
             raise MemberStartError(
-                f"Member {index} ended with {code} at once: {self._last_words(index)}"
+                f"Member {index} exited with {code} during start-up: {self._last_words(index)}"
             )
         return MemberProcess(running, address)
 
@@ -137,7 +137,7 @@ class ProcessManager:
 
     def _last_words(self, index: int) -> str:
         words = self._log(index).read_text(errors="replace").strip()
-        return words.rpartition("\n")[2] or "it said nothing."
+        return words.rpartition("\n")[2] or "no output."
 
     async def _command(self, index: int) -> list[str]:
         replicas = self.scaler.replicas if self.scaler is not None else index

@@ -47,7 +47,7 @@ class EtcdServer:
                 await self._until_well(session)
         except TimeoutError as fault:
             raise EtcdStartError(
-                f"{self._program} does not answer; {self._log} says why."
+                f"{self._program} did not become healthy; see {self._log}."
             ) from fault
 
     async def stop(self) -> None:
@@ -82,7 +82,7 @@ class EtcdServer:
 
     async def _is_well(self, session: aiohttp.ClientSession) -> bool:
         if self._running is None or self._running.returncode is not None:
-            raise EtcdStartError(f"{self._program} has ended; {self._log} says why.")
+            raise EtcdStartError(f"{self._program} exited; see {self._log}.")
         try:
             async with session.get(f"http://{HOST}:{self.port}/health") as answer:
                 return b"true" in await answer.read()

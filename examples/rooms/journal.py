@@ -31,7 +31,7 @@ class FileJournal:
         except BlockingIOError:
             os.close(self._file)
             raise JournalLockedError(
-                f"{path} is written by another process; end it first."
+                f"{path} is locked by another process; stop it first."
             ) from None
 
     def lines(self) -> list[JournalEntry]:

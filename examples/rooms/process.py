@@ -195,16 +195,14 @@ async def _member(
 
 def options() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--index", type=int, required=True, help="its number, counted from one")
-    parser.add_argument("--disk", required=True, help="the folder of the journals")
-    parser.add_argument(
-        "--store", required=True, help=f"where members meet, an URL; {ETCD}URL for an etcd"
-    )
+    parser.add_argument("--index", type=int, required=True, help="member index, starting at 1")
+    parser.add_argument("--disk", required=True, help="journal directory")
+    parser.add_argument("--store", required=True, help=f"store URL; use {ETCD}URL for etcd")
     parser.add_argument("--port", type=int, default=0)
-    parser.add_argument("--pace", type=float, default=1.0, help="shortens all times")
+    parser.add_argument("--pace", type=float, default=1.0, help="scale factor for all intervals")
     parser.add_argument("--members-max", type=int, default=12)
-    parser.add_argument("--replicas", type=int, default=1, help="how many members there are now")
-    parser.add_argument("--grace", type=float, default=60.0, help="seconds to drain in")
+    parser.add_argument("--replicas", type=int, default=1, help="current replica count")
+    parser.add_argument("--grace", type=float, default=60.0, help="drain timeout in seconds")
     return parser
 
 

@@ -43,7 +43,7 @@ from springtide.replicas.store.watched_folders import WatchedFolders
 REQUEST_TIMEOUT_S: Final = 3.0
 PAUSE_S: Final = 0.2
 GATHER_S: Final = 0.05
-NO_VALUES: Final = "This store keeps no values of the application's own."
+NO_VALUES: Final = "This store does not support application values."
 _DECODER: Final = msgspec.msgpack.Decoder(StoreResponse)
 
 
@@ -122,7 +122,7 @@ class RemoteStore:
     async def claim_index(self, index: int) -> bool:
         """Unsupported: each process has a fixed index."""
         del index
-        raise StoreDeniedError("Members of this service have numbers of their own.")
+        raise StoreDeniedError("Members of this service have fixed indexes.")
 
     async def set_cost(self, member: str, cost: int) -> None:
         """Do nothing: deletion costs apply only to pods."""
@@ -146,11 +146,9 @@ class RemoteStore:
                 ) as response:
                     said = await response.read()
         except (aiohttp.ClientError, OSError, TimeoutError) as fault:
-            raise StoreUnreachableError(
-                str(fault) or "The meeting place does not answer."
-            ) from fault
+            raise StoreUnreachableError(str(fault) or "The store request timed out.") from fault
         if response.status != 200:  # noqa: PLR2004
-            raise StoreUnreachableError(f"The meeting place answers {response.status}.")
+            raise StoreUnreachableError(f"The store returned HTTP {response.status}.")
         reply = _DECODER.decode(said)
         if isinstance(reply, Refused):
             raise StoreConflictError(reply.reason, reply.why)

@@ -153,7 +153,7 @@ async def _waves(plan: DemoOptions, crew: ProcessManager, tell: Callable[[str], 
     sizes = (plan.members, max(2, plan.members // 3)) * (WAVES // 2)
     for members in sizes:
         people = members * PEOPLE_EACH * 95 // 100
-        tell(f"{people} people now, which takes {members} members.")
+        tell(f"{people} people now, which needs {members} members.")
         crew.crowd(people)
         await asyncio.sleep(plan.seconds / WAVES)
 

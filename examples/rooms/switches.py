@@ -27,7 +27,7 @@ class SwitchedPeers:
 
     async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
         if self._switches.cut_peers:
-            raise PeerUnreachableError("the network is cut")
+            raise PeerUnreachableError("network partition")
         return await self._peers.ask(address, message, timeout_s=timeout_s)
 
 
@@ -40,7 +40,7 @@ class SwitchedMetrics:
 
     async def answer(self, text: str) -> Said:
         if self._switches.cut_prometheus:
-            return Unreachable("the network is cut")
+            return Unreachable("network partition")
         return await self._metrics.answer(text)
 
 

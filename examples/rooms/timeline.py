@@ -21,10 +21,10 @@ def line(states: Sequence[MemberState], checker: ConsistencyChecker) -> str:
     """Return a row: the round, Target and Ready members, rooms per member and requests."""
     leader = next((each for each in states if each.is_leader), None)
     known = leader or next(iter(states), None)
-    round_ = "nobody answers"
+    round_ = "unreachable"
     if known is not None:
         numbers = f"{known.current}" if known.current == known.expect else _change(known)
-        who = f"led by {leader.index}" if leader is not None else "nobody leads"
+        who = f"led by {leader.index}" if leader is not None else "no leader"
         round_ = f"{numbers} {known.phase}, {who}"
     target = "".join(str(each.index % 10) for each in states if each.is_target)
     ready = "".join(str(each.index % 10) for each in states if each.is_ready)
@@ -32,7 +32,7 @@ def line(states: Sequence[MemberState], checker: ConsistencyChecker) -> str:
     tally = checker.tally
     return (
         f"{round_:<27} {target:<9} {ready:<9} {rooms:<40} "
-        f"{tally.asked} asked, {tally.again} again, {tally.failed} failed"
+        f"{tally.asked} sent, {tally.again} retried, {tally.failed} failed"
     )
 
 
@@ -47,15 +47,15 @@ def verdict(checker: ConsistencyChecker, *, moved: int, is_settled: bool) -> Ite
     share = 100 * answered / max(1, tally.asked)
     yield ""
     yield (
-        f"{answered} of {tally.asked} requests were answered ({share:.2f} %), "
-        f"{tally.again} of them after another try."
+        f"{answered} of {tally.asked} requests succeeded ({share:.2f} %), "
+        f"{tally.again} of them after a retry."
     )
     for why, count in sorted(tally.why.items()):
-        yield f"  {count} were not: {why}"
+        yield f"  {count} failed: {why}"
     yield f"{len(checker.rooms)} rooms; at least {moved} moves."
     for words in checker.wrongs[:VIOLATIONS_MAX]:
-        yield f"  WRONG: {words}"
+        yield f"  VIOLATION: {words}"
     if not checker.wrongs:
-        yield "No room was lost, none had two owners, and no sentence that was accepted is missing."
+        yield "No room was lost, none had two owners, and no acknowledged message is missing."
     if not is_settled:
-        yield "WRONG: the members did not settle after the end."
+        yield "VIOLATION: the members did not settle after the end."

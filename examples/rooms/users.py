@@ -111,9 +111,9 @@ class Users:
     async def _try(self, message: FromUser) -> Answer:
         doors = self._doors()
         if not doors:
-            return Later(retry_after_s=1, why="No member may serve.")
+            return Later(retry_after_s=1, why="No member is Ready.")
         door = self._rng.choice(doors)
         try:
             return await self._peers.ask(door, message, timeout_s=TRY_S_MAX)
         except PeerUnreachableError as fault:
-            return Later(retry_after_s=1, why=f"No answer: {fault}")
+            return Later(retry_after_s=1, why=f"No response: {fault}")

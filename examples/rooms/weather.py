@@ -106,7 +106,7 @@ class FaultInjector:
         if mending:
             await asyncio.wait(mending)
         await self._town.mend()
-        self.tell("it is calm again")
+        self.tell("all faults cleared")
 
     def tell(self, words: str) -> None:
         """Record an event for debugging failed runs."""
@@ -161,7 +161,7 @@ class FaultInjector:
         if index is not None:
             wrong_s = self._rng.uniform(-OFFSET_S_MAX, OFFSET_S_MAX) * self._pace
             offset_s = self._rng.choice((0.0, wrong_s))
-            self.tell(f"the clock of member {index} is wrong by {offset_s:.1f} s")
+            self.tell(f"the clock of member {index} is skewed by {offset_s:.1f} s")
             await self._town.set_clock(index, offset_s)
 
     async def wipe(self) -> None:
@@ -171,13 +171,13 @@ class FaultInjector:
     async def _cut(self, what: Cut) -> None:
         index, seconds = self._someone(), self._seconds(5.0, 60.0)
         if index is not None:
-            self.tell(f"member {index} is cut off: {what}, for {seconds:.1f} s")
+            self.tell(f"member {index} is partitioned from {what} for {seconds:.1f} s")
             await self._town.cut(index, what, is_cut=True)
             self._later(seconds, lambda: self._town.cut(index, what, is_cut=False))
 
     def _down(self, what: Literal["store", "prometheus"]) -> None:
         seconds = self._seconds(5.0, 60.0)
-        self.tell(f"nobody reaches the {what} for {seconds:.1f} s")
+        self.tell(f"{what} is down for {seconds:.1f} s")
         self._town.down(what, is_down=True)
 
         async def mend() -> None:

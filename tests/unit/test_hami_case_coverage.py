@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-ROOMS = (
+DIRECTORIES = (
     "unit/vendors",
     "unit/wire/hami",
     "unit/engine/extender",
@@ -18,9 +18,9 @@ ROOMS = (
 LAST = 132
 NAMED = re.compile(r"def test_((?:t\d+_)+)|id=\"T(\d+)")
 
-METAX = "is about Metax GPUs, which are no family yet"
-KUNLUN = "is about Kunlunxin XPUs, which are no family yet"
-NEURON = "is about AWS Neuron devices, which are no family yet"
+METAX = "is about Metax GPUs, which are not supported yet"
+KUNLUN = "is about Kunlunxin XPUs, which are not supported yet"
+NEURON = "is about AWS Neuron devices, which are not supported yet"
 OTHERS = (
     "is about a family that is not built yet: AMD, Vastai, Enflame, MLU, DCU, Mthreads, Iluvatar"
 )
@@ -38,7 +38,7 @@ QUOTAS = frozenset((40, 65, 66, 67, 68, 77, 78, *range(96, 102), 127))
 
 def covered() -> set[int]:
     """Return the numbers of the rows that tests are named after."""
-    paths = (path for room in ROOMS for path in (TESTS / room).rglob("test_*.py"))
+    paths = (path for name in DIRECTORIES for path in (TESTS / name).rglob("test_*.py"))
     found = (hit for path in paths for hit in NAMED.findall(path.read_text(encoding="utf-8")))
     return {int(number) for hit in found for number in re.findall(r"\d+", "".join(hit))}
 

@@ -31,12 +31,12 @@ VERSION: Final = {
     "gitTreeState": "clean",
 }
 NO_GO: Final = (
-    "The control plane for tests is built with Go, and there is no 'go' here: install Go 1.26 or newer,"
+    "Cannot build the test control plane, 'go' not found: install Go 1.26 or newer,"
     f" or name a folder with {', '.join(PROGRAMS)} in {VARIABLE}."
 )
 NO_BUILD: Final = (
-    "Go could not build the control plane for tests; it says above why. What it has compiled is kept: run it"
-    " again once that is mended."
+    "Building the test control plane failed; see Go's output above. Fix the error and run it"
+    " again; compiled packages are cached."
 )
 
 
@@ -91,7 +91,11 @@ def build_lock(folder: Path) -> Iterator[None]:
 
 def build(folder: Path) -> None:
     """Compile all binaries and install them atomically."""
-    print(f"Building {', '.join(PROGRAMS)}: minutes, once.", file=sys.stderr, flush=True)
+    print(
+        f"Building {', '.join(PROGRAMS)}; the first build takes several minutes.",
+        file=sys.stderr,
+        flush=True,
+    )
     with tempfile.TemporaryDirectory(dir=folder.parent) as name:
         part = Path(name) / "programs"
         part.mkdir()

@@ -63,9 +63,9 @@ UNREADY_SHARE_MAX: Final = 0.45
 DELETED_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 IN_BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 
-EXISTING: Final = "existing nodes: the original counts those that took a pod as new ones"
-WHOLE: Final = "groups of all or none: the original lets them share the nodes of similar groups"
-QUOTAS: Final = "quotas: the original takes all nodes of a group for equal"
+EXISTING: Final = "existing nodes: upstream counts those that received a pod as new"
+WHOLE: Final = "all-or-nothing groups: upstream balances them with similar groups"
+QUOTAS: Final = "quotas: upstream assumes that all nodes of a group are identical"
 
 _ACCELERATOR: Final = "TestGPULabel/accelerator"
 _POOL: Final = "node-pool"

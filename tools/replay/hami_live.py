@@ -67,45 +67,35 @@ NOW_S: Final = datetime(2026, 11, 30, tzinfo=UTC).timestamp()
 TIMES: Final = frozenset({"hami.io/vgpu-time", "predicate-time", BIND_TIME})
 
 DIFFERENCES: Final = (
-    KnownDifference("crash", "HAMi crashes; we answer."),
-    KnownDifference("simulation", "Templates are not the live scheduler's matter."),
+    KnownDifference("crash", "HAMi panics; we return a result."),
+    KnownDifference("simulation", "The live scheduler does not evaluate templates."),
     *FIXED_DEFECTS,
-    KnownDifference("forged", "Allocations that users bring are denied."),
-    KnownDifference("senseless quantity", "What makes no sense is denied; HAMi lets the pod pass."),
-    KnownDifference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),
+    KnownDifference("forged", "User-supplied allocation annotations are denied."),
+    KnownDifference("senseless quantity", "Invalid quantities are denied; HAMi accepts them."),
+    KnownDifference("spelling", "Integers are accepted in any notation (1000m, 2.0)."),
     KnownDifference("padding", "Every container has its entry; HAMi omits those without cards."),
-    KnownDifference("malformed registration", "We say malformed where HAMi says unregistered."),
+    KnownDifference("malformed registration", "Reported as malformed; HAMi reports unregistered."),
     KnownDifference("stable sort", "Above 12 devices HAMi's order of equal devices is not stable."),
-    KnownDifference("cordon at once", "What a node annotation says counts at once, in HAMi later."),
-    KnownDifference(
-        "other family", "What another family wrote unreadably does not hide our cards."
-    ),
+    KnownDifference("cordon at once", "Cordons apply immediately; in HAMi, after a delay."),
+    KnownDifference("other family", "Another family's malformed annotation is ignored."),
     KnownDifference("terminating", "A pod that is being deleted holds its cards until it is gone."),
-    KnownDifference("init ended", "Ended init containers cost nothing, after a restart either."),
-    KnownDifference("failed bind", "A pod that waits again after a failed bind holds nothing."),
-    KnownDifference("unreadable", "A pod whose allocation cannot be read closes its node."),
-    KnownDifference("elsewhere", "A pod on another node than its devices' holds none of them."),
+    KnownDifference("init ended", "Finished init containers use nothing, even after a restart."),
+    KnownDifference("failed bind", "A failed bind releases the pod's devices."),
+    KnownDifference("unreadable", "A malformed allocation blocks its node."),
+    KnownDifference("elsewhere", "A pod bound to a different node releases its devices."),
     KnownDifference("waits", "A bind waits for the lock of its node instead of failing at once."),
     KnownDifference("reserved", "A bind needs a reservation on its node; HAMi binds without one."),
+    KnownDifference("strangers", "Only the owner releases a lock; HAMi releases ownerless ones."),
+    KnownDifference("malformed lock", "Malformed locks are removed; HAMi keeps some forever."),
+    KnownDifference("init lock", "Requests of init containers also take the lock."),
     KnownDifference(
-        "strangers", "Nobody but its owner releases a lock; HAMi does one without an owner."
+        "flapping", "Cards that are not allocatable stay removed; HAMi adds them again."
     ),
+    KnownDifference("registration at once", "Registrations apply immediately."),
+    KnownDifference("several families", "Clusters with unsupported families."),
+    KnownDifference("after a skip", "State diverged at an earlier known difference."),
     KnownDifference(
-        "malformed lock", "A lock that cannot be read is removed; in HAMi some stay for ever."
-    ),
-    KnownDifference(
-        "init lock", "A pod whose init containers alone ask for cards takes the lock too."
-    ),
-    KnownDifference(
-        "flapping", "Cards that nobody counts any more stay away; in HAMi they come back."
-    ),
-    KnownDifference(
-        "registration at once", "What a node registers counts as soon as it is written."
-    ),
-    KnownDifference("several families", "Clusters with families that are not built yet."),
-    KnownDifference("after a skip", "The state differs by the rule before."),
-    KnownDifference(
-        "handshake", "Only kinds that a node registers are asked, and none is cleaned up."
+        "handshake", "Only registered device types get a handshake; none is cleaned up."
     ),
 )
 

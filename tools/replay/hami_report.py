@@ -21,33 +21,27 @@ FIXED_DEFECTS: Final = (
     ),
 )
 DIFFERENCES: Final = (
-    KnownDifference("bind", "Node locks and bindings are a live matter."),
-    KnownDifference("register loop", "When HAMi reads a registration again is a live matter."),
-    KnownDifference(
-        "admission", "Whom the webhook takes over or denies is not the family's matter."
-    ),
+    KnownDifference("bind", "Node locks and bindings are covered by hami-live."),
+    KnownDifference("register loop", "Registration timing is covered by hami-live."),
+    KnownDifference("admission", "Webhook decisions outside the device family."),
     *FIXED_DEFECTS,
-    KnownDifference("crash", "HAMi crashes; we answer."),
-    KnownDifference(
-        "senseless quantity", "What makes no sense is refused; HAMi lets the pod pass."
-    ),
-    KnownDifference("spelling", "A whole number counts however it is spelled (1000m, 2.0)."),
+    KnownDifference("crash", "HAMi panics; we return a result."),
+    KnownDifference("senseless quantity", "Invalid quantities are rejected; HAMi accepts them."),
+    KnownDifference("spelling", "Integers are accepted in any notation (1000m, 2.0)."),
     KnownDifference("padding", "Every container has its entry; HAMi omits those without cards."),
-    KnownDifference("malformed registration", "We say malformed where HAMi says unregistered."),
+    KnownDifference("malformed registration", "Reported as malformed; HAMi reports unregistered."),
     KnownDifference("stable sort", "Above 12 devices HAMi's order of equal devices is not stable."),
-    KnownDifference("cordon at once", "What a node annotation says counts at once, in HAMi later."),
-    KnownDifference(
-        "other family", "What another family wrote unreadably does not hide our cards."
-    ),
+    KnownDifference("cordon at once", "Cordons apply immediately; in HAMi, after a delay."),
+    KnownDifference("other family", "Another family's malformed annotation is ignored."),
     KnownDifference("terminating", "A pod that is being deleted holds its cards until it is gone."),
-    KnownDifference("init ended", "Ended init containers cost nothing, after a restart either."),
-    KnownDifference("other families", "Pods and nodes of families that are not built yet."),
+    KnownDifference("init ended", "Finished init containers use nothing, even after a restart."),
+    KnownDifference("other families", "Pods and nodes of unsupported families."),
     KnownDifference("several families on a node", "Each family scores its own devices."),
     KnownDifference(
         "registered by others", "A node registers family by family; HAMi says too few."
     ),
-    KnownDifference("quota in a simulation", "A simulation depends on its call alone."),
-    KnownDifference("after a skip", "HAMi's state cannot be taken over: ours has no words for it."),
+    KnownDifference("quota in a simulation", "A simulation depends only on its request."),
+    KnownDifference("after a skip", "HAMi's state cannot be represented in ours."),
 )
 
 

@@ -53,7 +53,10 @@ def test_no_room_is_lost_or_doubled_by_kills_pauses_cuts_wrong_clocks_and_wipes(
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (["--faults", "flood"], "--faults: flood is none of kill, pause, partition, clock, wipe."),
+        (
+            ["--faults", "flood"],
+            "--faults: flood is not one of kill, pause, partition, clock, wipe.",
+        ),
         (["--members", "40"], "--members: 40 is not between 4 and 12."),
         (["--etcd", "/no/etcd"], "--etcd: /no/etcd cannot be started: No such file or directory."),
     ],

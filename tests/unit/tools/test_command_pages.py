@@ -44,8 +44,8 @@ def test_options_become_a_table() -> None:
     assert options(trial).splitlines() == [
         "| option | meaning |",
         "| --- | --- |",
-        "| `-o`, `--output WORD` | How to print. One of `table`, `json`. Unless given: `table`. |",
-        "| `--limit N` | At most a\\|b. Unless given: no limit. |",
+        "| `-o`, `--output WORD` | How to print. One of `table`, `json`. Default: `table`. |",
+        "| `--limit N` | At most a\\|b. Default: no limit. |",
         "| `--fast` | Hurry. |",
     ]
 
@@ -71,9 +71,9 @@ def test_only_what_stands_between_the_marks_is_written() -> None:
 @pytest.mark.parametrize(
     ("page", "sentence"),
     [
-        (MARKS.format("plan options", "old"), "The part about plan options is out of date"),
-        (MARKS.format("pln text", ""), "There is no command for the part `pln text`"),
-        ("", "The options of `springtide plan` has no place in any page"),
+        (MARKS.format("plan options", "old"), "The section for plan options is out of date"),
+        (MARKS.format("pln text", ""), "No command matches the section `pln text`"),
+        ("", "The options of `springtide plan` is missing from the docs"),
     ],
 )
 def test_what_is_wrong_with_pages_is_told(page: str, sentence: str) -> None:

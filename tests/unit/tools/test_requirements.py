@@ -106,8 +106,8 @@ def test_what_nobody_asks_for_is_found(root: Path) -> None:
     (root / "tests/unit/engine/replicas/test_b.py").write_text(WRONG, "utf-8")
 
     assert list(find_problems(root))[:2] == [
-        "A test covers R-99, which nobody asks for: correct its number.",
-        "A test is named after P-99, which no table has: correct its number.",
+        "A test covers R-99, which is not a requirement: correct its number.",
+        "A test is named after P-99, which is not a known case: correct its number.",
     ]
 
 

@@ -80,8 +80,8 @@ def test_a_dependency_that_no_lock_holds_is_found_in_each_lock(tmp_path: Path) -
     findings = tidy(tmp_path)
 
     assert [str(finding).partition(":1: ")[::2] for finding in findings] == [
-        ("requirements/dev.txt", "The lock lacks msgspec: compile it by `make lock`."),
-        ("requirements/run.txt", "The lock lacks msgspec: compile it by `make lock`."),
+        ("requirements/dev.txt", "The lock lacks msgspec: run `make lock`."),
+        ("requirements/run.txt", "The lock lacks msgspec: run `make lock`."),
     ]
 
 
@@ -182,18 +182,18 @@ def test_a_schema_tool_that_fails_is_found_with_its_last_words(tmp_path: Path) -
     findings = tidy(tmp_path)
 
     assert [str(finding) for finding in findings] == [
-        "tools/schema.py:1: The schema cannot be made: no such record."
+        "tools/schema.py:1: The schema cannot be generated: no such record."
     ]
 
 
 def test_pages_that_their_tool_finds_stale_are_found(tmp_path: Path) -> None:
-    complaint = "docs/plan.md\\tThe part about plan options is out of date."
+    complaint = "docs/plan.md\\tThe section for plan options is out of date."
     write(tmp_path, "tools/command_pages.py", f"print('{complaint}')\nraise SystemExit(1)\n")
 
     findings = tidy(tmp_path)
 
     assert [str(finding) for finding in findings] == [
-        "docs/plan.md:1: The part about plan options is out of date."
+        "docs/plan.md:1: The section for plan options is out of date."
     ]
 
 
