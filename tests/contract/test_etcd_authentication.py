@@ -16,26 +16,12 @@ from springtide.replicas.store import (
     StoreUnavailable,
     StoreUnreachableError,
 )
-from springtide.replicas.store.etcd.api import key_range
-from tests.support.harness.etcd import MISSING, Etcd, EtcdOptions, program, running_etcd
-from tests.support.harness.etcd_backend import KEYS, SERVICES, store_at, watching_store
+from tests.support.harness.etcd import MISSING, EtcdOptions, program, running_etcd
+from tests.support.harness.etcd_auth import with_users
+from tests.support.harness.etcd_backend import store_at, watching_store
 from tests.support.harness.stores import member, names, record
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
-
-
-async def with_users(etcd: Etcd) -> None:
-    """Let etcd ask for passwords; `chat` may what the documentation says, `nobody` nothing."""
-    for name in ("root", "chat"):
-        await etcd.tell("/v3/auth/role/add", {"name": name})
-    for prefix in (KEYS.base, SERVICES):
-        perm = {"permType": "READWRITE", **key_range(prefix, is_prefix=True)}
-        await etcd.tell("/v3/auth/role/grant", {"name": "chat", "perm": perm})
-    for name in ("root", "chat", "nobody"):
-        await etcd.tell("/v3/auth/user/add", {"name": name, "password": f"{name}-password"})
-    for name in ("root", "chat"):
-        await etcd.tell("/v3/auth/user/grant", {"user": name, "role": name})
-    await etcd.tell("/v3/auth/enable", {})
 
 
 def test_a_user_shows_its_password_and_again_when_etcd_forgot_the_token(tmp_path: Path) -> None:

@@ -6,6 +6,11 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 TIMING = re.compile(r"\bin [0-9]+\.[0-9]+ s\b")
+EXAMPLES = ROOT / "examples"
+FOLDERS = {
+    "-".join(path.parent.relative_to(EXAMPLES).parts): path.parent
+    for path in sorted(EXAMPLES.rglob("groups.yaml"))
+}
 
 
 def assert_golden(path: Path, actual: str) -> None:

@@ -13,10 +13,9 @@ from springtide.cli.plan import table
 from springtide.edge.files import read
 from springtide.edge.machine import SeededRng
 from springtide.wire.documents import decode
-from tests.golden.expected import ROOT, assert_golden, without_timings
+from tests.golden.expected import FOLDERS, assert_golden, without_timings
 from tests.support.fakes.clock import FixedClock
 
-EXAMPLES = ROOT / "examples"
 GOLDEN = Path(__file__).resolve().parent / "plan"
 TIMES = table.CommandTimings(reading_s=0, planning_s=0)
 # Where the answer is no; every other example ends with 0.
@@ -34,11 +33,6 @@ SUFFIXES = {
     "json": "json",
     "yaml": "yaml",
     "name": "name",
-}
-
-FOLDERS = {
-    "-".join(path.parent.relative_to(EXAMPLES).parts): path.parent
-    for path in sorted(EXAMPLES.rglob("groups.yaml"))
 }
 
 

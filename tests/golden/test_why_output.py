@@ -12,8 +12,7 @@ from springtide.cli.plan.table import CommandTimings, TableStyle
 from springtide.cli.why import table as why_table
 from springtide.edge.files import read
 from springtide.wire.documents import decode
-from tests.golden.expected import ROOT, assert_golden, without_timings
-from tests.golden.test_plan_output import FOLDERS
+from tests.golden.expected import FOLDERS, ROOT, assert_golden, without_timings
 from tests.support.fakes.clock import FixedClock
 
 GOLDEN = ROOT / "tests" / "golden" / "why"

@@ -19,7 +19,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.policies.expanders import LeastWasteExpander
-from tests.property.test_plan import MANNERS, PODS, groups, ledgers
+from tests.property.plan_strategies import PODS, SCALE_UP_OPTIONS, groups, ledgers
 from tests.support.builders.ledgers import content
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of
 
@@ -95,7 +95,7 @@ def running(answer: ScaleUpPlan) -> set[str]:
 
 
 @settings(max_examples=150)
-@given(ledgers(), groups(), gang_cases(), MANNERS)
+@given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_a_gang_is_never_planned_in_part(
     ledger: Ledger,
     given_groups: list[SizedGroup],
@@ -123,7 +123,7 @@ def test_a_gang_is_never_planned_in_part(
 
 
 @settings(max_examples=80)
-@given(ledgers(), groups(), gang_cases(), MANNERS)
+@given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_every_pod_is_accounted_for(
     ledger: Ledger,
     given_groups: list[SizedGroup],
@@ -146,7 +146,7 @@ def without_gangs(answer: ScaleUpPlan) -> ScaleUpPlan:
 
 
 @settings(max_examples=80)
-@given(ledgers(), groups(), gang_cases(), MANNERS)
+@given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_gangs_that_all_fit_change_nothing(
     ledger: Ledger,
     given_groups: list[SizedGroup],
@@ -170,7 +170,7 @@ def test_gangs_that_all_fit_change_nothing(
 
 
 @settings(max_examples=80)
-@given(ledgers(), groups(), gang_cases(), MANNERS)
+@given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_a_gang_that_cannot_fit_is_as_if_it_were_not_there(
     ledger: Ledger,
     given_groups: list[SizedGroup],

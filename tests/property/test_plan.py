@@ -13,70 +13,16 @@ from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGr
 from springtide.engine.scaleup.planner import plan
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.engine.scaleup.quotas import node_counts as counted
-from springtide.engine.scaleup.similarity import GroupSimilarity
 from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.ledger import Ledger
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
-from springtide.model.rejection import Rejection
 from springtide.policies.expanders import LeastWasteExpander
-from tests.support.builders.ledgers import NODES, content, holdings, inventories_of
-from tests.support.builders.records import card, cards, mig_card, node, pod, replicas, spread, term
+from tests.property.plan_strategies import PODS, SCALE_UP_OPTIONS, groups, ledgers
+from tests.support.builders.ledgers import content
+from tests.support.builders.records import node, pod, replicas, spread
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
-
-TEMPLATES: Sequence[NodeTemplate | Rejection] = (
-    template(node(cpu=2)),
-    template(node(cpu=16, labels={"pool": "big"}), pods=[pod("agent", cpu="500m", ports=[81])]),
-    template(node(cpu=8), devices=cards(2)),
-    template(node(cpu=8), devices=[card(memory=50000)]),
-    template(node(cpu=8, pods=5), devices=[mig_card(), mig_card("GPU-1")]),
-    Rejection(rule="template", reasons=("no template: nobody knows",), is_unresolvable=True),
-)
-PODS: st.SearchStrategy[Pod] = st.builds(
-    pod,
-    cpu=st.sampled_from(["0", "300m", "1", "5"]),
-    gpu=st.sampled_from([0, 0, 1, 2]),
-    gpumem=st.sampled_from([1000, 9000, 20000, 40000]),
-    gpucores=st.sampled_from([0, 60]),
-    ports=st.sampled_from([(), (), (80,), (81,)]),
-    selector=st.sampled_from([{}, {}, {}, {"pool": "big"}]),
-    terms=st.sampled_from([None, None, (term("kubernetes.io/hostname", "NotIn", "nobody"),)]),
-    priority=st.sampled_from([0, 0, 5]),
-)
-
-
-@st.composite
-def ledgers(draw: st.DrawFn) -> Ledger:
-    """Draw a cluster of a few nodes that are in use."""
-    ledger = Ledger()
-    kinds = draw(st.lists(st.integers(0, len(NODES) - 1), max_size=5))
-    for index, kind in enumerate(kinds):
-        row = ledger.add_node(NODES[kind], inventories_of(kind), name=f"old-{index}")
-        held = draw(holdings(row, kind))
-        if held.uid not in ledger.holdings:
-            ledger.hold(held)
-    return ledger
-
-
-@st.composite
-def groups(draw: st.DrawFn) -> list[SizedGroup]:
-    """Draw groups with room for a few nodes."""
-    found = []
-    for index, given_template in enumerate(draw(st.lists(st.sampled_from(TEMPLATES), max_size=4))):
-        group = NodeGroup(
-            name=f"g{index}",
-            min_size=draw(st.integers(0, 3)),
-            max_size=draw(st.integers(3, 5)),
-            is_zero_or_max=draw(st.sampled_from([False, False, False, True])),
-        )
-        of = given_template
-        if isinstance(of, NodeTemplate):
-            of = replace(of, group=group, node=replace(of.node, name=f"template-{group.name}"))
-        size = draw(st.integers(0, group.max_size))
-        found.append(SizedGroup(group=group, size=size, template=of))
-    return found
-
 
 PENDING = st.lists(PODS, max_size=5).flatmap(
     lambda firsts: st.tuples(*[st.integers(1, 6) for _ in firsts]).map(
@@ -86,13 +32,6 @@ PENDING = st.lists(PODS, max_size=5).flatmap(
             for each in replicas(count, replace(first, name=f"p{index}", uid=f"p{index}"))
         ]
     )
-)
-
-
-MANNERS = st.builds(
-    ScaleUpOptions,
-    similarity=st.sampled_from([None, GroupSimilarity(free_difference_max=0.4)]),
-    raises_to_minimum=st.booleans(),
 )
 
 
@@ -123,7 +62,7 @@ def planned(
 
 
 @settings(max_examples=60)
-@given(ledgers(), groups(), PENDING, MANNERS)
+@given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_a_plan_changes_nothing(
     ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
 ) -> None:
@@ -136,7 +75,7 @@ def test_a_plan_changes_nothing(
 
 
 @settings(max_examples=60)
-@given(ledgers(), groups(), PENDING, MANNERS)
+@given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_every_pod_and_every_new_node_is_accounted_for(
     ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
 ) -> None:
@@ -162,7 +101,7 @@ def test_every_pod_and_every_new_node_is_accounted_for(
 
 
 @settings(max_examples=60)
-@given(ledgers(), groups(), PENDING, MANNERS, st.integers(1, 60))
+@given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS, st.integers(1, 60))
 def test_a_plan_stays_within_the_limits_of_the_cluster(
     ledger: Ledger,
     given_groups: list[SizedGroup],
@@ -184,7 +123,7 @@ def test_a_plan_stays_within_the_limits_of_the_cluster(
 
 
 @settings(max_examples=60)
-@given(ledgers(), groups(), PENDING, MANNERS)
+@given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_what_is_planned_for_a_new_node_fits_it(
     ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
 ) -> None:
@@ -222,7 +161,7 @@ ZONES = ("a", "b", "c")
     st.lists(st.sampled_from(ZONES), max_size=4),
     st.integers(1, 20),
     st.integers(1, 2),
-    MANNERS,
+    SCALE_UP_OPTIONS,
 )
 def test_pods_are_never_planned_more_unevenly_than_they_say(
     cores: list[int], grown_zones: list[str], count: int, skew: int, manner: ScaleUpOptions

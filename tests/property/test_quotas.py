@@ -19,8 +19,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.quotas import NamespaceLimits, QuotaTracker
-from tests.property.test_tables import seen
-from tests.support.builders.ledgers import content
+from tests.support.builders.ledgers import content, table_content
 from tests.support.builders.records import card, cards, mig_card, node, pod
 from tests.support.harness.estimator import FAMILIES, limiter, tables_of, template
 from tests.support.harness.quotas import GPUCORES, GPUMEM
@@ -122,13 +121,13 @@ def test_following_what_others_hold_equals_starting_anew(
     for step in steps:
         world.perform(step, data)
         if step == "look":
-            seen(world.tables, data.draw(st.sampled_from(classes)))
+            table_content(world.tables, data.draw(st.sampled_from(classes)))
         world.ledger.check()
 
     for pod_class in classes:
         anew = tables_of(world.ledger)
         # Candidates are an upper bound until somebody has asked for exact placements.
-        assert seen(world.tables, pod_class)[2:] == seen(anew, pod_class)[2:]
+        assert table_content(world.tables, pod_class)[2:] == table_content(anew, pod_class)[2:]
 
 
 @settings(max_examples=60)

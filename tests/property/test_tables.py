@@ -12,7 +12,7 @@ from springtide.engine.scheduler.framework.framework import PASSES
 from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.rejection import Rejection
-from tests.support.builders.ledgers import NODES, holdings, inventories_of
+from tests.support.builders.ledgers import NODES, holdings, inventories_of, table_content
 from tests.support.builders.records import affinity_to, anti_affinity_to, pod, spread, term
 from tests.support.harness.estimator import FAMILIES, tables_of
 
@@ -65,16 +65,6 @@ def perform(step: str, overlay: Overlay, data: st.DataObject) -> None:
             pass
 
 
-def seen(tables: ClassTables, pod_class: PodClass) -> list[object]:
-    """Return all that tables say about a class: candidates, scores, placements and refusals."""
-    ledger = tables.ledger
-    candidates = tables.candidates(pod_class)
-    table = tables.table(pod_class)
-    scores = table.rank[candidates].tobytes() if pod_class.asks else b""
-    answers = [tables.place(pod_class, row) for row in range(ledger.count)]
-    return [candidates.tolist(), scores, answers, tables.histogram(pod_class, below=ledger.count)]
-
-
 @settings(max_examples=60)
 @given(STEPS, st.data())
 def test_following_changes_equals_starting_anew(steps: list[str], data: st.DataObject) -> None:
@@ -84,10 +74,12 @@ def test_following_changes_equals_starting_anew(steps: list[str], data: st.DataO
     for step in steps:
         perform(step, overlay, data)
         if step == "look":
-            seen(tables, data.draw(st.sampled_from(CLASSES)))
+            table_content(tables, data.draw(st.sampled_from(CLASSES)))
 
     for pod_class in CLASSES:
-        assert seen(tables, pod_class) == seen(tables_of(overlay.ledger), pod_class)
+        assert table_content(tables, pod_class) == table_content(
+            tables_of(overlay.ledger), pod_class
+        )
 
 
 @settings(max_examples=40)

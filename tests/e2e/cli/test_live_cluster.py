@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from springtide.cli.main import run
+from tests.e2e.cli.permissions import grant_minimal_access
 from tests.e2e.support.controlplane import MISSING, ControlPlane, assets, control_plane
 
 PROGRAMS = assets()
@@ -30,7 +31,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
             plane.create("/api/v1/nodes", node(name))
         for number in range(PODS):
             plane.create("/api/v1/namespaces/t/pods", pod(f"p-{number:03}"))
-        grant_little(plane)
+        grant_minimal_access(plane)
         yield plane
 
 
@@ -42,26 +43,6 @@ def node(name: str) -> dict[str, Any]:
 def pod(name: str) -> dict[str, Any]:
     container = {"name": "main", "image": "image", "env": [{"name": "A", "value": "the secret"}]}
     return {"metadata": {"name": name}, "spec": {"containers": [container]}}
-
-
-def grant_little(plane: ControlPlane) -> None:
-    root = "/apis/rbac.authorization.k8s.io/v1"
-    rule = {"apiGroups": [""], "resources": ["nodes", "pods"], "verbs": ["list"]}
-    plane.create(f"{root}/clusterroles", {"metadata": {"name": "little"}, "rules": [rule]})
-    plane.create(
-        f"{root}/clusterrolebindings",
-        {
-            "metadata": {"name": "little"},
-            "roleRef": {
-                "apiGroup": "rbac.authorization.k8s.io",
-                "kind": "ClusterRole",
-                "name": "little",
-            },
-            "subjects": [
-                {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "reader"}
-            ],
-        },
-    )
 
 
 def answer(printed: str) -> dict[str, Any]:

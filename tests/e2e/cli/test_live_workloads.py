@@ -7,7 +7,7 @@ from urllib.error import HTTPError
 import pytest
 
 from springtide.cli.main import run
-from tests.e2e.cli.test_live_cluster import grant_little
+from tests.e2e.cli.permissions import grant_minimal_access
 from tests.e2e.support.commands import PlaneOptions
 from tests.support.builders.workloads import (
     EXPECTED,
@@ -29,7 +29,7 @@ def cluster(planes):
     plane.create("/api/v1/nodes", {"metadata": {"name": "n"}, "status": {"capacity": amounts}})
     for name in ("ml", "gang", "quota"):
         plane.create("/api/v1/namespaces", {"metadata": {"name": name}})
-    grant_little(plane)
+    grant_minimal_access(plane)
     return plane
 
 

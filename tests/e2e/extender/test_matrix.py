@@ -10,7 +10,7 @@ import os
 import pytest
 from msgspec.structs import replace
 
-from tests.e2e.extender.test_webhook import asked, registered, with_certificate
+from tests.e2e.extender.webhook import registered, wait_for_webhook, with_certificate
 from tests.e2e.support.allocations import ALLOCATED, cards, wait_for_consistent_usage
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.extender_replica import replica
@@ -18,9 +18,9 @@ from tests.e2e.support.gpu_cluster import delete_all_pods, wait_for_rejection, w
 from tests.e2e.support.node_fleet import running_fleet
 from tests.e2e.support.objects import PODS, a_pod, annotations, phases
 from tests.e2e.support.rbac import ACCOUNT, grant
-from tests.integration.deploy.test_extender import embedded
 from tests.support.fakes.kubernetes.device_plugin import NVIDIA
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
+from tests.support.harness.deploy_extender import embedded
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -89,7 +89,7 @@ def extender(plane, port):
         replica(plane, document=config, port=port) as running,
         registered(plane, port),
     ):
-        asked(plane)
+        wait_for_webhook(plane)
         eventually(lambda: running.figures("hami_gpu_shared_count"), lambda found: len(found) == 6)
         yield running
 

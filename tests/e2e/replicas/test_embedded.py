@@ -14,10 +14,10 @@ import pytest
 from springtide.edge.http import CallbackClient, HttpUnreachableError
 from springtide.replicas import start_member
 from springtide.replicas.store.etcd.api import key_range
-from tests.contract.test_etcd_authentication import with_users
 from tests.support.builders.replica_manifests import configuration
 from tests.support.fakes.tcp_proxy import ProxyMode, tcp_proxy
 from tests.support.harness.etcd import MISSING, EtcdOptions, program, running_etcd
+from tests.support.harness.etcd_auth import with_users
 from tests.support.harness.etcd_backend import store_at
 from tests.support.harness.members import MemberLog, seconds_until
 from tests.support.harness.ports import free_port

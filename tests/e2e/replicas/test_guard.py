@@ -1,6 +1,5 @@
 """The guard webhook as registered in `deploy/`: allowed changes and kubectl's errors."""
 
-import base64
 import json
 import subprocess
 from collections.abc import Callable, Iterator
@@ -10,7 +9,6 @@ from urllib.error import HTTPError
 import pytest
 import trustme
 
-from springtide.wire import yaml
 from tests.e2e.conftest import Planes
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
@@ -27,12 +25,13 @@ from tests.e2e.support.replicas.autoscaling import (
     serve,
     stateful_set,
 )
+from tests.e2e.support.replicas.guard_webhook import HOOKS, registration
 from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
 from tests.support.harness.guard import MARK
 from tests.support.harness.polling import eventually
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
-HOOKS: Final = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
 ACCOUNT: Final = "system:serviceaccount:kube-system"
 USERS: Final = {
     "guard": f"guard-token,{ACCOUNT}:springtide-replicas-guard,8",
@@ -94,32 +93,15 @@ def guard(plane: ControlPlane, api: FakePrometheus) -> ServerProcess:
 @pytest.fixture(scope="module")
 def kubectl(plane: ControlPlane, guard: ServerProcess) -> Kubectl:
     """What calls a real kubectl as somebody."""
-    path = fetching.find_kubectl()
+    path = find_kubectl()
     if path is None:
-        pytest.skip(fetching.MISSING)
+        pytest.skip(KUBECTL_MISSING)
 
     def call(user: str, *words: str) -> "subprocess.CompletedProcess[str]":
         command = [str(path), f"--kubeconfig={plane.kubeconfig(user)}", *words]
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
     return call
-
-
-def registration(plane: ControlPlane, port: int, authority: trustme.CA | None = None) -> Any:
-    """Return the webhooks of `deploy/`, on this machine."""
-    path = DEPLOY / "replicas-guard" / "webhook.yaml"
-    (document,) = yaml.load_documents(path.read_bytes(), str(path))
-    body: Any = json.loads(json.dumps(document.value))
-    bundle = (authority or plane.authority).cert_pem.bytes()
-    for hook in body["webhooks"]:
-        where = hook["clientConfig"]["service"]["path"]
-        hook["clientConfig"] = {
-            "url": f"https://127.0.0.1:{port}{where}",
-            "caBundle": base64.b64encode(bundle).decode(),
-        }
-        # In tests nothing may be let pass by mistake.
-        hook["failurePolicy"] = "Fail"
-    return body
 
 
 def _tried(plane: ControlPlane) -> str:

@@ -13,8 +13,7 @@ from springtide.replicas import Discovery, Identity, ReplicaController
 from springtide.replicas.store.etcd import EtcdConfig, EtcdStore, EtcdTiming
 from springtide.replicas.store.etcd.api import get
 from tests.support.harness.etcd import MISSING, Etcd, program, running_etcd
-from tests.support.harness.members import MemberLog, RecordingListener
-from tests.unit.replicas.member.test_index_allocator import ALLOCATED
+from tests.support.harness.members import ALLOCATED, MemberLog, RecordingListener
 
 PACE: Final = EtcdTiming(member_ttl_s=2.0, confirm_s=1.0, again_s_min=0.1, again_s_max=0.4)
 PATIENCE_S: Final = 20.0

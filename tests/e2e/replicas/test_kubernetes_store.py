@@ -41,7 +41,7 @@ from springtide.replicas.store.kubernetes import (
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import MISSING, ControlPlane, assets, control_plane
 from tests.e2e.support.rbac import grant
-from tests.integration.deploy.test_replicas import MANIFEST, granted
+from tests.support.harness.deploy_replicas import MANIFEST, granted
 from tests.support.harness.stores import StoreEvents, eventually
 
 PROGRAMS = assets()

@@ -23,7 +23,8 @@ from tests.support.builders.replica_manifests import (
     scaler,
     workload,
 )
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
 SETS: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets"
 SCALERS: Final = f"/apis/autoscaling/v2/namespaces/{NAMESPACE}/horizontalpodautoscalers"
@@ -69,9 +70,9 @@ class Operator:
 
     def kubectl(self, *arguments: str, text: str = "") -> str:
         """Return what kubectl prints."""
-        program = fetching.find_kubectl()
+        program = find_kubectl()
         if program is None:
-            pytest.skip(fetching.MISSING)
+            pytest.skip(KUBECTL_MISSING)
         done = subprocess.run(
             [str(program), f"--kubeconfig={self._plane.kubeconfig('admin')}", *arguments],
             input=text,

@@ -10,21 +10,25 @@ from pathlib import Path
 from typing import Any, Final
 
 import pytest
-from msgspec.structs import replace
 
-from springtide.model.device import Device
 from springtide.wire import yaml
 from springtide.wire.hami import register
 from tests.e2e.conftest import Planes
-from tests.e2e.simulation.test_profile_crd import DEFINITIONS, PROFILES, is_listed
-from tests.e2e.support.commands import Object, PlaneOptions
+from tests.e2e.simulation.profiles import (
+    DEFINITIONS,
+    MERGE,
+    PROFILES,
+    a_node,
+    a_profile,
+    cards,
+    is_listed,
+)
+from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.node_fleet import running_fleet
 from tests.e2e.support.objects import NODES
-from tests.support.builders.profiles import CARDS, definition, document
-from tests.support.builders.records import REGISTRATION, card
-from tests.support.fakes.kubernetes.api_objects import FakeNode
-from tests.support.fakes.kubernetes.device_plugin import NVIDIA, Devices
+from tests.support.builders.profiles import CARDS, definition
+from tests.support.builders.records import REGISTRATION
 from tests.support.harness.polling import eventually
 
 TAINT: Final = "springtide.io/device-mismatch"
@@ -33,27 +37,7 @@ KEEPER: Final = "keeper"
 ROLE: Final = "springtide-extender"
 ROLES: Final = "/apis/rbac.authorization.k8s.io/v1"
 RIGHTS: Final = Path(__file__).parents[3] / "deploy" / "extender" / "rbac.yaml"
-MERGE: Final = "application/merge-patch+json"
 pytestmark = pytest.mark.timeout(240)
-
-
-def cards(name: str, count: int = 2, **fields: Any) -> tuple[Device, ...]:
-    """Return the cards of a node, as its plugin registers them."""
-    return tuple(
-        replace(card(f"GPU-{name}-{each}"), index=each, mode="hami-core", **fields)
-        for each in range(count)
-    )
-
-
-def a_node(name: str, pool: str, devices: tuple[Device, ...] = ()) -> FakeNode:
-    """Return a node of a pool; without devices it registers none."""
-    own = (Devices(family=NVIDIA, devices=devices),) if devices else ()
-    return FakeNode(name=name, labels={"pool": pool}, devices=own)
-
-
-def a_profile(pool: str, **spec: Any) -> Object:
-    """Return the profile of a pool, with two cards a node."""
-    return document(pool, nodeSelector={"matchLabels": {"pool": pool}}, **spec)
 
 
 def grant(plane: ControlPlane) -> None:

@@ -6,13 +6,12 @@ from typing import Final
 import pytest
 
 from tests.e2e.conftest import Planes
+from tests.e2e.simulation.profiles import DEFINITIONS, PROFILES, is_listed
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.support.builders.profiles import Document, bad, definition, document, good
 from tests.support.harness.polling import eventually
 
-DEFINITIONS: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-PROFILES: Final = "/apis/springtide.io/v1alpha1/deviceprofiles"
 STRICTLY: Final = f"{PROFILES}?fieldValidation=Strict&dryRun=All"
 SERVED: Final = {"Established": "True", "NonStructuralSchema": None, "NamesAccepted": "True"}
 
@@ -32,14 +31,6 @@ def refusal(plane: ControlPlane, made: Document) -> str:
     except urllib.error.HTTPError as fault:
         return fault.read().decode()
     return ""
-
-
-def is_listed(plane: ControlPlane) -> bool:
-    try:
-        plane.ask("GET", PROFILES)
-    except urllib.error.HTTPError:
-        return False
-    return True
 
 
 def test_the_server_takes_the_definition_and_what_the_reader_takes(planes: Planes) -> None:

@@ -20,8 +20,15 @@ from springtide.client import AccessDeniedError, Client, Server, ServiceUnreacha
 from springtide.wire import yaml
 from springtide.wire.hami import register
 from tests.e2e.conftest import Planes
-from tests.e2e.simulation.test_profile_controller import MERGE, a_node, a_profile, cards
-from tests.e2e.simulation.test_profile_crd import DEFINITIONS, PROFILES, is_listed
+from tests.e2e.simulation.profiles import (
+    DEFINITIONS,
+    MERGE,
+    PROFILES,
+    a_node,
+    a_profile,
+    cards,
+    is_listed,
+)
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.extender_process import extender, extender_config, shared_gpu_pod

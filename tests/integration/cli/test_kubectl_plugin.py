@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.harness.entry_points import ROOT, install_entry_points
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
 EXAMPLE = ROOT / "examples" / "card-memory"
 
@@ -17,9 +18,9 @@ pytestmark = pytest.mark.e2e
 
 @pytest.fixture
 def kubectl(tmp_path: Path) -> "Kubectl":
-    path = fetching.find_kubectl()
+    path = find_kubectl()
     if path is None:
-        pytest.skip(fetching.MISSING)
+        pytest.skip(KUBECTL_MISSING)
     folder = tmp_path / "bin"
     folder.mkdir()
     (folder / "kubectl").symlink_to(path)

@@ -1,9 +1,7 @@
 """deploy/extender is valid and grants exactly the permissions used."""
 
 import asyncio
-from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
@@ -14,7 +12,6 @@ from springtide.engine.extender import DeviceSchedulerSettings
 from springtide.model.device_profile import MISMATCH_TAINT
 from springtide.model.lease import Lease
 from springtide.runtime.leader_election import LeaderElectionConfig
-from springtide.wire import yaml
 from springtide.wire.config.extender import read_extender
 from springtide.wire.k8s.leases import lease_object
 from springtide.wire.origin import Origin
@@ -22,6 +19,7 @@ from tests.support.builders.profiles import CARDS, POOL, document
 from tests.support.fakes.kube_api import KubeApi, ReceivedRequest, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.fakes.memory_cluster import LEASE_PLACE
+from tests.support.harness.deploy_extender import DEPLOY, documents, embedded
 from tests.support.harness.extender import (
     NODES,
     PODS,
@@ -34,7 +32,6 @@ from tests.support.harness.extender import (
     until,
 )
 
-DEPLOY = Path(__file__).parents[3] / "deploy" / "extender"
 OURS = "springtide-extender"
 PROFILES = ("springtide.io", "deviceprofiles")
 SPACE = "kube-system"
@@ -49,12 +46,6 @@ ON_DEMAND = {
 """Used only for token clients of /v1/why, and when the lease watch stalls."""
 
 Right = tuple[str, str, str]
-
-
-def documents(name: str) -> list[Any]:
-    """Return the documents of an example."""
-    path = DEPLOY / name
-    return [each.value for each in yaml.load_documents(path.read_bytes(), str(path))]
 
 
 def granted() -> set[Right]:
@@ -155,14 +146,6 @@ def test_the_rights_are_enough_and_no_more(tmp_path: Path) -> None:
 
     assert used <= granted()
     assert granted() - used <= SELDOM | ON_DEMAND
-
-
-def embedded() -> Iterator[tuple[str, Any]]:
-    """Yield the files of the ConfigMap with their content."""
-    (config_map,) = documents("configuration.yaml")
-    for name, text in config_map["data"].items():
-        (found,) = yaml.load_documents(text.encode(), name)
-        yield name, found
 
 
 def test_the_configuration_of_the_extender_is_one() -> None:

@@ -2,9 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.machine import MachineWallClock, SeededRng
@@ -21,36 +19,13 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreConfig,
     KubernetesStoreTiming,
 )
-from springtide.wire import yaml
 from tests.support.fakes.kube_api import DirectTransport, KubeApi, ReceivedRequest
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.fakes.virtual_time import LoopClock, run
+from tests.support.harness.deploy_replicas import Right, granted
 
-MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "replicas" / "rbac.yaml"
 STATUS: Final = ScalingStatus(current=1, expect=2, start_ms=1, end_ms=2, scaling_ms=3, generation=1)
 SELECTED: Final = re.compile(r"metadata\.name=(?P<name>[^,]+)")
-
-Right = tuple[str, str, str, str]
-"""The group, the resource, the name, empty for all, and the verb."""
-
-
-def rules() -> list[dict[str, Any]]:
-    """Return the rules of the role."""
-    documents: list[Any] = [
-        each.value for each in yaml.load_documents(MANIFEST.read_bytes(), str(MANIFEST))
-    ]
-    (role,) = (each for each in documents if each["kind"] == "Role")
-    found: list[dict[str, Any]] = role["rules"]
-    return found
-
-
-def granted(listed: Sequence[Mapping[str, Any]] | None = None) -> Iterator[Right]:
-    """Yield what rules allow, those of the example unless told."""
-    for rule in rules() if listed is None else listed:
-        for group in rule["apiGroups"]:
-            for resource in rule["resources"]:
-                for name in rule.get("resourceNames", [""]):
-                    yield from ((group, resource, name, verb) for verb in rule["verbs"])
 
 
 def used(asked: ReceivedRequest) -> Right:

@@ -6,6 +6,8 @@ from hypothesis import strategies as st
 
 from springtide.base.selectors import label_selector
 from springtide.base.taints import Taint
+from springtide.engine.placement.classes import PodClass
+from springtide.engine.placement.tables import ClassTables
 from springtide.model.device import DeviceShare, Inventory, MigPlacement
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Holding, Ledger
@@ -176,3 +178,13 @@ def _devices(columns: DeviceColumns, count: int) -> dict[str, object]:
         "occupied": dict(columns.occupied),
         "closed": {row: dict(whys) for row, whys in columns.closed.items()},
     }
+
+
+def table_content(tables: ClassTables, pod_class: PodClass) -> list[object]:
+    """Return all that tables say about a class: candidates, scores, placements and refusals."""
+    ledger = tables.ledger
+    candidates = tables.candidates(pod_class)
+    table = tables.table(pod_class)
+    scores = table.rank[candidates].tobytes() if pod_class.asks else b""
+    answers = [tables.place(pod_class, row) for row in range(ledger.count)]
+    return [candidates.tolist(), scores, answers, tables.histogram(pod_class, below=ledger.count)]

@@ -6,6 +6,10 @@ Json = dict[str, Any]
 
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 BOUND: Final = {"pv.kubernetes.io/bind-completed": "yes"}
+SCHEDULER_HEADER = {
+    "apiVersion": "kubescheduler.config.k8s.io/v1",
+    "kind": "KubeSchedulerConfiguration",
+}
 
 
 def node(**status: object) -> Json:

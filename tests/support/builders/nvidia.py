@@ -189,3 +189,19 @@ class NvidiaCluster(DeviceCluster):
             else answer.text
             for name, answer in self.answers(wanted).items()
         }
+
+
+SMALL, MEDIUM = {"memory": 5120, "core": 14}, {"memory": 10240, "core": 28}
+ALLOWED = [
+    [SMALL | {"count": 7}],
+    [SMALL | {"count": 3}, MEDIUM | {"count": 2}],
+    [{"memory": 40960, "count": 1}],
+]
+MIG_CONFIG = {
+    "nvidia": {
+        "knownMigGeometries": [
+            {"models": ["A30"], "allowedGeometries": [[MEDIUM | {"count": 2}]]},
+            {"models": ["A100-PCIE-40GB"], "allowedGeometries": ALLOWED},
+        ]
+    }
+}

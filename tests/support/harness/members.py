@@ -7,8 +7,10 @@ from decimal import Decimal
 from typing import Final, Never
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.replicas import Identity, ReplicaController
+from springtide.replicas.model.behavior import SAFE, IndexAllocation
 from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
 from springtide.replicas.model.policy import Aggregation, AggregationOperator, MetricPolicy
 from springtide.replicas.model.query_result import (
@@ -53,6 +55,7 @@ SETTINGS: Final = ReplicaSettings(
     custom=(ROOMS,),
     cancel_after_ms=60_000,
 )
+ALLOCATED: Final = replace(SETTINGS, knobs=replace(SAFE, allocation=IndexAllocation.ALLOCATED))
 
 
 class LoopWallClock:

@@ -10,7 +10,8 @@ from typing import Final
 
 import pytest
 
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
 ROOT: Final = Path(__file__).resolve().parents[3]
 GUIDE: Final = ROOT / "docs" / "replicas-rollout.md"
@@ -32,9 +33,9 @@ class Shell:
     """A shell with the guide's files, and springtide and kubectl on PATH."""
 
     def __init__(self, folder: Path, **environment: str) -> None:
-        kubectl = fetching.find_kubectl()
+        kubectl = find_kubectl()
         if kubectl is None:
-            pytest.skip(fetching.MISSING)
+            pytest.skip(KUBECTL_MISSING)
         self.folder = folder / "work"
         programs = folder / "bin"
         programs.mkdir()

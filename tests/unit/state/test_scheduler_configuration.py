@@ -16,7 +16,7 @@ from springtide.wire.documents import decode
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS
 from springtide.wire.source import InputSource
-from tests.unit.state.test_schedulers import HEADER
+from tests.support.builders.manifests import SCHEDULER_HEADER
 
 GPU = "nvidia.com/gpu"
 MANAGED = {"urlPrefix": "x", "managedResources": [{"name": GPU, "ignoredByScheduler": True}]}
@@ -41,7 +41,7 @@ DEFAULT_FILTERS = (
 
 def read(**fields: Any) -> SchedulerConfiguration:
     found = decode(
-        [InputSource("scheduler.yaml", json.dumps({**HEADER, **fields}).encode())]
+        [InputSource("scheduler.yaml", json.dumps({**SCHEDULER_HEADER, **fields}).encode())]
     ).scheduler
     assert found is not None
     return found.configuration

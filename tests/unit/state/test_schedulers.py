@@ -9,9 +9,9 @@ from springtide.apps.plan import PlanReport, PlanRequest, run
 from springtide.wire.documents import decode
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.source import InputSource
+from tests.support.builders.manifests import SCHEDULER_HEADER
 from tests.support.fakes.clock import FirstRng, FixedClock
 
-HEADER = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 GROUPS = {
     "apiVersion": "springtide.io/v1alpha1",
     "kind": "NodeGroups",
@@ -38,7 +38,7 @@ def pod(name: str, scheduler: str, requests: dict[str, str], *, port: int = 0) -
 
 
 def planned(*pods: dict[str, Any], **configuration: Any) -> PlanReport:
-    documents = [GROUPS, *pods, {**HEADER, **configuration}]
+    documents = [GROUPS, *pods, {**SCHEDULER_HEADER, **configuration}]
     sources = [
         InputSource(f"in-{n}", json.dumps(each).encode()) for n, each in enumerate(documents)
     ]

@@ -14,7 +14,6 @@ from typing import Any, Final
 import pytest
 
 from tests.e2e.conftest import Planes
-from tests.e2e.replicas.test_guard import HOOKS, registration
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.node_fleet import BackgroundLoop
@@ -29,13 +28,15 @@ from tests.e2e.support.replicas.autoscaling import (
     register,
     serve,
 )
+from tests.e2e.support.replicas.guard_webhook import HOOKS, registration
 from tests.e2e.support.replicas.pod_watch import watching
 from tests.e2e.support.replicas.process_kubelet import ProcessKubelet
 from tests.e2e.support.replicas.stack_base import StackBase
 from tests.e2e.support.replicas.stack_manifests import StackIdentity
 from tests.e2e.support.replicas.stack_workload import StackWorkload
 from tests.support.fakes.tcp_proxy import ProxyMode, TcpProxy, tcp_proxy
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
 SILENCE_S: Final = 3600
 """Our node has no heartbeat."""
@@ -120,8 +121,8 @@ def full_stack(planes: Planes, folder: Path, **companies: dict[str, Any]) -> Ite
     """Run the stack and assert that no component logs an unexpected exception."""
     if shutil.which("prometheus") is None:
         pytest.skip("There is no prometheus: install it.")
-    if fetching.find_kubectl() is None:
-        pytest.skip(fetching.MISSING)
+    if find_kubectl() is None:
+        pytest.skip(KUBECTL_MISSING)
     found = FullStack(_plane(planes), folder)
     for net, (name, more) in enumerate(companies.items(), start=21):
         found.companies[name] = StackWorkload(found, StackIdentity(name=name, **more), net=net)

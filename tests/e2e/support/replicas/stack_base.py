@@ -10,7 +10,8 @@ from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.replicas.pod_watch import PodWatch
 from tests.e2e.support.replicas.process_kubelet import ProcessKubelet
 from tests.support.harness.ports import free_port
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
 
 class StackBase:
@@ -33,9 +34,9 @@ class StackBase:
         self, *arguments: str, text: str = "", user: str = "admin"
     ) -> "subprocess.CompletedProcess[str]":
         """Run kubectl without checking its exit code."""
-        program = fetching.find_kubectl()
+        program = find_kubectl()
         if program is None:
-            pytest.skip(fetching.MISSING)
+            pytest.skip(KUBECTL_MISSING)
         command = [str(program), f"--kubeconfig={self.plane.kubeconfig(user)}", *arguments]
         return subprocess.run(command, input=text, capture_output=True, text=True, check=False)
 

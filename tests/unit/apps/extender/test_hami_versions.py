@@ -3,6 +3,7 @@
 from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
 from springtide.state.registry import PlacementPolicies, build_families
 from springtide.vendors.nvidia.codec import REGISTER, TO_ALLOCATE
+from tests.support.builders.nvidia import MIG_CONFIG
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.harness.extender import (
     NODES,
@@ -13,7 +14,6 @@ from tests.support.harness.extender import (
     run,
     running_extender,
 )
-from tests.unit.vendors.nvidia.test_geometries import CONFIG
 
 T4 = "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"
 
@@ -27,7 +27,7 @@ def bind_and_filter(registration, first, second):
 
     def started():
         live = DeviceScheduler(
-            build_families(CONFIG, PlacementPolicies()),
+            build_families(MIG_CONFIG, PlacementPolicies()),
             DeviceSchedulerSettings(scheduler_name=SCHEDULER),
         )
         return running_extender(MemoryCluster(world.store), live=live)

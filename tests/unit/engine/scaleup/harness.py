@@ -18,6 +18,7 @@ from springtide.engine.scaleup.inputs import (
     ScaleUpOptions,
     build_limiter,
 )
+from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.quotas import CapacityQuota, build_tracker
 from springtide.engine.scaleup.similarity import GroupSimilarity
 from springtide.engine.templates.builder import NodeTemplate
@@ -135,3 +136,21 @@ def counts(decision: ScaleUpDecision) -> list[tuple[str, int]]:
 def quota(**limits: int) -> ScaleUpLimits:
     """Return bounds with one quota of the whole cluster."""
     return ScaleUpLimits(quotas=(CapacityQuota(limits=tuple(limits.items())),))
+
+
+def sized(
+    name: str,
+    of: NodeTemplate | Rejection,
+    *,
+    size: int = 0,
+    max_size: int = 10,
+    min_size: int = 0,
+    is_zero_or_max: bool = False,
+) -> SizedGroup:
+    asked = NodeGroup(
+        name=name, max_size=max_size, min_size=min_size, is_zero_or_max=is_zero_or_max
+    )
+    if isinstance(of, NodeTemplate):
+        named = replace(of.node, name=f"template-node-for-{name}")
+        of = replace(of, group=asked, node=named)
+    return SizedGroup(group=asked, size=size, template=of)

@@ -19,7 +19,7 @@ from tests.support.builders.gangs import sized as of_sizes
 from tests.support.builders.ledgers import content
 from tests.support.builders.records import node, pod
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
-from tests.unit.engine.scaleup.test_planner import sized
+from tests.unit.engine.scaleup.harness import sized
 
 SMALL, LARGE = template(node(cpu=2)), template(node(cpu=8))
 

@@ -19,7 +19,6 @@ from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
-from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
 from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.rejection import Rejection
@@ -41,24 +40,7 @@ from tests.support.builders.records import (
     term,
 )
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
-
-
-def sized(
-    name: str,
-    of: NodeTemplate | Rejection,
-    *,
-    size: int = 0,
-    max_size: int = 10,
-    min_size: int = 0,
-    is_zero_or_max: bool = False,
-) -> SizedGroup:
-    asked = NodeGroup(
-        name=name, max_size=max_size, min_size=min_size, is_zero_or_max=is_zero_or_max
-    )
-    if isinstance(of, NodeTemplate):
-        named = replace(of.node, name=f"template-node-for-{name}")
-        of = replace(of, group=asked, node=named)
-    return SizedGroup(group=asked, size=size, template=of)
+from tests.unit.engine.scaleup.harness import sized
 
 
 def planned(

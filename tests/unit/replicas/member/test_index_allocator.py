@@ -1,18 +1,20 @@
 """Index claims by members without ordinals, in virtual time."""
 
 import asyncio
-from typing import Final
 
 import pytest
-from msgspec.structs import replace
 
-from springtide.replicas.model.behavior import SAFE, IndexAllocation
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.store import StoreDeniedError
 from tests.support.fakes.virtual_time import run
-from tests.support.harness.members import SETTINGS, FleetMember, MemberFleet, status_of, until
-
-ALLOCATED: Final = replace(SETTINGS, knobs=replace(SAFE, allocation=IndexAllocation.ALLOCATED))
+from tests.support.harness.members import (
+    ALLOCATED,
+    SETTINGS,
+    FleetMember,
+    MemberFleet,
+    status_of,
+    until,
+)
 
 
 async def started(*names: str, settings: ReplicaSettings = ALLOCATED) -> MemberFleet:

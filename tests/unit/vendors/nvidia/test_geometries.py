@@ -7,23 +7,16 @@ from springtide.engine.devices.config import DeviceConfigError
 from springtide.model.rejection import Rejection
 from springtide.vendors.nvidia import Nvidia, config_from
 from springtide.vendors.nvidia.codec import ALLOCATED, TO_ALLOCATE
-from tests.support.builders.nvidia import container, mig_card, pod, pod_request, view
+from tests.support.builders.nvidia import (
+    MIG_CONFIG,
+    container,
+    mig_card,
+    pod,
+    pod_request,
+    view,
+)
 
-SMALL, MEDIUM = {"memory": 5120, "core": 14}, {"memory": 10240, "core": 28}
-ALLOWED = [
-    [SMALL | {"count": 7}],
-    [SMALL | {"count": 3}, MEDIUM | {"count": 2}],
-    [{"memory": 40960, "count": 1}],
-]
-CONFIG = {
-    "nvidia": {
-        "knownMigGeometries": [
-            {"models": ["A30"], "allowedGeometries": [[MEDIUM | {"count": 2}]]},
-            {"models": ["A100-PCIE-40GB"], "allowedGeometries": ALLOWED},
-        ]
-    }
-}
-FAMILY = Nvidia(config_from(CONFIG))
+FAMILY = Nvidia(config_from(MIG_CONFIG))
 CARD = replace(mig_card(), mig_profiles=())
 FULL = "1/1 CardMigTopologyInfeasible"
 

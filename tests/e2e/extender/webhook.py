@@ -1,0 +1,74 @@
+"""Registers and probes the extender's mutating webhook."""
+
+import base64
+import json
+import urllib.error
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+import trustme
+
+from springtide.wire import yaml
+from tests.e2e.support.commands import Object
+from tests.e2e.support.controlplane import ControlPlane
+from tests.e2e.support.objects import PODS, a_pod
+from tests.support.harness.polling import eventually
+
+MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "extender" / "webhook.yaml"
+HOOKS: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
+SCHEDULER: Final = "hami-scheduler"
+FOREIGN: Final = "default-scheduler"
+
+
+def with_certificate(plane: ControlPlane, name: str, authority: trustme.CA) -> Object:
+    """Write a certificate of an authority and its key, and return a configuration that names them."""
+    pair = authority.issue_cert("127.0.0.1")
+    files = {"certFile": plane.site.file(f"{name}.pem"), "keyFile": plane.site.file(f"{name}.key")}
+    pair.cert_chain_pems[0].write_to_path(str(files["certFile"]))
+    pair.private_key_pem.write_to_path(str(files["keyFile"]))
+    tls = {key: str(path) for key, path in files.items()}
+    return {"schedulerName": SCHEDULER, "tls": tls}
+
+
+@contextmanager
+def registered(
+    plane: ControlPlane, port: int, *, policy: str = "Fail", authority: trustme.CA | None = None
+) -> Iterator[None]:
+    """Have the webhook on a port asked as long as the block."""
+    (document,) = yaml.load_documents(MANIFEST.read_bytes(), str(MANIFEST))
+    body: Any = json.loads(json.dumps(document.value))
+    (hook,) = body["webhooks"]
+    path = hook["clientConfig"]["service"]["path"]
+    bundle = (authority or plane.authority).cert_pem.bytes()
+    hook["failurePolicy"] = policy
+    hook["clientConfig"] = {
+        "url": f"https://127.0.0.1:{port}{path}",
+        "caBundle": base64.b64encode(bundle).decode(),
+    }
+    plane.create(HOOKS, body)
+    try:
+        yield
+    finally:
+        plane.ask("DELETE", f"{HOOKS}/{body['metadata']['name']}")
+        eventually(lambda: dry_run(plane, "ended"), lambda found: found == FOREIGN)
+
+
+def gpu_pod(name: str, **fields: Any) -> Object:
+    """Return a pod that asks for memory of a card, and says nothing of the card."""
+    return a_pod(name, limits=({}, {"nvidia.com/gpumem": "3072"}), **fields)
+
+
+def dry_run(plane: ControlPlane, name: str) -> str:
+    """Return whose a pod would be that asks for a card, or why it would be refused."""
+    try:
+        made = plane.create(f"{PODS}?dryRun=All", gpu_pod(name))
+    except urllib.error.HTTPError as fault:
+        return fault.read().decode()
+    return str(made["spec"]["schedulerName"])
+
+
+def wait_for_webhook(plane: ControlPlane) -> None:
+    """Wait until the webhook is wait_for_webhook, and answers."""
+    eventually(lambda: dry_run(plane, "probe"), lambda found: found == SCHEDULER, limit_s=30)
