@@ -85,7 +85,7 @@ POD_RAW: TypedResource[bytes] = TypedResource(PODS, raw)
 
 
 class World(Protocol):
-    """A cluster, and somebody else who creates and protects objects in it."""
+    """A cluster and a second client that creates and protects objects."""
 
     @property
     def cluster(self) -> Cluster: ...
@@ -207,7 +207,7 @@ def a_node(name: str) -> Object:
 
 
 class Following:
-    """Somebody who follows labels of pods."""
+    """An informer for pod labels."""
 
     def __init__(self) -> None:
         self._changes: asyncio.Queue[InformerEvent[Labels]] = asyncio.Queue(1)
@@ -216,7 +216,7 @@ class Following:
         await self._changes.put(change)
 
     async def until_synced(self) -> list[InformerEvent[Labels]]:
-        """Return what is told up to the end of the list."""
+        """Return the events up to the end of the initial list."""
         told: list[InformerEvent[Labels]] = []
         while not isinstance(change := await self._changes.get(), Synced):
             told.append(change)
@@ -231,7 +231,7 @@ class Following:
 
 @asynccontextmanager
 async def followed(world: World, scope: WatchScope) -> AsyncIterator[Following]:
-    """Follow pods as long as the block."""
+    """Run a pod informer."""
     following = Following()
     task = asyncio.create_task(world.cluster.follow(POD_LABELS, following, scope=scope))
     try:

@@ -75,7 +75,7 @@ def make(request: pytest.FixtureRequest) -> Callable[..., IndexExecutor]:
 
 
 def states(executor: IndexExecutor | CountExecutor) -> dict[int, InstanceState]:
-    """Return who is there, by number."""
+    """Return member states by index."""
     observation = asyncio.run(executor.observe())
     return {each.index: each.state for each in observation.members}
 
@@ -151,7 +151,7 @@ def test_what_cannot_be_run_is_not_done(world: MemberProcesses) -> None:
     for executor, words in ((ProcessExecutor(pool), "No such file"), (broken, "not found")):
         with pytest.raises(ActionFailedError, match=words):
             asyncio.run(executor.start(1))
-        # Whoever was to become the program may still be ending.
+        # The child that failed to exec may still be exiting.
         eventually(partial(states, executor), lambda found: found == {})
 
 
@@ -433,7 +433,7 @@ def test_a_member_has_its_signals_as_they_are_by_default(tmp_path: Path) -> None
         lambda: log.read_text() if log.exists() else "", lambda found: found.count("\n") == 2
     )
     blocked, ignored = (int(line.split()[1], 16) for line in text.splitlines())
-    # Python ignores two; what else is ignored here, as under nohup, is so by the wish of whoever runs this.
+    # Python ignores two signals; others are inherited from the caller, as under nohup.
     ours = [
         int(line.split()[1], 16) for line in STATUS.read_text().splitlines() if "SigIgn" in line
     ]

@@ -134,7 +134,7 @@ def test_one_that_was_cut_off_loses_member_and_lock_and_is_registered_again(
 
 
 def test_who_missed_what_was_forgotten_meanwhile_reads_all_anew(play: ScenarioRunner) -> None:
-    """Covers R-52. F-19: what is not there any more is told, too."""
+    """Covers R-52. F-19: deletions are delivered too."""
 
     async def scene(site: StoreBackend) -> None:
         a, b = await site.store("chat-0"), await site.store("chat-1")
@@ -204,7 +204,7 @@ def test_a_store_that_lost_everything_tells_so_and_members_are_registered_again(
 
 
 def test_a_lost_answer_is_not_taken_for_a_refusal(play: ScenarioRunner) -> None:
-    """Whoever is cut off learns that it is, and never that somebody else was faster."""
+    """A partitioned member gets a connection error, never a conflict."""
 
     async def scene(site: StoreBackend) -> None:
         store = await site.store("chat-0")

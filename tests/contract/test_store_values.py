@@ -23,7 +23,7 @@ LIMIT = ValueKey(ROOMS, "eu/limit")
 
 
 def texts(read: ValuesRead, folder: ValueFolder = ROOMS) -> dict[str, str] | None:
-    """Return what lies in a folder, None if it is not told."""
+    """Return a folder's values, or None if it is not watched."""
     return read.values.get(folder)
 
 

@@ -45,7 +45,7 @@ CHECKED = [
     response_schema_conformance,
     unsupported_method,
 ]
-"""A status of 503 is no bug here: it is how an autoscaler is told to hold."""
+"""503 is expected: it makes an HPA hold its replica count."""
 
 
 class Served:
@@ -87,7 +87,7 @@ class Served:
         self._loop.call_soon_threadsafe(self._end.set)
 
     def session(self, *, is_front: bool) -> requests.Session:
-        """Return what calls as the front proxy, or as nobody."""
+        """Return a front-proxy or anonymous session."""
         session = requests.Session()
         # Authorities and proxies that the environment names are not for this machine.
         session.trust_env = False

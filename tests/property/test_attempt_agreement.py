@@ -39,7 +39,7 @@ OWN = st.just(InterPodConstraints()) | st.builds(
         max_size=1,
     ).map(tuple),
 )
-"""What the pending pod asks; others ask nothing, so that no rule has only them to look at."""
+"""Only the pending pod has inter-pod constraints, so no plugin depends on the others alone."""
 CONTAINERS = st.builds(
     lambda cpu, port: Container(
         name="any",
@@ -62,7 +62,6 @@ BUDGETS = st.builds(
 
 @st.composite
 def specs(draw: st.DrawFn, neighbours: st.SearchStrategy[InterPodConstraints]) -> PodSpec:
-    """Draw what a pod asks."""
     return PodSpec(
         containers=(draw(CONTAINERS),), priority=draw(PRIORITIES), neighbours=draw(neighbours)
     )

@@ -93,7 +93,7 @@ class Twin:
         self.nodes.append(replace(node, name=name, labels={**node.labels, HOSTNAME_LABEL: name}))
 
     def place(self, pod: Pod) -> None:
-        """Let the pod go to the first node that takes it, if there is one."""
+        """Place the pod on the first feasible node, if any."""
         pod_class = self.classify(pod)
         found = self.tables.first_fit(pod_class, self.tables.candidates(pod_class))
         if found is not None and pod.uid not in self.running:
@@ -106,7 +106,7 @@ class Twin:
             del self.running[uid]
 
     def told(self, pod: Pod) -> dict[str, reference.Status | None]:
-        """Return what the tables say of every node."""
+        """Return each node's status from the class tables."""
         pod_class = self.classify(pod)
         codes = self.tables.table(pod_class).code
         return {
@@ -115,18 +115,18 @@ class Twin:
         }
 
     def expected(self, pod: Pod) -> dict[str, reference.Status | None]:
-        """Return what the plain rules say of every node."""
+        """Return each node's status from the reference."""
         running = list(self.running.values())
         return reference.verdicts(
             pod, self.nodes, running, CONFIG, namespaces=NAMESPACES, storage=self.storage
         )
 
     def told_of_all(self, drawn: RandomCluster) -> list[dict[str, reference.Status | None]]:
-        """Return what the tables say of every node to every kind of pod."""
+        """Return the class tables' statuses for every kind of pod."""
         return [self.told(pod) for pod in drawn.pending]
 
     def expected_of_all(self, drawn: RandomCluster) -> list[dict[str, reference.Status | None]]:
-        """Return what the plain rules say of every node to every kind of pod."""
+        """Return the reference's statuses for every kind of pod."""
         return [self.expected(pod) for pod in drawn.pending]
 
     def _status(self, pod_class: PodClass, row: int) -> reference.Status:
@@ -152,7 +152,7 @@ STEPS = ("fork", "revert", "commit", "add", "like", "place", "place", "place", "
 def happen(
     twin: Twin, drawn: RandomCluster, rng: random.Random, steps: Sequence[str] = STEPS
 ) -> None:
-    """Let one of these things happen in the cluster."""
+    """Apply one change to the cluster."""
     match rng.choice(steps):
         case "fork":
             twin.fork()
@@ -225,7 +225,7 @@ def test_each_rule_alone_says_what_the_plain_one_says(seed: int) -> None:
 
 
 def said(rule: FilterPlugin, pod: Pod, ledger: Ledger) -> Iterator[reference.Status | None]:
-    """Yield what a rule says alone, row by row."""
+    """Yield one plugin's status per row."""
     prepared = rule.prepare(build_pod_info(pod, with_identity=True), ledger)
     if isinstance(prepared, PreFilterSkip):
         yield from [None] * ledger.count

@@ -36,7 +36,6 @@ GANG = (GangLink(api="scheduling.x-k8s.io", name="gang"),)
 
 
 def node_of(name: str, cards: int) -> Node:
-    """Return a node with so many cards."""
     return gpu_node(name, *(card(f"GPU-{name}-{index}", memory=1000) for index in range(cards)))
 
 
@@ -173,17 +172,17 @@ class LiveCluster(RuleBasedStateMachine):
 
     @rule()
     def restart(self) -> None:
-        """The process starts anew and knows what is written."""
+        """Restart the scheduler from the stored objects."""
         self.cluster.live = self.rebuilt()
 
     def rebuilt(self) -> DeviceScheduler:
-        """Return a process that starts anew; limits are read as well."""
+        """Return a new scheduler built from the stored objects and quotas."""
         fresh = self.cluster.rebuilt()
         fresh.restrict(self.cluster.live.ledger.quotas.limits)
         return fresh
 
     def told(self) -> DeviceScheduler:
-        """Return one that was also told of reservations that are not written yet."""
+        """Return a rebuilt scheduler that also has the unwritten reservations."""
         fresh, live = self.rebuilt(), self.cluster.live
         for uid, reserved in live.tracking.reservations.items():
             held = live.holders.get(uid)
@@ -212,12 +211,12 @@ class LiveCluster(RuleBasedStateMachine):
 
     @invariant()
     def tables_follow_every_change(self) -> None:
-        """What tables say of the rows that have changed is what new ones say."""
+        """Refreshed tables equal new ones."""
         assert decided(self.cluster.live) == decided(self.told())
 
     @invariant()
     def a_process_that_starts_anew_holds_the_same(self) -> None:
-        """What is written says everything, but what is written at the bind."""
+        """Stored objects restore all state except reservations deferred to the bind."""
         assert held(self.cluster.live) == held(self.told())
 
 

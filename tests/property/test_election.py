@@ -61,7 +61,7 @@ class World:
         ]
 
     def run(self, until_s: float) -> None:
-        """Let everything happen up to this time."""
+        """Run the simulation up to this time."""
         while self._todo and self._todo[0][0] <= until_s:
             self.now_s, _, act = heapq.heappop(self._todo)
             act()
@@ -101,7 +101,7 @@ class World:
 
 
 class Candidate:
-    """A process: its state, and a shell that performs what it asks."""
+    """A simulated process that executes the state machine's commands."""
 
     def __init__(self, world: World, identity: str, offset_s: float) -> None:
         self.election = ElectionConfig(namespace="n", name="office", identity=identity)
@@ -115,7 +115,7 @@ class Candidate:
 
     @property
     def now_s(self) -> float:
-        """Return what our clock says."""
+        """Return this candidate's local time."""
         return self._world.now_s + self._offset_s
 
     @property
@@ -187,7 +187,7 @@ HAPPENINGS = st.lists(
 
 
 def happen(world: World, what: str, who: int) -> None:
-    """Let something happen to one of the candidates, or to the lease."""
+    """Apply an event to a candidate or to the Lease."""
     candidate = world.candidates[who % len(world.candidates)]
     match what:
         case "stop":
@@ -195,8 +195,8 @@ def happen(world: World, what: str, who: int) -> None:
         case "kill":
             candidate.is_running = False
         case "delete":
-            # Somebody deletes the lease of one that is dead. That of a process that lives may not be
-            # deleted: it may be about to hear that it has it.
+            # Delete only a dead holder's Lease: a live candidate may be about to learn that it
+            # acquired it.
             living = {each.election.identity for each in world.candidates if each.is_running}
             if world.lease is not None and world.lease.holder not in living:
                 world.lease = None

@@ -95,7 +95,6 @@ class Served:
 
 @contextmanager
 def served() -> Iterator[Served]:
-    """Run an extender as long as the block."""
     extender = Served()
     thread = threading.Thread(target=extender.run)
     thread.start()

@@ -46,7 +46,7 @@ NODES: Sequence[tuple[int, str, dict[str, Inventory]]] = (
     (64, "64Gi", {}),
 )
 ALIKE = 8
-"""So many pods like it are seen for each that is placed, for there to be shapes soon."""
+"""Observations per placed pod, so that shapes form early."""
 H100 = {"nvidia.com/use-gputype": "H100"}
 CLASSES: Sequence[PodClass] = [
     PodClassifier(FAMILIES).classify(each)
@@ -134,7 +134,7 @@ def perform(
     seen: list[PodClass],
     uid: str,
 ) -> None:
-    """Let a pod come or go, a card become unknown, or take back what came since a mark."""
+    """Add or remove a pod, make a card unknown, or roll back to a mark."""
     ledger, pod_class = overlay.ledger, CLASSES[which]
     match step:
         case "come":

@@ -165,7 +165,7 @@ def ledger_of(nodes: Sequence[Node], running: Sequence[Pod]) -> Ledger:
 def statuses(
     framework: Framework, prepared: PreFilterState, verdicts: FilterResults
 ) -> list[reference.Status | None]:
-    """Return what the verdicts say, row by row."""
+    """Return the status of each row."""
     found: list[reference.Status | None] = []
     for code, bits, is_final in zip(
         verdicts.rule.tolist(),

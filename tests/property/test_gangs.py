@@ -141,7 +141,6 @@ def test_every_pod_is_accounted_for(
 
 
 def without_gangs(answer: ScaleUpPlan) -> ScaleUpPlan:
-    """Return the plan without what it says of gangs."""
     return replace(answer, gangs=())
 
 

@@ -39,7 +39,7 @@ def text(members: list[tuple[str, Any]], indent: int | None) -> str:
 
 
 def read(data: bytes, *, step_bytes: int) -> FilterArguments | str:
-    """Return what a call asks as far as it can be compared, or the fault."""
+    """Return the comparable arguments, or the error."""
     steps = read_filter_incrementally(data, DecodeCache(), step_bytes=step_bytes)
     while True:
         try:

@@ -99,7 +99,7 @@ class Server:
             self.store.delete(PLACE, "t", name, {})
 
     def repeat(self, back: int) -> None:
-        """Tell an old change again."""
+        """Redeliver an old event."""
         if self.history:
             self.api.repeat(self.history[-1 - back % len(self.history)])
 
@@ -118,7 +118,7 @@ class Server:
 
 
 class Applied:
-    """Applies what is told, and checks that it makes sense."""
+    """Applies informer events and checks their consistency."""
 
     def __init__(self, server: Server, labels: str) -> None:
         self.view: View = {}
@@ -214,7 +214,7 @@ STEPS = st.lists(
 async def told(
     server: Server, steps: Sequence[tuple[float, Step]], *, scope: WatchScope, pace_s: float
 ) -> Applied:
-    """Let it all happen, and return what was told by a long time after."""
+    """Run the scenario and return the events after it has settled."""
     inbox: asyncio.Queue[InformerEvent[tuple[str, str]]] = asyncio.Queue(2)
     waiting = InformerTiming(clock=LoopClock(), rng=SeededRng(1), pause=asyncio.sleep)
     cluster = KubeCluster(DirectTransport(server.api, latency_s=0.3), waiting=waiting)

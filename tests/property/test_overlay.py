@@ -24,7 +24,7 @@ class Saved(msgspec.Struct):
 
 
 class Overlays(RuleBasedStateMachine):
-    """One ledger under an overlay; beside it a stack of complete copies."""
+    """Compares an overlay with a stack of full ledger copies."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -51,7 +51,7 @@ class Overlays(RuleBasedStateMachine):
     @precondition(lambda self: self.kinds)
     @rule(data=st.data())
     def hold(self, data: st.DataObject) -> None:
-        """Let a pod that holds nothing hold something."""
+        """Add a new pod."""
         row = data.draw(st.integers(0, min(len(self.kinds), 8) - 1))
         holding = data.draw(holdings(row, self.kinds[row]))
         if holding.uid not in self.ledger.holdings:
@@ -60,7 +60,7 @@ class Overlays(RuleBasedStateMachine):
     @precondition(lambda self: self.idle_rows())
     @rule(data=st.data(), kind=KINDS)
     def renew_node(self, data: st.DataObject, kind: int) -> None:
-        """Let an idle row, vacant or not, be another node."""
+        """Reuse an idle row for another node."""
         row = data.draw(st.sampled_from(self.idle_rows()))
         self.fresh += 1
         self.overlay.renew_node(row, NODES[kind], inventories_of(kind), name=f"new-{self.fresh}")
@@ -134,7 +134,6 @@ class Overlays(RuleBasedStateMachine):
 
     @invariant()
     def the_log_covers_every_changed_row(self) -> None:
-        """Whoever re-reads the logged rows has seen every change."""
         changed = set(self.ledger.changes.since(self.position).tolist())
         self.position = self.ledger.changes.position
         now = by_row(self.ledger)
@@ -145,7 +144,7 @@ class Overlays(RuleBasedStateMachine):
 
 
 def by_row(ledger: Ledger) -> dict[int, object]:
-    """Return what is said about each row: its node and who holds what there."""
+    """Return each row's node and pods."""
     held: dict[int, list[Holding]] = {}
     for holding in ledger.holdings.values():
         held.setdefault(holding.row, []).append(holding)

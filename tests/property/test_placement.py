@@ -151,7 +151,7 @@ class Drawn:
             overlay.hold(holding_of(coming.uid, pod_class, found))
 
     def pod(self, number: int) -> Pod:
-        """Return a pod that asks for cards, mostly."""
+        """Return a random pod, usually with a device request."""
         chance = self.chance
         asking = pod(
             f"pod-{number}",

@@ -94,7 +94,7 @@ def test_every_pod_and_every_new_node_is_accounted_for(
         if item.group.is_zero_or_max:
             assert after in {before, item.group.max_size}
         elif manner.similarity is None:
-            # Beside a group of all or none, only one below its minimum has nodes that no pod needs.
+            # Only all-or-nothing groups and groups below their minimum get unneeded nodes.
             assert after == before + grown[name] or after == item.group.min_size
         if manner.raises_to_minimum and isinstance(item.template, NodeTemplate):
             assert after >= item.group.min_size

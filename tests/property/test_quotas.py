@@ -126,7 +126,7 @@ def test_following_what_others_hold_equals_starting_anew(
 
     for pod_class in classes:
         anew = tables_of(world.ledger)
-        # Candidates are an upper bound until somebody has asked for exact placements.
+        # Candidates are an upper bound until exact placement has run.
         assert table_content(world.tables, pod_class)[2:] == table_content(anew, pod_class)[2:]
 
 

@@ -38,7 +38,7 @@ STEPS = st.lists(
 
 
 class World:
-    """A number, and whoever has it changed by orders that may fail or hang."""
+    """A replica count changed by requests that may fail or hang."""
 
     def __init__(self) -> None:
         self.now_ms = 0
@@ -48,7 +48,7 @@ class World:
         self.fault = ""
 
     def want(self, expect: int | None, floor: int | None) -> None:
-        """Tell what is wanted, and do what comes of it."""
+        """Set the desired state and execute the commands."""
         ready = None if floor is None else frozenset(range(1, floor + 1))
         self.wish = DesiredState(generation=1, expect=expect, floor=floor, ready=ready, why="test")
         events: deque[Event] = deque(
@@ -69,7 +69,6 @@ class World:
         raise AssertionError("it never comes to rest")
 
     def observed(self) -> Event:
-        """Say how many there are."""
         found = MemberObservation(replicas=self.count)
         now_ms = self.now_ms
         return MembersObserved(observation=found, asked_ms=now_ms, now_ms=now_ms, cause="look")

@@ -47,7 +47,7 @@ RULES = ExecutionRules(
 
 
 class World:
-    """Members as they are, and what the last wish said of who must serve."""
+    """Actual members and the latest set of protected ones."""
 
     def __init__(self) -> None:
         self.now_s = 0
@@ -63,7 +63,7 @@ class World:
         self.serving.add(index)
 
     def may_stop(self, index: int) -> None:
-        """Hold an order against who must serve."""
+        """Check that a stop request spares protected members."""
         wish = self.told
         assert wish.expect is not None, "it is unknown how many are wanted"
         assert wish.floor is not None, "it is unknown who must serve"
@@ -76,17 +76,15 @@ class World:
         assert index == max(self.members), f"{index} is not the highest"
 
     def stop(self, index: int) -> None:
-        """Ask a member to stop."""
         if index in self.members:
             self.members[index] = InstanceState.STOPPING
 
     def end(self, index: int) -> None:
-        """Let a member end."""
         self.members.pop(index, None)
         self.serving.discard(index)
 
     def pass_s(self, seconds: int) -> None:
-        """Let time pass: who starts runs, and what was late has its effect."""
+        """Advance time, completing starts and delayed operations."""
         self.now_s += seconds
         due = [index for at_s, index in self.late if at_s <= self.now_s]
         self.late = [each for each in self.late if each[0] > self.now_s]
@@ -97,7 +95,6 @@ class World:
                 self.members[index] = InstanceState.RUNNING
 
     def observation(self) -> MemberObservation:
-        """Return who is there."""
         nodes = [
             MemberInstance(id=str(index), index=index, state=state)
             for index, state in sorted(self.members.items())

@@ -208,7 +208,7 @@ class Fleet:
         self.leaders[at], _ = round_step(COURSE, self.leaders[at], event)
 
     def delete(self) -> None:
-        """The status is lost, and everybody sees it; revisions go on."""
+        """Delete the status and notify all members; revisions keep increasing."""
         self.revision, self.status = 0, None
         self.lives.append([])
         self.read(0)

@@ -32,7 +32,6 @@ class Watched:
         self._held: dict[str, int] = {}
 
     async def turn(self, what: str, name: str) -> None:
-        """Let something happen."""
         one = self.fleet.members.get(name)
         match what:
             case "come" if one is None:
@@ -54,13 +53,13 @@ class Watched:
                 pass
 
     async def wait(self, seconds: int) -> None:
-        """Let time go by, and look ten times a second."""
+        """Advance time, checking ten times per second."""
         for _ in range(10 * seconds):
             await asyncio.sleep(0.1)
             self.look()
 
     def look(self) -> None:
-        """Check that whoever lives keeps the number that it has."""
+        """Check that live members keep their indexes."""
         holders = self.fleet.site.numbers
         held = {name: index for index, name in holders.items()}
         assert len(held) == len(holders)

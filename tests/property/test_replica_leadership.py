@@ -33,7 +33,7 @@ STEPS = st.lists(
 
 
 class Fleet:
-    """Members and a lock that frees itself when nobody renews it."""
+    """Members and an expiring lock."""
 
     def __init__(self) -> None:
         self.now_ms = 0
@@ -43,13 +43,12 @@ class Fleet:
         self.ends_ms = 0
 
     def tell(self, at: int, event: Event) -> None:
-        """Tell a member, and do at once what it asks of the lock."""
+        """Deliver an event and execute the resulting lock commands."""
         self.members[at], commands = step(TERMS, self.members[at], event)
         for command in commands:
             self._perform(at, command)
 
     def renew(self, at: int) -> None:
-        """Renew the lock for whoever holds it."""
         if self.members[at].holds_lock and self.holder == at and self.now_ms < self.ends_ms:
             self.ends_ms = self.now_ms + TERMS.ttl_ms
             self.tell(at, Renewed(asked_ms=self.now_ms, cause="lock"))

@@ -41,7 +41,7 @@ RULES: Final = LabelRules(schedule=MINUTES, init_wait_ms=TURN_MS)
 
 
 class Turn(NamedTuple):
-    """What is wanted, from which member on they drain, who is not ready, how late the autoscaler is, and who dies."""
+    """One tick: desired count, first draining member, unready member, HPA lag and crash."""
 
     wanted: int
     turns: int

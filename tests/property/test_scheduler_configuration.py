@@ -55,7 +55,7 @@ def spoilt(value: Any, data: st.DataObject) -> Any:
 
 
 def fault_of(text: str, *, is_file: bool = False) -> str | None:
-    """Return what is said against a document, None if it is read and can be used."""
+    """Return the configuration error, or None."""
     try:
         configuration = from_text(text) if is_file else from_json(text.encode())
         if not validate_configuration(configuration):

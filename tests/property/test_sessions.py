@@ -220,12 +220,11 @@ class Machine(RuleBasedStateMachine):
 
     @rule(passed_s=st.sampled_from([1.0, 2.0, 5.0, 59.0, 60.0]))
     def wait(self, passed_s: float) -> None:
-        """Let time pass."""
         self.caller.now_s += passed_s
 
     @rule(client=st.sampled_from(CLIENTS), ask=st.sampled_from(ASKS))
     def evaluate(self, client: str, ask: dict[str, Any]) -> None:
-        """Ask all nodes about a pod."""
+        """Evaluate a pod on all nodes."""
         model = self.model(client)
         if model is None:
             return
@@ -240,7 +239,7 @@ class Machine(RuleBasedStateMachine):
 
     @invariant()
     def every_session_is_what_the_model_says(self) -> None:
-        """Compare all nodes and pods, and that nobody else sees them."""
+        """Compare nodes and pods, and check isolation between clients."""
         for client in CLIENTS:
             model = self.model(client)
             if model is None:

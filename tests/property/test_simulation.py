@@ -79,7 +79,6 @@ def _node(name: str, kind: int) -> Json:
 
 
 def _pod(name: str, annotations: dict[str, str], **limits: int) -> Json:
-    """A pod that asks for cards, chips or both."""
     chips = {key: value for key, value in limits.items() if key.startswith("npu")}
     cards = {key: value for key, value in limits.items() if key not in chips}
     made = pod(name, annotations=annotations, **(cards or {"gpu": 0}))
@@ -158,7 +157,7 @@ def said(evaluation: Json) -> dict[str, tuple[str, bool]]:
 def planned(
     asked: Json, nodes: list[Json], placed: list[Json], given: SimulationContext
 ) -> dict[str, str]:
-    """What the nodes of a plan say, on which the placed pods run."""
+    """Return the planner's result per node, with the placed pods running."""
     running = [
         {
             **one["pod"],

@@ -157,7 +157,7 @@ INPUTS = {
 
 
 def report(sources: Sequence[InputSource]) -> dict[str, Any]:
-    """Return what the plan says, as a program reads it."""
+    """Return the plan as JSON data."""
     answer = planned(decode(sources), PlanRequest(), clock=FixedClock(), rng=FirstRng())
     told = msgspec.to_builtins(answer)
     assert isinstance(told, dict)
@@ -205,7 +205,7 @@ def _other(word: str, given_names: Mapping[str, str]) -> str:
 
 
 def words_of(value: Any) -> Iterator[str]:
-    """Yield every word that names somebody's thing in an object."""
+    """Yield every user-chosen name in an object."""
     if isinstance(value, list):
         for each in value:
             yield from words_of(each)
@@ -265,7 +265,7 @@ def test_none_of_the_old_names_remains(name: str) -> None:
     old = {
         word
         for each in select_objects(INPUTS[name]).objects
-        # Configurations name plugins and models, which are everybody's.
+        # Plugin and model names in configurations are public.
         if each.get("kind") not in {None, "KubeSchedulerConfiguration"}
         for word in words_of(each)
         if not is_value(word)
@@ -273,7 +273,7 @@ def test_none_of_the_old_names_remains(name: str) -> None:
 
     data, _ = under_other_names(INPUTS[name])
 
-    # Groups of the API and keys of makers of devices stay, whatever somebody's pool is called.
+    # API groups and vendor keys are kept, even if a pool has the same name.
     text = re.sub(r'"apiVersion":"[^"]*"|"(nvidia|huawei)\.com/[\w.-]+"', "", data.decode())
     parts = set(re.split(r"[^\w.-]+", text))
     assert len(old) > 5

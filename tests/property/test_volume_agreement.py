@@ -191,7 +191,7 @@ def clusters(draw: st.DrawFn) -> tuple[list[Node], list[Pod]]:
 
 
 def reasons(rule: FilterPlugin, pending: Pod, ledger: Ledger) -> list[tuple[str, ...]]:
-    """Return what a rule says alone, row by row."""
+    """Return one plugin's reasons per row."""
     prepared = rule.prepare(build_pod_info(pending), ledger)
     if isinstance(prepared, PreFilterSkip):
         return [()] * ledger.count

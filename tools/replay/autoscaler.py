@@ -141,7 +141,7 @@ def _template(given: Case, parts: DecodeCache) -> NodeTemplate:
 def state_of(given: Case, parts: DecodeCache) -> ClusterState:
     """Return the cluster state of a case. Use `pending_of` for the recorded order of pending pods."""
     nodes = tuple(node_of(entry["node"], parts) for entry in given["nodes"])
-    # One pod of each kind tells the state which labels affinity terms and spread constraints read.
+    # One pod of each kind registers the labels that affinity terms and spread constraints read.
     unbound = [
         *(each["pod"] for each in given["pendingPods"]),
         *given.get("template", {}).get("pods", ()),

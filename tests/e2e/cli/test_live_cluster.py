@@ -23,7 +23,7 @@ pytestmark = [
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A control plane with two nodes, more pods than a page has, and a user who may little."""
+    """A control plane with two nodes, more than a page of pods and a restricted user."""
     assert PROGRAMS is not None
     with control_plane(PROGRAMS, tmp_path_factory.mktemp("control-plane")) as plane:
         plane.create("/api/v1/namespaces", {"metadata": {"name": "t"}})

@@ -51,7 +51,7 @@ def admitted(path: str, said: Body) -> Body:
 
 @contextmanager
 def hooked(plane: ControlPlane, version: str) -> Iterator[ScriptedServer]:
-    """Ask a webhook that speaks this version about new pods, as HAMi's chart does."""
+    """Register a pod webhook for this API version, as HAMi's chart does."""
     with scripted_server(admitted, tls=server_side(plane, "127.0.0.1")) as hook:
         plane.create(HOOKS, configuration(plane, f"{hook.url}/webhook", version))
         try:
@@ -110,7 +110,7 @@ def test_an_api_behind_the_front_proxy_is_told_who_asks(plane: ControlPlane) -> 
         found = eventually(lambda: asked_for(plane, f"/apis/{GROUP}/v1beta1/anything"), bool)
 
     assert found["kind"] == "APIResourceList"
-    # The server itself asks, too, to see what is there.
+    # The API server also sends its own discovery requests.
     assert "admin" in {each.get("X-Remote-User") for each in api.headers}
 
 

@@ -81,7 +81,7 @@ def running(plane: ControlPlane) -> list[str]:
 
 @contextmanager
 def replicated(plane: ControlPlane, pod: Object, count: int) -> Iterator[None]:
-    """Have so many of a pod kept while the block is entered."""
+    """Keep `count` replicas of a pod."""
     labels = {"app": "load"}
     template = {"metadata": {"labels": labels}, "spec": pod["spec"]}
     spec = {"replicas": count, "selector": {"matchLabels": labels}, "template": template}
@@ -164,8 +164,8 @@ def test_pods_are_scheduled_after_the_api_server_was_killed_meanwhile(
         plane.stop("kube-apiserver", how=signal.SIGKILL)
         plane.start("kube-apiserver")
 
-        # Whom a plugin could not serve meanwhile fails, and another one comes in its place.
-        # The controllers ask again later and later while the server is not whole.
+        # Pods that failed allocation during the outage are replaced once the controllers' backoff
+        # ends.
         eventually(lambda: running(plane), lambda found: len(found) == count, limit_s=140)
         assert set(wait_for_consistent_usage(plane, ours).values()) == {(2, 4000, 100)}
         assert locks(plane) == {}

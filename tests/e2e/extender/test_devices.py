@@ -87,7 +87,7 @@ def note(plane: ControlPlane, **annotations: str | None) -> None:
 
 
 def count(plane: ControlPlane, cards: int) -> None:
-    """Let the kubelet of the node count so many devices."""
+    """Set the node's device count."""
     amounts = {"nvidia.com/gpu": str(cards)}
     body = {"status": {"capacity": amounts, "allocatable": amounts}}
     plane.ask("PATCH", f"{NODES}/{NODE}/status", body, content_type=MERGE)
@@ -133,7 +133,7 @@ def test_a_scheduler_that_sends_whole_nodes_gets_real_allocations(
 
 @contextmanager
 def asked_with(plane: ControlPlane, extender: Object) -> Iterator[None]:
-    """Let kube-scheduler be configured like this as long as the block."""
+    """Temporarily reconfigure kube-scheduler's extender."""
     before = plane.site.file("scheduler-config.json").read_text(encoding="utf-8")
     write_scheduler_configuration(
         plane.site, PlaneOptions(has_controllers=True, extenders=(extender,))
@@ -243,7 +243,7 @@ def test_devices_are_gone_when_their_plugin_has_answered_no_handshake_in_time(
     eventually(lambda: told(plane), lambda found: found.startswith("Requesting_"))
     before = registered(ours)
 
-    # As if it had been asked longer ago.
+    # Backdate the handshake request.
     asked = (now() - timedelta(seconds=HANDSHAKE_S - LEFT_S)).astimezone()
     note(plane, **{HANDSHAKE: f"Requesting_{asked:%Y-%m-%d %H:%M:%S}"})
     eventually(lambda: registered(ours), lambda found: found == 0)
@@ -257,5 +257,5 @@ def test_devices_are_gone_when_their_plugin_has_answered_no_handshake_in_time(
 
 
 def told(plane: ControlPlane) -> str:
-    """Return what the handshake of the node says."""
+    """Return the node's handshake annotation."""
     return annotations(plane, f"{NODES}/{NODE}").get(HANDSHAKE, "")

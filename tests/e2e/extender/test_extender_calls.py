@@ -53,7 +53,7 @@ def configured(extender: ScriptedServer, *, resource: str, by_names: bool) -> Ob
 
 @pytest.fixture(scope="module")
 def situation(planes: Planes) -> Iterator[Situation]:
-    """A scheduler with both extenders, each asked only about pods that ask for its resource."""
+    """A scheduler with two extenders that manage different resources."""
     with ExitStack() as stack:
         started: list[ControlPlane] = []
         answer = accept_all(lambda said: bind(started[0], said))

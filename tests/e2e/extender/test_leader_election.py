@@ -56,7 +56,7 @@ def running() -> Running:
 
 @pytest.fixture(scope="module")
 def whole(planes: Planes, running: Running) -> Iterator[ControlPlane]:
-    """A control plane whose scheduler asks the leader, and the pods that replicas run in."""
+    """A control plane whose scheduler calls the leader, with the replicas' pods."""
     started: list[ControlPlane] = []
 
     def leader() -> int | None:
@@ -92,7 +92,7 @@ def plane(whole: ControlPlane) -> Iterator[ControlPlane]:
 
 @contextmanager
 def standing(plane: ControlPlane, running: Running, name: str) -> Iterator[ExtenderReplica]:
-    """Let a replica stand for the lease as long as the block."""
+    """Run a replica as a candidate for the Lease."""
     with replica(plane, name, {"leaderElection": ELECTION}, pod=name) as found:
         running[name] = found
         yield found

@@ -34,7 +34,7 @@ ALLOCATED: Final = "hami.io/vgpu-devices-allocated"
 FAILED: Final = 'springtide_extender_binds_total{outcome="failed"}'
 BOUND: Final = 'springtide_extender_binds_total{outcome="bound"}'
 EXACT_S: Final = 0.01
-"""So exactly the log says when a call came."""
+"""Resolution of the log's timestamps."""
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -46,7 +46,7 @@ def told(log: Path, event: str) -> list[dict[str, Any]]:
 
 
 def asking(number: int) -> Object:
-    """Return a pod that asks for one of many things."""
+    """Return a pod with one of many different requests."""
     memory_mib = (1000, 2000, 5000, 8000, 20000)[number % 5]
     return extender_process.shared_gpu_pod(
         f"pod-{number}", memory_mib=memory_mib, cores=(0, 5, 10)[number % 3]

@@ -43,7 +43,7 @@ def plane(planes: Planes) -> ControlPlane:
 
 @pytest.fixture(scope="module")
 def ours(plane: ControlPlane) -> Iterator[ExtenderReplica]:
-    """Our extender, with a certificate of the authority that everybody trusts."""
+    """An extender with a certificate from the cluster CA."""
     with replica(plane, document=with_certificate(plane, "ours", plane.authority)) as found:
         yield found
 

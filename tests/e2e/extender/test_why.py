@@ -71,7 +71,7 @@ def serve(plane: ControlPlane, address: str, port: int) -> None:
 
 
 def asked(plane: ControlPlane, capsys: Captured, *arguments: str) -> Any:
-    """Ask about a pod, and return the answer as JSON."""
+    """Run `why` and return its JSON output."""
     run(["why", *arguments, "--kubeconfig", plane.kubeconfig("admin"), "-o", "json"])
     return json.loads(capsys.readouterr().out)
 

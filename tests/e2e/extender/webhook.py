@@ -23,7 +23,7 @@ FOREIGN: Final = "default-scheduler"
 
 
 def with_certificate(plane: ControlPlane, name: str, authority: trustme.CA) -> Object:
-    """Write a certificate of an authority and its key, and return a configuration that names them."""
+    """Write a certificate and key, and return a configuration that uses them."""
     pair = authority.issue_cert("127.0.0.1")
     files = {"certFile": plane.site.file(f"{name}.pem"), "keyFile": plane.site.file(f"{name}.key")}
     pair.cert_chain_pems[0].write_to_path(str(files["certFile"]))
@@ -36,7 +36,7 @@ def with_certificate(plane: ControlPlane, name: str, authority: trustme.CA) -> O
 def registered(
     plane: ControlPlane, port: int, *, policy: str = "Fail", authority: trustme.CA | None = None
 ) -> Iterator[None]:
-    """Have the webhook on a port asked as long as the block."""
+    """Register the webhook for a local port."""
     (document,) = yaml.load_documents(MANIFEST.read_bytes(), str(MANIFEST))
     body: Any = json.loads(json.dumps(document.value))
     (hook,) = body["webhooks"]
@@ -56,12 +56,12 @@ def registered(
 
 
 def gpu_pod(name: str, **fields: Any) -> Object:
-    """Return a pod that asks for memory of a card, and says nothing of the card."""
+    """Return a pod that requests device memory without a device count."""
     return a_pod(name, limits=({}, {"nvidia.com/gpumem": "3072"}), **fields)
 
 
 def dry_run(plane: ControlPlane, name: str) -> str:
-    """Return whose a pod would be that asks for a card, or why it would be refused."""
+    """Return the schedulerName that admission assigns, or the denial."""
     try:
         made = plane.create(f"{PODS}?dryRun=All", gpu_pod(name))
     except urllib.error.HTTPError as fault:
@@ -70,5 +70,5 @@ def dry_run(plane: ControlPlane, name: str) -> str:
 
 
 def wait_for_webhook(plane: ControlPlane) -> None:
-    """Wait until the webhook is wait_for_webhook, and answers."""
+    """Wait until the API server calls the webhook."""
     eventually(lambda: dry_run(plane, "probe"), lambda found: found == SCHEDULER, limit_s=30)

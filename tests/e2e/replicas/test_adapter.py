@@ -48,7 +48,6 @@ pytestmark = pytest.mark.timeout(400)
 
 @pytest.fixture(scope="module")
 def api() -> Iterator[FakePrometheus]:
-    """What the adapter asks for samples."""
     with prometheus() as found:
         yield found
 

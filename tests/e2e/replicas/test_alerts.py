@@ -43,7 +43,7 @@ def promtool() -> str:
 
 
 def checked(promtool: str, *arguments: str) -> str:
-    """Return what promtool says of files, all of which must be good."""
+    """Run promtool, assert success and return its output."""
     done = subprocess.run([promtool, *arguments], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
@@ -150,7 +150,7 @@ def test_what_is_wrong_fires_its_alert_and_no_other(
 
 
 def short(name: str) -> str:
-    """Return what tells an alert from the others."""
+    """Return the distinguishing part of an alert name."""
     return name.removeprefix("SpringtideReplicas").replace("SpringtideAdapterErrors", "Adapter")
 
 
@@ -158,7 +158,7 @@ LIAR: Final = """\
 hpa_stateful_index{k8s_namespace_name="bank",hpa_target_name="vault",instance="vault-9",job="x"} 10
 hpa_leader{service_instance_id="chat-0"} 1
 """
-"""A pod that calls itself a member of somebody else's workload."""
+"""A pod that claims to belong to another workload."""
 
 
 def scraping(target: str) -> dict[str, Any]:

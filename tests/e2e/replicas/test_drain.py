@@ -41,7 +41,7 @@ def fleets(place: SharedBackends) -> Iterator[dict[str, MemberGroup]]:
 
 
 def floor(fleet: MemberGroup) -> float:
-    """Return what all members say together must stay, as an autoscaler is told."""
+    """Return the replica floor that an HPA would see."""
     (found,) = fleet.meeting.query(f"max(hpa_stateful_index{{hpa_target_name='{fleet.name}'}})")
     return found
 

@@ -22,7 +22,6 @@ pytestmark = pytest.mark.timeout(120)
 
 @pytest.fixture
 def api() -> Iterator[FakePrometheus]:
-    """What members say."""
     with prometheus() as found:
         yield found
 
@@ -40,7 +39,7 @@ def processes(world: MemberProcesses, *, is_stubborn: bool = False) -> dict[str,
 
 
 def wait_for_births(world: MemberProcesses, count: int) -> None:
-    """Wait until so many were born, and not a moment longer."""
+    """Wait until `count` members have started."""
     end_s = time.monotonic() + LIMIT_S
     while len(world.born()) < count:
         assert time.monotonic() < end_s, f"only {world.born()} were born"
@@ -48,7 +47,7 @@ def wait_for_births(world: MemberProcesses, count: int) -> None:
 
 
 def until_running(world: MemberProcesses, indexes: list[int]) -> None:
-    """Wait until these have begun and run: a member is seen before its program has said anything."""
+    """Wait until these members have logged their start, which lags behind their PID."""
     eventually(world.running, lambda found: found == indexes, limit_s=LIMIT_S)
 
 
@@ -211,7 +210,7 @@ def test_a_command_is_told_how_many_there_are_to_be(tmp_path: Path, api: FakePro
 
 
 class Site:
-    """A server that creates members, remembers no keys, and answers late when told to."""
+    """A provisioning server without idempotency keys, whose responses can be delayed."""
 
     def __init__(self) -> None:
         self.members = 1

@@ -26,7 +26,6 @@ def plane(planes: Planes) -> ControlPlane:
 
 @pytest.fixture
 def api() -> Iterator[FakePrometheus]:
-    """What members say."""
     with prometheus() as found:
         yield found
 

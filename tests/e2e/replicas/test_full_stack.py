@@ -17,7 +17,7 @@ from tests.support.harness.polling import consistently, eventually
 OUTAGE_S: Final = 33.0
 FORCED: Final = -9
 BY_HAND: Final = "chat-1"
-"""The only pod that somebody deletes while it serves."""
+"""The only pod that is deleted manually while serving."""
 
 pytestmark = pytest.mark.timeout(200)
 
@@ -52,7 +52,7 @@ class Stage(msgspec.Struct, frozen=True):
 
 
 def filmed(company: StackWorkload, pods: tuple[str, ...], *, until: int) -> list[Stage]:
-    """Return the stages of a shrinking to so many, each once."""
+    """Return the distinct stages of a scale-down."""
     film: list[Stage] = []
 
     def look() -> int:
@@ -96,7 +96,7 @@ def test_k_1_members_that_hold_state_outlive_a_smaller_number(
         ("chat-5", "T0R0 deleted"),
         ("chat-4", "T0R0 deleted"),
     ]
-    # Target goes first, then who holds nothing serves no more, and only then is the smaller number shown.
+    # Members leave the Target, then Ready once drained; only then does the metric fall.
     assert Stage(("T0R1", "T0R1"), "6", "6", 6) in film
     assert Stage(("T0R1", "T0R0"), "6", "5", 6) in film
     assert {each.expected for each in film} <= {"4", "6"}

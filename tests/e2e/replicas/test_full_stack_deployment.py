@@ -15,7 +15,7 @@ from tests.support.fakes.kubernetes.api_objects import Body
 from tests.support.harness.polling import eventually
 
 LOOK_S: Final = 6.0
-"""Members look who is there every five seconds."""
+"""Members refresh the member list every five seconds."""
 COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 
 pytestmark = pytest.mark.timeout(200)
@@ -63,12 +63,12 @@ def test_after_a_wrong_victim_a_deployment_is_frozen_until_somebody_thaws_it(
     """Covers R-38."""
     number, _, _ = town.replicas()
     town.carries(number)
-    # Only who was seen can be missed.
+    # A member must have been observed before its loss can be detected.
     eventually(lambda: set(marked(town).values()), lambda found: found == {"1000"}, limit_s=90)
     assert_stable(town, number, for_s=LOOK_S)
     since_s = time.monotonic()
 
-    # Whoever scales by hand takes the autoscaler away, which would set it back at once.
+    # The HPA would undo a manual scale.
     chain.kubectl("delete", "hpa/town")
     chain.kubectl("scale", "deployment/town", f"--replicas={number - 1}")
     (taken,) = eventually(lambda: chain.watch.deletions("town-", since_s=since_s), bool)

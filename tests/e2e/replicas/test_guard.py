@@ -50,7 +50,6 @@ Kubectl = Callable[..., "subprocess.CompletedProcess[str]"]
 
 @pytest.fixture(scope="module")
 def api() -> Iterator[FakePrometheus]:
-    """What the guard asks for samples."""
     with prometheus() as found:
         yield found
 
@@ -76,7 +75,7 @@ def plane(planes: Planes) -> ControlPlane:
 
 @pytest.fixture(scope="module")
 def guard(plane: ControlPlane, api: FakePrometheus) -> ServerProcess:
-    """A guard that is registered, and asked."""
+    """A registered guard that receives reviews."""
     export(api, "chat", 12, INDICES)
     document = {
         "kind": "ReplicasGuardConfiguration",
@@ -92,7 +91,7 @@ def guard(plane: ControlPlane, api: FakePrometheus) -> ServerProcess:
 
 @pytest.fixture(scope="module")
 def kubectl(plane: ControlPlane, guard: ServerProcess) -> Kubectl:
-    """What calls a real kubectl as somebody."""
+    """Return a function that runs kubectl as a given user."""
     path = find_kubectl()
     if path is None:
         pytest.skip(KUBECTL_MISSING)
@@ -105,7 +104,7 @@ def kubectl(plane: ControlPlane, guard: ServerProcess) -> Kubectl:
 
 
 def _tried(plane: ControlPlane) -> str:
-    """Return why the administrator could not scale away what holds state, which nobody is exempt from here."""
+    """Return the denial of a scale-down by the administrator, who is not exempt here."""
     said = refusal(plane, "PATCH", f"{SETS}/chat/scale?dryRun=All", {"spec": {"replicas": 1}})
     return said.partition(": ")[2].partition(":")[0]
 

@@ -79,7 +79,6 @@ pytestmark = pytest.mark.timeout(400)
 
 @pytest.fixture(scope="module")
 def api() -> Iterator[FakePrometheus]:
-    """What the adapter asks for samples."""
     with prometheus() as found:
         yield found
 
@@ -109,7 +108,7 @@ def ours(plane: ControlPlane, api: FakePrometheus) -> Iterator[ServerProcess]:
 
 @pytest.fixture(scope="module")
 def rows(plane: ControlPlane, ours: ServerProcess) -> dict[str, HpaObservation]:
-    """What became of all rows."""
+    """The observed results of all cases."""
     assert ours.port
     for name, row in scale_targets.BY_SLUG.items():
         scale_targets.create(plane, name, row)
@@ -126,7 +125,7 @@ def rows(plane: ControlPlane, ours: ServerProcess) -> dict[str, HpaObservation]:
 
 @pytest.fixture(scope="module")
 def raw(plane: ControlPlane, ours: ServerProcess, api: FakePrometheus) -> tuple[float, str]:
-    """When a workload was first asked about whose indices are ordinals and one, from 5 on, and the answer."""
+    """The time and result of the first query for uncorrected indexes with start ordinal 5."""
     assert ours.port
     body = stateful_set("raw", 4)
     body["spec"]["ordinals"] = {"start": 5}
@@ -139,7 +138,7 @@ def raw(plane: ControlPlane, ours: ServerProcess, api: FakePrometheus) -> tuple[
 
 @pytest.fixture(autouse=True)
 def begun(raw: tuple[float, str]) -> None:
-    """Let what takes two minutes begin before anything else."""
+    """Start the two-minute wait before other tests run."""
     assert raw
 
 
@@ -273,7 +272,7 @@ def test_k_4_an_index_that_counts_from_elsewhere_is_refused_after_two_minutes(
     """Covers R-37 in part. The row M-19, too."""
     since_s, first = raw
 
-    # The two minutes begin anew where another test had the adapter restarted.
+    # The two minutes start over if another test restarted the adapter.
     said = eventually(
         lambda: value(plane, S, "raw"), lambda found: found != first, limit_s=BEYOND_S + 30
     )

@@ -57,7 +57,7 @@ class Members:
 
     @property
     def numbers(self) -> dict[str, int | None]:
-        """Return the numbers of those who live."""
+        """Return the indexes of live members."""
         return {name: each.snapshot().index for name, each in self.living.items()}
 
     async def until(self, **numbers: int) -> None:

@@ -67,7 +67,7 @@ pytestmark = [
 
 @pytest.fixture(scope="module")
 def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A server that writes down who asks for what, with three pods of a workload that counts from five."""
+    """An API server with audit logging and three pods whose ordinals start at five."""
     assert PROGRAMS is not None
     folder = tmp_path_factory.mktemp("control-plane")
     policy = folder / "audit.json"
@@ -117,14 +117,14 @@ def a_workload() -> dict[str, Any]:
 
 
 def start_pod(plane: ControlPlane, name: str) -> None:
-    """Make a pod as its controller does, on a node, and say that it runs."""
+    """Create a bound pod and mark it Running."""
     spec = {"nodeName": "node", "containers": [{"name": "main", "image": "image"}]}
     plane.create(PODS, {"metadata": {"name": name, "labels": {"app": "chat"}}, "spec": spec})
     report(plane, name, phase="Running", podIP=f"10.0.0.{name[-1]}", restarts=0)
 
 
 def report(plane: ControlPlane, name: str, *, restarts: int, **status: str) -> None:
-    """Say of a pod what a kubelet does."""
+    """Write a pod's status as a kubelet would."""
     container = {
         "name": "main",
         "restartCount": restarts,
@@ -158,7 +158,7 @@ def a_store(connection: KubeConnection, pod: str) -> KubernetesStore:
 async def three(
     plane: ControlPlane,
 ) -> AsyncIterator[tuple[list[KubernetesStore], list[StoreEvents]]]:
-    """Let three members follow, and join."""
+    """Start and register three members."""
     async with AsyncExitStack() as stack:
         connection = await stack.enter_async_context(connected(plane))
         names = [f"chat-{ordinal}" for ordinal in range(FIRST, FIRST + 3)]
@@ -297,7 +297,7 @@ def test_a_container_that_was_restarted_serves_no_more_until_it_says_so(
             )
             await heard.settles(MembersRead, lambda read: read.members[1].is_ready)
             async with connected(plane) as connection:
-                # Nobody says anything for this one, as for a process that was killed.
+                # This member stays silent, like a killed process.
                 silent = a_store(connection, "chat-7")
                 await silent.join(ready(await silent.own_member(boot="chat-7/again")))
                 await heard.settles(MembersRead, lambda read: read.members[2].is_ready)

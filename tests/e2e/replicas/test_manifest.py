@@ -45,7 +45,7 @@ def plane(planes: Planes) -> ControlPlane:
 
 
 class Operator:
-    """Somebody with a shell: prints, and gives it to kubectl."""
+    """Generates manifests and passes them to kubectl."""
 
     def __init__(self, plane: ControlPlane, folder: Path, capsys: Captured) -> None:
         self._plane = plane
@@ -86,7 +86,6 @@ class Operator:
 
 @pytest.fixture
 def operator(plane: ControlPlane, tmp_path: Path, capsys: Captured) -> Operator:
-    """Somebody with a shell."""
     return Operator(plane, tmp_path, capsys)
 
 

@@ -58,12 +58,12 @@ def unknown(seen: Object) -> tuple[str, str]:
 
 
 def says(up: str, down: str | None = None) -> tuple[str, str]:
-    """Return what is unknown: the same both ways, unless told otherwise."""
+    """Return the unknown reasons for scale-up and scale-down; `down` defaults to `up`."""
     return up, up if down is None else down
 
 
 def never_shrinks(fleet: MemberGroup, count: int, *, for_s: float) -> None:
-    """Hold that for a while nobody expects, shows or decides fewer, and that everybody serves."""
+    """Assert that no count falls and all members keep serving."""
 
     def look() -> list[Object]:
         return [each.status() for each in fleet.members]
@@ -81,7 +81,7 @@ def never_shrinks(fleet: MemberGroup, count: int, *, for_s: float) -> None:
 def test_f_1_without_prometheus_nothing_shrinks_and_the_window_begins_anew(
     fleets: dict[str, MemberGroup],
 ) -> None:
-    """Covers R-46 in part: it is asked again after the shorter interval, give or take a fifth."""
+    """Covers R-46 in part: the query is retried after the retry interval, with 20% jitter."""
     fleet = fleets["away"]
     leader = fleet.leader()
     leader.cut_metrics(ProxyMode.REFUSE)
@@ -108,7 +108,7 @@ def test_f_1_without_prometheus_nothing_shrinks_and_the_window_begins_anew(
 
 
 def test_f_2_what_a_member_that_hangs_had_pushed_is_known_to_be_old(place: SharedBackends) -> None:
-    """A collector shows old values as if they were new; the heartbeat among them tells."""
+    """The heartbeat metric reveals stale values served by a collector."""
     with (
         member_group(place, "pushed", begins=False, parts={"scaleDown": SLOW}) as fleet,
         collector(fleet) as address,

@@ -18,7 +18,7 @@ SHORT: Final = DemoOptions(seconds=20.0, members=4, rooms=8, users=4, pace=0.05)
 
 
 def shown(plan: DemoOptions) -> tuple[DemoResult, list[str]]:
-    """Run the service, and return how it went and what it said."""
+    """Run the demo and return its result and output."""
     said: list[str] = []
     return asyncio.run(run_demo(plan, said.append)), said
 

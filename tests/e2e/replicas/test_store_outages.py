@@ -29,7 +29,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
 
 
 def all_serve(fleet: MemberGroup) -> bool:
-    """Return whether everybody has both labels."""
+    """Return whether all members are Target and Ready."""
     return all(is_serving(each.status()) for each in fleet.members)
 
 

@@ -41,7 +41,7 @@ pytestmark = pytest.mark.timeout(240)
 
 
 def grant(plane: ControlPlane) -> None:
-    """Let whoever keeps profiles do what the extender of `deploy/` may, and nothing else."""
+    """Grant the profile controller only the extender's permissions from `deploy/`."""
     documents: list[Any] = [
         each.value for each in yaml.load_documents(RIGHTS.read_bytes(), RIGHTS.name)
     ]
@@ -89,7 +89,7 @@ def status(plane: ControlPlane, name: str) -> Any:
 
 
 def conditions(plane: ControlPlane, name: str) -> dict[str, tuple[str, str]]:
-    """Return what is said of a profile: each condition's status and reason."""
+    """Return the status and reason of a profile's conditions."""
     found = status(plane, name).get("conditions", [])
     return {each["type"]: (each["status"], each["reason"]) for each in found}
 
@@ -109,7 +109,7 @@ def reasons(plane: ControlPlane) -> dict[str, set[str]]:
 
 
 def said(plane: ControlPlane, names: Mapping[str, object]) -> dict[str, tuple[str, str]]:
-    """Return what is said of each profile: whether it is verified, and whether degraded."""
+    """Return each profile's Verified and Degraded conditions."""
     found = {name: conditions(plane, name) for name in names}
     return {
         name: (each.get("Verified", ("", ""))[1], each.get("Degraded", ("", ""))[0])
@@ -210,7 +210,7 @@ def test_every_outcome_is_told_on_node_and_profile_and_outlives_a_restart(
     assert [(each["node"], each["reason"]) for each in differing] == [
         ("reported-1", "DeviceProfileMismatch")
     ]
-    # What was said before the restart is not said again.
+    # Nothing is reported again after the restart.
     unchanged = set(profiles) - {"garbled", "wrong"}
     assert {name: after[name]["resourceVersion"] for name in unchanged} == {
         name: versions[name]["resourceVersion"] for name in unchanged

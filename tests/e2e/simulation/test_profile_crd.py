@@ -25,7 +25,7 @@ def conditions(plane: ControlPlane, name: str) -> Document:
 
 
 def refusal(plane: ControlPlane, made: Document) -> str:
-    """Return what the server says against a document, empty if it takes it."""
+    """Return the server's validation error, or an empty string."""
     try:
         plane.create(STRICTLY, made)
     except urllib.error.HTTPError as fault:

@@ -57,7 +57,7 @@ def half(name: str, pool: str) -> Object:
 
 
 def why(plane: ControlPlane, name: str) -> str:
-    """Return what kube-scheduler says of a pod that it has not placed."""
+    """Return kube-scheduler's message for an unschedulable pod."""
     conditions = plane.ask("GET", f"{PODS}/{name}")["status"].get("conditions", [])
     found: list[str] = [each.get("message", "") for each in conditions if each["status"] == "False"]
     return " ".join(found)
@@ -78,7 +78,7 @@ def state(plane: ControlPlane) -> list[Any]:
 
 @contextmanager
 def simulation(plane: ControlPlane, folder: Path, port: int) -> Iterator[Client]:
-    """Run the extender with a simulation beside it, and give an autoscaler its client."""
+    """Run the extender with a simulation subprocess and yield a client."""
     papers, simulated = SimulationPki(folder), free_port()
     files = papers.files
     options = (
@@ -131,7 +131,7 @@ def fits(client: Client, pod: Object, node: Object) -> bool:
 
 
 def registers(plane: ControlPlane, node: str) -> None:
-    """Let the plugin of a node come up."""
+    """Register a node's devices."""
     text = register.encode(cards(node, 1, memory_mib=MEMORY))
     said = {"metadata": {"annotations": {REGISTRATION: text}}}
     plane.ask("PATCH", f"{NODES}/{node}", said, content_type=MERGE)
@@ -211,7 +211,7 @@ def test_a_warm_group_and_a_cold_one_grow_as_it_was_simulated(
 
 
 def grant(plane: ControlPlane) -> None:
-    """Let a robot do what `deploy/simulation` grants, and nothing else."""
+    """Grant only the permissions of `deploy/simulation`."""
     documents: list[Any] = [
         each.value for each in yaml.load_documents(RIGHTS.read_bytes(), RIGHTS.name)
     ]

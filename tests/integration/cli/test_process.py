@@ -21,7 +21,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 sys.argv[0] = "springtide"
 main()
 """
-# More than a pipe takes: whoever has written it knows that it is being read.
+# Larger than a pipe buffer, so a finished write proves that the child is reading.
 PIPE_BYTES = 1 << 18
 
 

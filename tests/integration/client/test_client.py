@@ -240,7 +240,7 @@ CLOSING: ApiCall[None] = ApiCall(method="DELETE", path="/v1/sessions/s")
 def tried(
     call: ApiCall[T], *outcomes: AttemptResult, timeout_s: float = 10.0
 ) -> tuple[list[float], object]:
-    """Return how long is waited between tries, and what comes of them all."""
+    """Return the retry delays and the final result."""
     steps = retry_steps(call, timeout_s=timeout_s, tries_max=3)
     waits, left = [], list(outcomes)
     step = next(steps)

@@ -38,7 +38,7 @@ SPACE = "kube-system"
 HOST = "springtide-extender-1"
 WRITES = {"POST": "create", "PATCH": "patch", "PUT": "update", "DELETE": "delete"}
 SELDOM = {("", "nodes", "get"), ("", "pods", "get"), ("", "events", "patch")}
-"""What is used only after a conflict, for a lock of somebody else, or when an event happens again."""
+"""Used only after a conflict, for another pod's lock, or for a repeated event."""
 ON_DEMAND = {
     ("authentication.k8s.io", "tokenreviews", "create"),
     ("coordination.k8s.io", "leases", "get"),
@@ -49,7 +49,7 @@ Right = tuple[str, str, str]
 
 
 def granted() -> set[Right]:
-    """Return what the extender's own roles allow, but for the kube-scheduler beside it."""
+    """Return the extender's permissions, without those of kube-scheduler."""
     return {
         (group, resource, verb)
         for each in documents("rbac.yaml")
@@ -75,7 +75,6 @@ def right(asked: ReceivedRequest) -> Right:
 
 
 def conditions(world: FakeCluster) -> list[str]:
-    """Return what is said on the profile."""
     status = world.store.read(PROFILES, "", "a10").get("status", {})
     return [each["type"] for each in status.get("conditions", [])]
 
@@ -87,7 +86,7 @@ def is_tainted(world: FakeCluster) -> bool:
 
 
 async def kept(extender: RunningExtender, world: FakeCluster) -> None:
-    """Let the controller of profiles go on until everything is told."""
+    """Run the profile controller until its writes are done."""
     profiles = extender.process.profiles
     assert profiles is not None
     for _ in range(10_000):

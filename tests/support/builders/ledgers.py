@@ -181,7 +181,7 @@ def _devices(columns: DeviceColumns, count: int) -> dict[str, object]:
 
 
 def table_content(tables: ClassTables, pod_class: PodClass) -> list[object]:
-    """Return all that tables say about a class: candidates, scores, placements and refusals."""
+    """Return a class's candidates, scores, placements and rejections."""
     ledger = tables.ledger
     candidates = tables.candidates(pod_class)
     table = tables.table(pod_class)

@@ -22,7 +22,7 @@ def rules() -> list[dict[str, Any]]:
 
 
 def granted(listed: Sequence[Mapping[str, Any]] | None = None) -> Iterator[Right]:
-    """Yield what rules allow, those of the example unless told."""
+    """Yield the permissions of RBAC rules, by default those of the manifest."""
     for rule in rules() if listed is None else listed:
         for group in rule["apiGroups"]:
             for resource in rule["resources"]:

@@ -6,7 +6,7 @@ from tests.support.harness.etcd_backend import KEYS, SERVICES
 
 
 async def with_users(etcd: Etcd) -> None:
-    """Let etcd ask for passwords; `chat` may what the documentation says, `nobody` nothing."""
+    """Enable authentication: `chat` has the documented permissions and `nobody` has none."""
     for name in ("root", "chat"):
         await etcd.tell("/v3/auth/role/add", {"name": name})
     for prefix in (KEYS.base, SERVICES):

@@ -46,7 +46,7 @@ NO_QUANTITY = "is not a quantity; write one like 500m or 16Gi"
 
 
 def answered(documents: Sequence[Json], folder: Path, capsys: Captured) -> tuple[int, list[str]]:
-    """Return the exit code and what is said of these documents, each in a file of its own."""
+    """Plan these documents, one per file, and return the exit code and output."""
     for index, document in enumerate(documents):
         (folder / f"{index}.json").write_text(json.dumps(document))
     code = run(["plan", str(folder), "--warnings"])

@@ -28,7 +28,7 @@ from tests.support.builders.records import node, pod, replicas
 
 
 class Drawn:
-    """Chance that always draws the same index."""
+    """An RNG that always picks the same index."""
 
     def __init__(self, index: int) -> None:
         self.index = index

@@ -40,7 +40,7 @@ class Cluster:
         self.tables = ClassTables(self.ledger, Framework(MANAGED), FAMILIES, policies=table)
 
     def expects(self, *pods: Pod) -> None:
-        """Let so many of these pods have been seen that they are what is expected."""
+        """Observe these pods until they form the expected workload."""
         for each in pods * FIRST_PODS:
             self.policy.see(CLASSIFY(each))
 

@@ -12,7 +12,7 @@ from springtide.replicas.wire.config.entries import PolicyEntry, ReplicasDocumen
 DOCS: Final = Path(__file__).resolve().parents[3] / "docs"
 ELSEWHERE: Final = {"apiVersion", "kind", "metadata"}
 PARTS: Final = {"aggregation", "functions", "selectors", "custom"}
-"""Fields whose own parts are told in words."""
+"""Fields whose subfields are documented in prose."""
 LINK: Final = re.compile(r"\]\((?!http)([^)#]*)(?:#([^)]*))?\)")
 PENDING: Final[set[str]] = set()
 
@@ -32,7 +32,7 @@ def paths(kind: type, prefix: str = "") -> list[str]:
 
 
 def rows(text: str) -> dict[str, str]:
-    """Return what each field of the tables has unless given."""
+    """Return the documented default of each field."""
     found: dict[str, str] = {}
     for line in text.splitlines():
         cells = [each.strip() for each in line.split("|")[1:-1]]

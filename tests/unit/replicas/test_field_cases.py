@@ -55,7 +55,7 @@ def policy(name: str, fallback: PolicyFallback = NONE) -> MetricPolicy:
 
 
 def judged(wish: int | None) -> PolicyValues:
-    """Return what a metric says that wants so many replicas, or that cannot be read."""
+    """Return metric values that recommend `wish` replicas, or unknown ones for None."""
     verdict = AWAY if wish is None else Decimal(wish)
     return PolicyValues(up=verdict, down=verdict)
 
@@ -76,7 +76,7 @@ def loops(
     bounds: tuple[int, int] = (1, 20),
     count: int = 1,
 ) -> list[Evaluated]:
-    """Return what each of so many evaluations comes to, of which the next one begins with the number."""
+    """Return successive evaluations, each starting from the previous count."""
     limits = ReplicaLimits(replicas_min=bounds[0], replicas_max=bounds[1])
     book, state = (
         DecisionConfig(policies=policies, course=RoundConfig(limits=limits)),

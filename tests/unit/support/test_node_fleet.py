@@ -45,7 +45,7 @@ CARDS = (Device(id="GPU-a", slots=10, memory_mib=1000, cores=100, is_healthy=Tru
 
 
 class MemoryHands:
-    """A kubelet's rights on an object store; `failures` says how many writes fail first."""
+    """A kubelet client on an object store; the first `failures` writes fail."""
 
     def __init__(self, store: ObjectStore) -> None:
         self.store = store
@@ -71,7 +71,7 @@ class MemoryHands:
 
 
 class World:
-    """A store with a fleet on it, and somebody who looks and meddles."""
+    """An object store with a node fleet and test accessors."""
 
     def __init__(self, *nodes: FakeNode) -> None:
         self.store = ObjectStore()
@@ -113,7 +113,7 @@ class World:
 
 
 def played(play: Callable[[World], Awaitable[None]], *nodes: FakeNode) -> None:
-    """Run a fleet and a play beside it."""
+    """Run a scenario against a fleet."""
 
     async def whole() -> None:
         world = World(*nodes)

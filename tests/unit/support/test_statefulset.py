@@ -23,7 +23,7 @@ from tests.support.fakes.kubernetes.statefulset import (
 
 
 def after(found: StatefulSet, *events: Event) -> tuple[StatefulSet, list[Sequence[Command]]]:
-    """Return what becomes of a StatefulSet, and what it does after each event."""
+    """Return the final state and the commands after each event."""
     done: list[Sequence[Command]] = []
     for event in events:
         found, commands = step(found, event)

@@ -25,6 +25,6 @@ def registration(plane: ControlPlane, port: int, authority: trustme.CA | None = 
             "url": f"https://127.0.0.1:{port}{where}",
             "caBundle": base64.b64encode(bundle).decode(),
         }
-        # In tests nothing may be let pass by mistake.
+        # Fail closed, so that a webhook outage cannot pass a test.
         hook["failurePolicy"] = "Fail"
     return body

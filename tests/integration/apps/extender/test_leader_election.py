@@ -29,12 +29,12 @@ def held_by(holder: str, *, renewed: str = "2026-01-01T00:00:00.000000Z") -> Obj
 
 
 def beside(host: str) -> LeaderElectionConfig:
-    """Return who goes by the kube-scheduler of its host."""
+    """Return a configuration that follows the colocated kube-scheduler."""
     return LeaderElectionConfig(namespace=SPACE, name=LEASE.name, identity=host)
 
 
 def standing(identity: str) -> LeaderElectionConfig:
-    """Return who stands for a lease of its own."""
+    """Return a configuration that competes for its own Lease."""
     return LeaderElectionConfig(namespace=SPACE, name="own", identity=identity, is_beside=False)
 
 

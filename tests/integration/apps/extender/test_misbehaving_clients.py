@@ -46,7 +46,7 @@ def question(path: str, *, version: str = "v1") -> bytes:
 
 
 def fault(path: str, answered: RawResponse) -> str:
-    """Return what an answer of status 200 says that was wrong."""
+    """Return the error text of a 200 response."""
     assert answered.status == 200, answered
     body = msgspec.json.decode(answered.body)
     if path != "/webhook":

@@ -35,7 +35,7 @@ def two_nodes() -> FakeCluster:
     return world
 
 
-# The pod of the second asks for no card until admission has made it ask for one.
+# The second pod gets its device count only at admission.
 @pytest.mark.parametrize(("form", "best"), [("names", 10), ("nodes", 0)])
 def test_recorded_calls_are_answered_with_the_nodes_and_their_scores(form: str, best: int) -> None:
     world = two_nodes()

@@ -27,7 +27,7 @@ HANDSHAKE = "hami.io/node-handshake"
 
 
 class Mute(MemoryCluster):
-    """A cluster that nothing is heard of."""
+    """A cluster that delivers no events."""
 
     async def follow(self, *_: object, **__: object) -> Never:
         """Wait for ever."""
@@ -36,7 +36,7 @@ class Mute(MemoryCluster):
 
 
 async def ask(extender: RunningExtender, query: str) -> RawResponse:
-    """Ask on the address on which schedulers call."""
+    """Query the scheduler-facing listener."""
     return await call(extender.calls, "GET", f"/v1/why?{query}")
 
 
@@ -149,7 +149,7 @@ def test_it_is_answered_by_the_policies_and_resources_of_the_process() -> None:
         ) as extender:
             pod = await why(extender, "pod=team/train")
 
-            # Nobody has this resource: it is none that the process takes care of.
+            # No node has this resource, and the extender does not manage it.
             assert "Insufficient nvidia.com/gpu" in pod.verdicts[0].reason or pod.fits
 
     run(work())

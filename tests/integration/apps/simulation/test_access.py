@@ -146,7 +146,7 @@ def test_who_calls_too_often_is_told_when_to_try_again_and_others_are_not(tmp_pa
 
 
 class Api:
-    """Knows the user of one token, and counts what it is asked."""
+    """A TokenReview API that knows one token and counts requests."""
 
     def __init__(self) -> None:
         self.asked: list[str] = []

@@ -162,7 +162,7 @@ class Held:
         self.task = asyncio.create_task(lane.run(self._event.wait))
 
     def let_go(self) -> None:
-        """Let others have their turn."""
+        """Unblock other requests."""
         self._event.set()
 
 
@@ -283,7 +283,7 @@ def test_work_of_a_lane_that_is_cancelled_while_it_waits_is_never_begun() -> Non
 
 
 class Profiles:
-    """Tells of profiles as a cluster would, when it is told to."""
+    """A fake profile informer."""
 
     def __init__(self) -> None:
         self.changes: asyncio.Queue[InformerEvent[StoredProfile]] = asyncio.Queue()
@@ -294,7 +294,6 @@ class Profiles:
             await deliver(await self.changes.get())
 
     def tell(self, *changes: InformerEvent[StoredProfile]) -> None:
-        """Tell of changes."""
         for each in changes:
             self.changes.put_nowait(each)
 

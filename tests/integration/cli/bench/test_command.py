@@ -243,7 +243,7 @@ def begun() -> subprocess.Popen[str]:
 
 def test_an_interrupt_ends_it_without_a_trace(tmp_path: Path) -> None:
     with begun() as process:
-        # As a terminal does: everybody hears of it.
+        # Signal the whole process group, as a terminal does.
         os.killpg(process.pid, signal.SIGINT)
         # Ends when the last worker does, which has the same standard error.
         out, err = process.communicate()

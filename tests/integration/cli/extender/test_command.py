@@ -112,13 +112,13 @@ def test_a_device_configuration_that_says_nothing_is_told(
 
 
 class Running:
-    """A process, and what it has told."""
+    """A process and its log."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process
 
     async def told(self, event: str) -> dict[str, Any]:
-        """Wait until it tells of an event."""
+        """Wait for a log event."""
         assert self.process.stderr is not None
         while line := await self.process.stderr.readline():
             facts: dict[str, Any] = msgspec.json.decode(line)

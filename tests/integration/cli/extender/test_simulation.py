@@ -118,13 +118,13 @@ def options(papers: SimulationPki) -> list[str]:
 
 
 class Running:
-    """A process, and what it has told."""
+    """A process and its log."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process
 
     async def told(self, event: str) -> Json:
-        """Wait until it tells of an event."""
+        """Wait for a log event."""
         assert self.process.stderr is not None
         while line := await self.process.stderr.readline():
             facts: Json = msgspec.json.decode(line)

@@ -68,7 +68,7 @@ def said(body: object, code: int = 200) -> ListReply:
 def asked(
     tmp_path: Path, *arguments: str, script: Callable[[ApiServer], None], ports: tuple[int, ...]
 ) -> tuple[int, ApiServer]:
-    """Ask about a pod of a cluster; returns the exit code and what the API server was asked."""
+    """Run `why` on a cluster; return the exit code and the API server."""
     objects = [NODE, POD, *([service(*ports)] if ports else [])]
     with api_server(objects) as server:
         script(server)

@@ -36,7 +36,7 @@ def run(work: Coroutine[Any, Any, None]) -> None:
 
 
 class Echo:
-    """Says how large a body was, or why it was not read, and who sent it."""
+    """Responds with the body size or read error, and the client's identity."""
 
     def __init__(self, *, size_max: int = 1 << 20, time_s_max: float = 10.0, room: int = 1 << 30):
         self._limits = BodyLimits(size_max=size_max, time_s_max=time_s_max)

@@ -106,7 +106,7 @@ def test_no_worker_outlives_whoever_waits_for_it(ending: signal.Signals, tmp_pat
         pipe.open() as worker,
     ):
         begun = worker.readline()
-        # As a terminal does: everybody hears of it.
+        # Signal the whole process group, as a terminal does.
         os.killpg(waiting.pid, ending) if ending == signal.SIGINT else waiting.send_signal(ending)
         rest = worker.read()
         _, said = waiting.communicate()

@@ -29,7 +29,7 @@ from tests.support.fakes.scripted_server import Body, ScriptedReply, scripted_se
 def heard(
     extenders: Sequence[dict[str, Any]], nodes: Sequence[str], pending: dict[str, Any]
 ) -> list[Rejection | None]:
-    """Returns what the extenders come to about these nodes, as a plan would ask them."""
+    """Filter these nodes through the extenders, as a plan does."""
     found = read(extenders, *map(node, nodes), pending)
     kinds = build_families(None, PlacementPolicies())
     picture = assemble(found, kinds)
@@ -41,10 +41,10 @@ def heard(
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """One row of a table: extenders by path, what each answers, and what comes of three nodes.
+    """One case: extenders by path, their responses and the result for three nodes.
 
-    `asked` is who is called with which nodes; `outcome` has a text for each node, empty if it
-    passes, or one text if the attempt fails.
+    `asked` lists the expected calls. `outcome` has a reason per node (empty if it passes), or a
+    single error.
     """
 
     extenders: dict[str, dict[str, Any]]

@@ -27,7 +27,7 @@ class Backwards:
 
 
 class Idle:
-    """A sweep that must not be asked."""
+    """A sweep that must not be called."""
 
     def each(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
@@ -36,7 +36,7 @@ class Idle:
 
 
 class Listening(NullProgress):
-    """Remembers what is told."""
+    """Records progress events."""
 
     def __init__(self) -> None:
         self.begun: list[str] = []

@@ -51,7 +51,6 @@ class Heard:
 
 
 def performer(cluster: MemoryCluster, *, pace: WriterLimits = PACE) -> ApiWriter:
-    """Return who performs on a cluster."""
     return ApiWriter(cluster, MachineWallClock(), pace=pace, component="x", log=CapturedLog())
 
 

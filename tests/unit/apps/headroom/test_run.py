@@ -37,13 +37,12 @@ def report(
 
 
 def only(answer: HeadroomReport) -> AskReport:
-    """Return the only ask."""
     (ask,) = answer.asks
     return ask
 
 
 def given(*nodes: Node, ask: str) -> AskReport:
-    """Return the answer for one ask."""
+    """Return the report for one request."""
     return only(report(*nodes, request=HeadroomRequest(asks=(ask,))))
 
 
@@ -59,7 +58,7 @@ def group_of(name: str, **labels: str) -> NodeGroup:
     return NodeGroup(name=name, max_size=9, selector=compile_selector(label_selector(labels)))
 
 
-# Asks of pods
+# Requests from pods
 
 
 def test_equal_asks_are_one_whoever_asks() -> None:
@@ -161,7 +160,7 @@ def test_without_devices_the_ladder_is_cpu_and_memory() -> None:
     assert [ask.more for ask in answer.asks] == [8, 4, 2, 1, 0]
 
 
-# Given asks
+# Explicit requests
 
 
 @pytest.mark.parametrize(

@@ -34,7 +34,7 @@ class Calendar:
 
 
 class Unwilling(MemoryCluster):
-    """A cluster whose API server fails when it is told to."""
+    """A cluster with injectable API failures."""
 
     def __init__(self) -> None:
         super().__init__(ObjectStore())
@@ -80,7 +80,6 @@ class Scene:
         self.controller.node_seen(replace(node, uid=made["metadata"]["uid"]))
 
     async def after(self, seconds: float) -> None:
-        """Let the controller run for so long."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self.controller.run()

@@ -31,14 +31,14 @@ def pair() -> tuple[Node, Node]:
 
 
 def spread_out() -> tuple[Pod, ...]:
-    """Return two small pods and one that asks for two whole cards, in this order."""
+    """Return two small pods followed by one that requests two whole cards."""
     whole = pod("whole", gpu=2, gpumem=24576, gpucores=100)
     small = replicas(2, ONE)
     return (*(created(at, each) for at, each in enumerate(small)), created(9, whole))
 
 
 def notes(report: ReplayReport) -> str:
-    """Return what is said of the input."""
+    """Return the input warnings."""
     return " ".join(report.input.notes)
 
 
@@ -237,7 +237,7 @@ def test_an_allocation_that_cannot_be_read_is_a_problem_of_the_record_alone() ->
     assert run_of(report, "binpack/spread").placed == 2
 
 
-# Who does not come
+# Excluded pods
 
 
 def test_pods_of_nodes_stay_and_keep_what_they_hold() -> None:

@@ -15,7 +15,6 @@ PACKED = ReplayRequest(policy="binpack/binpack", against="spread/spread")
 
 
 def pod(name: str, *, gpus: int = 1, milli: int = 500, **rest: object) -> TracePod:
-    """Return a pod of a trace that asks for GPUs."""
     given: dict[str, object] = {"cpu_milli": 1000, "memory_mib": 1024, **rest}
     return TracePod(name=name, gpus=gpus, gpu_milli=milli, **given)  # type: ignore[arg-type]  # any fields
 

@@ -23,7 +23,7 @@ def why(who: Pod, *nodes: Node, placed: tuple[Pod, ...] = ()) -> PodWhy:
 
 
 def on(answer: PodWhy, name: str) -> NodesVerdict:
-    """Return what one node says."""
+    """Return one node's result."""
     (found,) = (each for each in answer.verdicts if each.nodes == (name,))
     return found
 

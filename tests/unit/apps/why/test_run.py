@@ -37,7 +37,7 @@ def only(report: WhyReport) -> PodWhy:
     return found
 
 
-# Whom it is about
+# Pod selection
 
 
 @pytest.mark.parametrize("name", ["default/b", "pod/default/b", "pods/default/b", "b", "pod/b"])
@@ -360,7 +360,7 @@ def test_gangs_are_placed_one_by_one_and_leave_nothing_behind() -> None:
     assert {each.gang.name for each in report.pods if each.gang} == {"default/train", "b/train"}
 
 
-# Who else waits
+# Other pending pods
 
 
 def test_a_pod_that_fits_is_told_that_others_wait_too() -> None:

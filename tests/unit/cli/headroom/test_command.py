@@ -60,7 +60,6 @@ def report(*asks: AskReport, pools: tuple[PoolReport, ...] | None = None) -> Hea
 
 
 def ask(name: str = "t/web", **fields: object) -> AskReport:
-    """Return an ask of pods."""
     given = {"source": "Pods", "text": "cpu=1", "requests": {"cpu": "1"}, "workloads": (name,)}
     return AskReport(name=name, **{**given, **fields})  # type: ignore[arg-type]  # any fields
 

@@ -244,7 +244,6 @@ def test_on_a_terminal_no_line_is_wider_than_it(width: int) -> None:
 
 
 def gang(name: str, *, running: int, minimum: int, why: str) -> GangReport:
-    """Return what is said of a gang."""
     return GangReport(
         gang=name,
         api="springtide.io",

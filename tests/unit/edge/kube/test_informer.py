@@ -65,7 +65,7 @@ NAMES = TypedResource(PODS, name_of)
 
 
 class Followed:
-    """Pods that are followed: the server, and what was told and when."""
+    """A pod informer, its server and its timestamped events."""
 
     def __init__(self, *, bookmark_s: float = 60.0) -> None:
         self.store = ObjectStore()
@@ -90,7 +90,7 @@ class Followed:
         return (await self.inbox.get())[1]
 
     async def timed(self) -> tuple[float, InformerEvent[str]]:
-        """Return the next change and when it was told."""
+        """Return the next event and its time."""
         return await self.inbox.get()
 
     async def until(self, kind: type[Any]) -> list[InformerEvent[str]]:
@@ -102,12 +102,10 @@ class Followed:
 
     @property
     def watches(self) -> list[ReceivedRequest]:
-        """Return the watches that were asked for."""
         return [each for each in self.api.asked if "watch" in each.query]
 
     @property
     def lists(self) -> list[ReceivedRequest]:
-        """Return the pages that were asked for."""
         return [each for each in self.api.asked if "watch" not in each.query]
 
 

@@ -28,7 +28,7 @@ Method = Literal["GET", "POST", "DELETE"]
 
 
 async def told(asked: HttpRequest) -> HttpResponse:
-    """Say what was asked."""
+    """Echo the request."""
     text = (
         f"{asked.path} {dict(asked.values)} {asked.query} {asked.header('x')} {bytes(asked.body)!r}"
     )

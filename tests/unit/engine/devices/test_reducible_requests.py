@@ -27,7 +27,6 @@ PART = ReducibleRequest(
 
 
 def amounts(who: Pod, resource: str) -> list[int | None]:
-    """Return what each container says of a resource."""
     quantities = [declared_quantity(each, resource) for each in who.spec.containers]
     return [None if each is None else each.value() for each in quantities]
 

@@ -17,7 +17,8 @@ def load(slots: tuple[int, int], cores: tuple[int, int], memory: tuple[int, int]
 @pytest.mark.parametrize(
     ("state", "score"),
     [
-        # A card of the bare type NVIDIA, the request added: 1/2000/25 used, 1000 MiB and 20 asked.
+        # A card of the bare type NVIDIA with 1/2000/25 used, plus a request of 1000 MiB and 20
+        # cores.
         (load((2, 10), (45, 100), (3000, 8000)), 10.25),
         (load((1, 10), (20, 100), (1000, 8000)), 4.25),
         (load((2, 10), (95, 100), (7000, 8000)), 20.25),

@@ -13,7 +13,7 @@ HELD = "; devices held by default/r"
 
 
 def sentences(who: Pod, *nodes: Node, placed: tuple[Pod, ...] = ()) -> list[str]:
-    """Return what is said of the nodes that refuse the pod."""
+    """Return the explanations of the rejecting nodes."""
     verdicts = ExplainCluster(nodes, placed).explain(who).verdicts
     return [each.sentence for each in verdicts if each.refusal is not None]
 
@@ -116,7 +116,7 @@ def test_the_use_of_each_device_is_told() -> None:
 
 
 def said(who: Pod, *devices: Device, placed: tuple[Pod, ...] = ()) -> str:
-    """Return what is said of the only node with these devices."""
+    """Return the explanation for a single node with these devices."""
     (found,) = sentences(who, node("n1", cards=devices), placed=placed)
     return found
 

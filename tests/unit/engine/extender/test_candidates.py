@@ -43,7 +43,6 @@ def uid(name: str) -> str:
 
 
 def asking(name: str, gpumem: int) -> Pod:
-    """Return a pod that asks for so much of one card."""
     return replace(stored(pod(name, gpu=1, gpumem=gpumem)), uid=uid(name))
 
 
@@ -151,7 +150,7 @@ def test_what_a_failed_bind_has_written_counts_no_more_when_it_is_heard_of_late(
     cluster.fail_bind_without_cleanup(train.uid, "n1")
     written = NODE in cluster.pods[train.uid].annotations
 
-    # kube-scheduler has not heard of it either.
+    # kube-scheduler has not seen it either.
     again = cluster.live.filter(train, ["n1", "n2"], now_s=cluster.now_s)
     cluster.tells = True
     cluster.tell_pod(train.uid)
@@ -264,7 +263,7 @@ def test_what_is_held_for_a_pod_already_is_preferred_alone() -> None:
 
 def test_nodes_that_only_look_as_if_they_took_the_pod_are_not_named() -> None:
     cluster = SchedulerCluster(OFFERS)
-    # Of two containers that ask for 9 GB the second finds no card there, which only placing tells.
+    # The second 9 GB container does not fit there, which only exact placement detects.
     small = [gpu_node(f"n{each:03}", card(f"GPU-{each}", memory=16000)) for each in range(150)]
     cluster.add(*small, gpu_node("z", *cards(2)))
     train = asking("train", 9000)

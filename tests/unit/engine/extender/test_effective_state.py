@@ -13,7 +13,7 @@ ALLOCATED = "hami.io/vgpu-devices-allocated"
 
 
 def told(cluster: SchedulerCluster, name: str) -> Node:
-    """Return a node as it is told to others."""
+    """Return a node's effective state."""
     known = cluster.live.stock.get(name)
     assert known is not None
     return effective_node(known, cluster.families)

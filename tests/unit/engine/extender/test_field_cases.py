@@ -24,7 +24,6 @@ def limited(*devices: Device, **limits: int) -> SchedulerCluster:
 
 
 def part(name: str, **amounts: int) -> Container:
-    """Return a container that asks for so much."""
     limits = resources({f"nvidia.com/{key}": each for key, each in amounts.items()})
     return Container(name=name, limits=limits, requests=limits)
 

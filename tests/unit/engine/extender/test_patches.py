@@ -49,7 +49,6 @@ def pod_patches(cluster: SchedulerCluster) -> list[PatchPod]:
 
 
 def restarted(cluster: SchedulerCluster) -> None:
-    """Let the process start anew."""
     cluster.live = cluster.rebuilt()
 
 

@@ -158,7 +158,7 @@ def test_gangs_that_fall_short_only_by_the_new_order_take_turns_too() -> None:
 
 
 def test_all_gangs_take_turns_where_the_order_does_not_settle() -> None:
-    # Each new order makes another gang fall short, as often as it is made anew.
+    # Every reordering leaves a different gang short.
     field = Field(3, 6, 3, 5)
     gangs = [
         sized("g0", 1, [2]),

@@ -14,7 +14,6 @@ from tests.support.harness.estimator import FAMILIES, tables_of
 
 
 def ground(cores: int, given: Gang) -> ExistingNodes:
-    """Return a node of so many cores."""
     ledger = Ledger()
     ledger.add_node(node("n", cpu=cores))
     keys = referenced_label_keys(each.spec for each in given.pods)

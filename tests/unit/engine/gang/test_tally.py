@@ -10,7 +10,7 @@ TASKS = (GangTask(name="a", minimum=1), GangTask(name="b", minimum=2, standing=1
 
 
 def uids(count: int) -> set[str]:
-    """Return the uids of so many of the last pods."""
+    """Return the UIDs of the last `count` pods."""
     return {each.uid for each in PODS[len(PODS) - count :]}
 
 

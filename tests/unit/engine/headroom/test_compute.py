@@ -26,7 +26,6 @@ from tests.support.harness.headroom import counts_and_rejections, headroom_of, l
 
 
 def reasons(refusals: dict[int, Rejection]) -> list[str]:
-    """Return the text of each row's refusal."""
     return [refusals[row].text for row in sorted(refusals)]
 
 

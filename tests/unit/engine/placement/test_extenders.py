@@ -24,7 +24,7 @@ Say = Callable[[ExtenderQuery], ExtenderVerdict | ExtenderFailure]
 
 
 class Scripted:
-    """An extender in this process, which says what it is told to and remembers what it was asked."""
+    """An in-process extender with scripted results that records its calls."""
 
     def __init__(
         self, say: Say, *, name: str = "e", is_ignorable: bool = False, resource: str = ""
@@ -41,7 +41,6 @@ class Scripted:
         return not self._resource or self._resource in names
 
     def filter(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
-        """Answer as told."""
         self.asked += [question.nodes for question in questions]
         return [self._say(question) for question in questions]
 

@@ -23,7 +23,7 @@ from tests.support.harness.quotas import GPUCORES, GPUMEM
 
 
 class Watched(Nvidia):
-    """A family that remembers how many rows it was asked about in full."""
+    """A family that counts fully evaluated rows."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -93,7 +93,7 @@ def test_only_classes_that_a_quota_may_bind_are_judged_anew() -> None:
         world.place(single, row)
     bound = [world.newly_asked(each) for each in (single, double)]
 
-    # What is left covers them whatever they take, so that ceilings tell; 1000 is too little for two.
+    # The remaining quota covers any placement, so upper bounds suffice; 1000 is too little for two.
     assert ample == [[], []]
     assert others == [1]
     assert bound == [[], [4]]

@@ -94,7 +94,7 @@ def test_equal_questions_about_devices_are_answered_once() -> None:
     assert one.allocations[0] is other.allocations[0]
 
 
-# Refusals
+# Rejections
 
 
 def test_the_framework_refuses_first_with_all_its_reasons() -> None:
@@ -343,7 +343,7 @@ def test_refusals_of_devices_are_counted_by_what_they_say() -> None:
 
 
 class OtherAsk(Struct, frozen=True):
-    """An ask of a family that no node has registered."""
+    """A request for a family that no node has registered."""
 
     family: str = "Other"
     names_devices: bool = False

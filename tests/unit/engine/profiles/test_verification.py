@@ -19,7 +19,7 @@ THEIRS = Taint(key=MISMATCH_TAINT, effect="NoSchedule")
 
 
 def world(*nodes: Node, **spec: Any) -> ProfileCluster:
-    """Return a world with one profile and these nodes, judged."""
+    """Return a verified cluster with one profile and these nodes."""
     made = ProfileCluster()
     made.promise(**spec)
     made.put(*nodes)

@@ -28,7 +28,7 @@ from tests.support.harness.estimator import FAMILIES, ManualClock, run_estimate,
 
 
 class First:
-    """Chance that always draws the first."""
+    """An RNG that always picks the first choice."""
 
     def choice_index(self, count: int) -> int:
         """Return zero."""

@@ -33,7 +33,7 @@ def planned(
     cores_max: int = 0,
     chain: Sequence[Expander] = (LeastWasteExpander(),),
 ) -> ScaleUpPlan:
-    """Plan for the gangs after other pods, with one node of so many cores."""
+    """Plan the gangs after other pods, with one existing node."""
     ledger = Ledger()
     if cores:
         ledger.add_node(node("old", cpu=cores))
@@ -168,7 +168,7 @@ def test_gangs_that_are_alike_lack_the_same() -> None:
 
 
 def test_nodes_of_minimum_sizes_may_be_what_a_gang_lacks() -> None:
-    # Without a price nobody would grow the group for pods; raising it adds what the gang lacks.
+    # Without a price the group is not chosen for pods, but raising it to its minimum fits the gang.
     answer = planned(
         [equal("g", 4, 4)],
         [sized("small", SMALL, min_size=2)],

@@ -44,7 +44,7 @@ EXCEEDED = 'exceeded quota: "cluster-wide", resources: '
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """One published case: what is asked, and as much of the answer as is published."""
+    """One upstream case, with the results that upstream checks."""
 
     groups: Sequence[CandidateGroup]
     pending: Sequence[Pod]

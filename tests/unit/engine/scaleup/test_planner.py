@@ -72,7 +72,7 @@ def planned(
 
 
 class Watching:
-    """Remembers what it is told."""
+    """Records planner events."""
 
     def __init__(self) -> None:
         self.begun: list[str] = []
@@ -527,7 +527,7 @@ def test_new_nodes_may_let_pods_onto_nodes_that_are_there() -> None:
 
 
 def zones(*names: str, size: int = 4) -> list[SizedGroup]:
-    """Groups of nodes of so many cores, one in each zone."""
+    """Return one group per zone."""
     return [sized(f"in-{name}", template(node(cpu=size, labels={"zone": name}))) for name in names]
 
 

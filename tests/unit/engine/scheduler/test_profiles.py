@@ -79,7 +79,7 @@ def test_filters_and_weights_of_recorded_profiles_are_as_recorded() -> None:
     assert found == {}
 
 
-# What a profile asks
+# Profile plugins
 
 
 def test_a_profile_ignores_its_resources_and_groups() -> None:

@@ -134,8 +134,8 @@ def test_descent_prefers_a_node_whose_idle_parts_nobody_could_use() -> None:
     cluster = Cluster("fgd", trace_node("a"), trace_node("b"), typical=typical)
     cluster.hold(HALF, 1, row=1)
 
-    # On the one a GPU breaks, which three of four asks need whole: 375 milli more are a fragment.
-    # On the other a part that they cannot use goes: 375 milli fewer are.
+    # On the first node, splitting a GPU that three of four requests need whole adds 375 milli of
+    # fragmentation. On the second, using a remainder removes 375.
     assert cluster.score(HALF) == {0: 40, 1: 59}
     assert cluster.devices(HALF, row=1) == (1,)
 

@@ -14,13 +14,13 @@ FIVE = ReplicaCounts(expect=5, current=5)
 
 
 def up(replicas: int | None, policy: str = "a") -> PolicyReading:
-    """Return a metric that needs so many replicas."""
+    """Return a scale-up reading."""
     total = None if replicas is None else Decimal(replicas)
     return PolicyReading(policy=policy, up_total=total, up_per_replica=1)
 
 
 def down(replicas: int | None, policy: str = "a") -> PolicyReading:
-    """Return a metric for which so many replicas would do."""
+    """Return a scale-down reading."""
     total = None if replicas is None else Decimal(replicas)
     return PolicyReading(policy=policy, down_total=total, down_per_replica=1)
 

@@ -46,7 +46,6 @@ def wish(
     ready: Iterable[int] | None = (),
     spoken: int | None = None,
 ) -> DesiredState:
-    """Return what is wanted, with who must serve."""
     serving = None if floor is None or ready is None else frozenset(ready)
     return DesiredState(
         generation=generation, expect=expect, floor=floor, ready=serving, spoken=spoken, why="test"
@@ -54,7 +53,7 @@ def wish(
 
 
 def members(*indexes: int, **states: InstanceState) -> MemberObservation:
-    """Return members that run, or are as said by `m3=...`."""
+    """Return running members; `m3=...` overrides a state."""
     nodes = [
         MemberInstance(
             id=f"chat-{index}", index=index, state=states.get(f"m{index}", InstanceState.RUNNING)
@@ -65,7 +64,7 @@ def members(*indexes: int, **states: InstanceState) -> MemberObservation:
 
 
 class Executor:
-    """A machine that is told of events, one second after the other."""
+    """Feeds the state machine one event per second."""
 
     def __init__(self, rules: ExecutionRules = RULES) -> None:
         self.rules = rules
@@ -78,11 +77,11 @@ class Executor:
         return commands
 
     def want(self, wanted: DesiredState) -> tuple[Command, ...]:
-        """Tell what is wanted."""
+        """Set the desired state."""
         return self.tell(DesiredStateRead(wish=wanted, now_ms=self.now_ms, cause="wish"))
 
     def see(self, observation: MemberObservation, *, later_s: float = 0) -> tuple[Command, ...]:
-        """Tell what there is, some time later."""
+        """Deliver an observation after a delay."""
         self.now_ms += round(later_s * SECOND_MS)
         now_ms = self.now_ms
         event = MembersObserved(
@@ -93,7 +92,7 @@ class Executor:
     def decide(
         self, wanted: DesiredState, observation: MemberObservation, *, later_s: float = 0
     ) -> tuple[Command, ...]:
-        """Tell both, and return the orders."""
+        """Deliver a desired state and an observation, and return the commands."""
         self.now_ms += round(later_s * SECOND_MS)
         self.want(wanted)
         return self.see(observation)

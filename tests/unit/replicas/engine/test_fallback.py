@@ -19,7 +19,6 @@ PARTIAL = PolicyReading(policy="a", up_total=Decimal(20), up_per_replica=10, dow
 
 
 def known(replicas: int) -> PolicyReading:
-    """Return a metric that is known and wants so many replicas."""
     total = Decimal(replicas)
     return PolicyReading(
         policy="b", up_total=total, down_total=total, up_per_replica=1, down_per_replica=1

@@ -33,7 +33,7 @@ def reading(name: str, replicas: int | None, *, is_required: bool = True) -> Pol
 
 
 def walked(policy: MetricPolicy, wishes: list[int | None]) -> list[PolicyLimitResult]:
-    """Return what may be asked for after each evaluation, of which the first is at 20 s."""
+    """Return the limits after each evaluation, starting at 20 s."""
     windows, found = PolicyWindows(), []
     for turn, wish in enumerate(wishes, start=1):
         moment = PolicyLimitInput(expect=10, current=10, steady_ms=turn * 20_000)

@@ -53,7 +53,7 @@ def back(at_s: int, source: OutageSource = OutageSource.STORE) -> SourceAvailabl
 
 
 def after(*events: Event) -> tuple[RecoveryState, list[DistributionMismatch]]:
-    """Return the machine after events, and all that it told."""
+    """Return the state after the events, and the reported mismatches."""
     state, told = RecoveryState(), list[DistributionMismatch]()
     for event in events:
         state, commands = step(CHECKING, state, event)

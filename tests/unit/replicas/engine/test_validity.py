@@ -40,7 +40,7 @@ def series(row: str, *values: str, at_ms: int = NOW_MS) -> TimeSeries:
 def answer(
     *values: str, count: str | None = "4", age: str | None = "5", warnings: tuple[str, ...] = ()
 ) -> QuerySucceeded:
-    """Return an answer whose count and age are fine unless said otherwise."""
+    """Return a query result with a valid count and age by default."""
     rows = [series("v", each) for each in values]
     rows += [series("n", count)] if count is not None else []
     rows += [series("age", age)] if age is not None else []

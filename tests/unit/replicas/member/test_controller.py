@@ -34,7 +34,7 @@ QUICK: Final = replace(
 
 
 def told(one: FleetMember, kind: type) -> list[object]:
-    """Return what a member was told of this kind."""
+    """Return a member's notifications of one type."""
     return [each for each in one.told if isinstance(each, kind)]
 
 
@@ -105,7 +105,7 @@ def test_r_53_a_new_leader_first_decides_after_one_pull_interval() -> None:
 
 
 def test_a_shrinking_round_moves_target_first_and_ready_when_nothing_is_held() -> None:
-    """Covers R-4, R-21, R-22 and R-26: the application is told, and decides when it is done."""
+    """Covers R-4, R-21, R-22 and R-26: the application is notified and decides when it is done."""
 
     async def work() -> None:
         async with fleet(3, QUICK, load=250) as found:
@@ -201,7 +201,7 @@ def test_l_11_a_stop_drains_and_says_when_it_is_over() -> None:
 
 
 def test_who_leaves_is_counted_as_drained_or_as_forced() -> None:
-    """Covers R-49: a kill says nothing at all, and that tells it from both."""
+    """Covers R-49: a killed member reports neither."""
 
     async def work() -> None:
         async with fleet(3, load=250) as found:
@@ -332,7 +332,7 @@ def test_a_leader_that_an_operator_sends_away_leads_until_it_is_no_target() -> N
 def test_somebody_always_leads_though_an_operator_sends_the_leader_away(
     election: ElectionMode, count: int
 ) -> None:
-    """Nobody else may lead, or older members see it lead as long as it is there."""
+    """No other member can lead, or older members treat it as leader while it exists."""
     settings = replace(QUICK, knobs=replace(QUICK.knobs, election=election))
 
     async def work() -> None:
@@ -368,7 +368,7 @@ def test_an_order_ends_with_the_lead_and_that_is_told() -> None:
 
 
 def test_a_snapshot_shows_at_once_what_has_changed() -> None:
-    """It is made anew once a second where nothing does."""
+    """Without changes, it is refreshed once per second."""
 
     async def work() -> None:
         async with fleet(2, load=150) as found:
@@ -387,7 +387,7 @@ def test_a_snapshot_shows_at_once_what_has_changed() -> None:
 
 
 def test_l_12_without_controller_and_metrics_members_serve_after_a_second() -> None:
-    """Covers R-5: and nobody decides."""
+    """Covers R-5: no decision is made."""
 
     async def work() -> None:
         async with fleet(2, replace(SETTINGS, is_enabled=False), load=1900) as found:

@@ -114,7 +114,7 @@ def test_a_workload_without_a_service_is_of_an_unknown_one() -> None:
 
 
 def test_what_nobody_knows_has_no_row() -> None:
-    """Covers B-16: the index is there until the member says that it exports none."""
+    """Covers B-16: the index is exported until the member withdraws it."""
     scraped = ScrapedMember(Snapshot(name="chat-0", stateful_index=None))
 
     page = scraped.page()

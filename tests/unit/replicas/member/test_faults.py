@@ -52,7 +52,7 @@ def complaints(one: FleetMember) -> list[str]:
 
 
 async def settled(found: MemberFleet) -> None:
-    """Wait until everybody serves and a first status stands."""
+    """Wait until all members serve and a status exists."""
     await seconds_until(lambda: all(each.labels == (True, True) for each in found.members.values()))
     await seconds_until(lambda: status_of(found) is not None)
 
@@ -118,7 +118,7 @@ def test_f_3_missing_members_never_shrink_and_may_still_grow() -> None:
 
 
 def test_f_6_a_paused_leader_that_wakes_up_writes_nothing() -> None:
-    """Covers R-47 and R-55: of two who believe that they lead, the store believes one."""
+    """Covers R-47 and R-55: the store accepts only one of two would-be leaders."""
 
     async def work() -> None:
         async with fleet(3, QUICK, load=250) as found:
@@ -344,7 +344,7 @@ def test_f_17_without_the_store_nobody_loses_anything() -> None:
 
             assert soon == [4] * 4
             assert labels == [(True, True)] * 4
-            # Nobody confirms it any more, so nobody shows it: the autoscaler holds.
+            # An unconfirmed status is not exported, so the HPA holds.
             assert late == [None] * 4
             assert len(leaders) == 1
             assert waited_s >= 59

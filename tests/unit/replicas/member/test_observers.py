@@ -28,7 +28,6 @@ class Hidden:
 
 
 async def wait() -> int:
-    """Say something, some time."""
     return 1
 
 

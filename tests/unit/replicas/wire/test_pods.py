@@ -35,7 +35,6 @@ MEMBER = Member(
 
 
 def decoded(container: str = "", /, **parts: Any) -> ReplicaPod:
-    """Return a pod of which these parts are said."""
     metadata = {"name": "chat-7", "uid": "u", **parts.get("metadata", {})}
     ready = {"type": "Ready", "status": "True"}
     status = {"phase": "Running", "conditions": [ready], **parts.get("status", {})}
@@ -188,7 +187,7 @@ def test_what_its_deletion_costs_is_what_its_annotation_says(text: str, cost: in
 
 
 def test_a_pod_is_ready_when_its_condition_says_so() -> None:
-    """Covers R-19 in part. Whatever the labels say."""
+    """Covers R-19 in part. Labels have no effect."""
     unready = [{"type": "Ready", "status": "False"}, {"type": "Initialized", "status": "True"}]
 
     assert of(written()).is_pod_ready

@@ -29,7 +29,6 @@ def vector(value: object) -> bytes:
 
 
 def one(value: str) -> QuerySucceeded:
-    """Return what such a vector says."""
     return QuerySucceeded(
         series=(TimeSeries({"service_name": "chat"}, (TimedSample(1_000_500, Decimal(value)),)),)
     )

@@ -11,7 +11,6 @@ CHAT = ScaledWorkloadRef(kind="StatefulSet", namespace="game", name="chat")
 
 
 def told(found: ScaleReview) -> tuple[ScaledWorkloadRef | None, int | None, int]:
-    """Return what is asked about."""
     return found.workload, found.before, found.after
 
 

@@ -8,7 +8,7 @@ from springtide.state.extenders.http_filter import NOT_JSON, REDACTED, redact_bo
 
 
 def seen(value: object) -> object:
-    """The value as it is told."""
+    """Return the value as logged."""
     return json.loads(redact_body(json.dumps(value).encode()))
 
 

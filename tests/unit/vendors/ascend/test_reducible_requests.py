@@ -5,7 +5,7 @@ from tests.support.builders.records import pod
 
 
 def wishes(**amounts: int) -> dict[str, int]:
-    """Return the amounts by resource, for a pod that asks so much."""
+    """Return a pod's reducible amounts by resource."""
     others = {f"huawei.com/{name.replace('_', '-')}": each for name, each in amounts.items()}
     return {each.resource: each.asked for each in FAMILY.wishes(pod(others=others))}
 

@@ -30,7 +30,7 @@ def read(node: Node) -> Inventory:
 
 
 def decoded(allocated: str, *containers: str, init: int = 0, is_init_done: bool = False) -> object:
-    """Return the ids per container of a pod whose containers ask (`gpu`) or not (anything else)."""
+    """Return the IDs per container; only containers given as `gpu` request cards."""
     made = [
         container(f"c{i}", gpu=1) if kind == "gpu" else container(f"c{i}")
         for i, kind in enumerate(containers)

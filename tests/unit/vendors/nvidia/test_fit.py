@@ -288,7 +288,7 @@ def test_t53_every_container_has_its_list() -> None:
     ],
 )
 def test_weights_turn_the_order_of_cards(policy: str, weights: str, expected: str) -> None:
-    # Cards of the bare type, so that what is asked counts in their scores.
+    # Cards of the bare type, so that the request counts in their scores.
     node = view(
         (card("a", memory_mib=100, model="NVIDIA"), used(1, 10, 90)),
         (card("b", memory_mib=100, model="NVIDIA"), used(7, 20, 10)),

@@ -22,7 +22,6 @@ AUTHORITY: Final = "-----BEGIN CERTIFICATE-----"
 
 
 def front_proxy(**data: str) -> FrontProxy:
-    """Return what a ConfigMap with these entries says."""
     keys = {f"requestheader-{key.replace('_', '-')}": text for key, text in data.items()}
     found = read_front_proxy(
         json.dumps({"data": {"requestheader-client-ca-file": AUTHORITY, **keys}}).encode()
@@ -32,7 +31,7 @@ def front_proxy(**data: str) -> FrontProxy:
 
 
 def certificate(name: str) -> dict[str, Any]:
-    """Return a certificate as `ssl` tells it."""
+    """Return a certificate in the format of `ssl`."""
     return {"subject": ((("organizationName", "x"),), (("commonName", name),))}
 
 

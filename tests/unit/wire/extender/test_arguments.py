@@ -19,7 +19,6 @@ POD = (
 
 
 def read(body: bytes) -> FilterArguments:
-    """Return what a body asks."""
     return read_filter_arguments(body, DecodeCache())
 
 

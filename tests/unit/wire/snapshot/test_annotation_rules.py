@@ -14,7 +14,6 @@ NEW = re.compile(r"GPU-[0-9a-f-]{36}")
 
 
 def rewrite(key: str, value: str) -> str:
-    """Return what becomes of one annotation."""
     changed = anonymize_annotations({key: value}, Pseudonyms(b"key"))[key]
     assert isinstance(changed, str)
     return changed

@@ -176,7 +176,7 @@ def test_after_a_pause_one_workload_alone_is_asked_for_and_all_behind_it(tmp_pat
 @pytest.mark.e2e
 def test_where_all_are_too_much_each_is_still_answered(tmp_path: Path) -> None:
     class Slow(FakePrometheus):
-        """Gives up what is asked of all workloads."""
+        """Times out on queries for all workloads."""
 
         def reply(self, form: Mapping[str, list[str]]) -> PromReply:
             """Return an answer, or that there are too many samples."""
@@ -230,7 +230,6 @@ def test_a_prometheus_that_hangs_is_waited_for_by_nobody_in_turn(tmp_path: Path)
         """Answers nothing in time."""
 
         def reply(self, form: Mapping[str, list[str]]) -> PromReply:
-            """Return what comes too late."""
             self.asked.append(form["query"][0])
             time.sleep(0.2)
             return PromReply(

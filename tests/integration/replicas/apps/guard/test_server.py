@@ -18,13 +18,13 @@ DOWN = PromReply(status=503, body=b'{"status":"error","errorType":"unavailable",
 
 
 def members(api: FakePrometheus, *indices: int, target: str = "chat") -> None:
-    """Let members say which of them hold state."""
+    """Publish the indexes of stateful members."""
     for ordinal, index in enumerate(indices):
         api.put_member(S, index, member=f"{target}-{ordinal}", target=target)
 
 
 def spoil(path: str) -> None:
-    """Let a file be half written."""
+    """Simulate a partly written file."""
     Path(path).write_text("no key", encoding="utf-8")
 
 

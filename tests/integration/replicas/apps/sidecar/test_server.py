@@ -45,7 +45,7 @@ TRUE: Final = ScriptedReply(body=b"true")
 
 
 class Beside:
-    """The application: what it answers to the checks, and what it was told."""
+    """A fake application that serves checks and records events."""
 
     def __init__(self) -> None:
         self.ready = TRUE
@@ -100,7 +100,7 @@ async def running(
     load: float = 10,
     token_file: str = "",
 ) -> AsyncIterator[Member]:
-    """A member, with an application beside it if one is given."""
+    """Run a sidecar, optionally with an application."""
     lines = MemberLog()
     controller = ReplicaController(
         QUICK,

@@ -30,7 +30,7 @@ MODEL = content(request(selector="model=a"))
 
 
 class Asking:
-    """A cluster whose nodes are asked about one claim."""
+    """A cluster for evaluating one claim."""
 
     def __init__(self, asked: ClaimContent, *slices: ResourceSlice) -> None:
         self.selectors = AttributeSelectors()

@@ -48,7 +48,7 @@ EXTENDED = DeviceClass(name="extended", extended_resource=GPU)
 
 
 def judged(pending: Pod, found: DraObjects, ledger: Ledger) -> list[Rejection | None]:
-    """Return what each node says to a pod."""
+    """Return each node's rejection, or None."""
     framework = Framework(devices=found, selectors=AttributeSelectors())
     prepared = framework.prepare(build_pod_info(pending, devices=found), ledger)
     verdicts = framework.evaluate(prepared, ledger, np.arange(ledger.count))
@@ -79,7 +79,6 @@ def check_of(pending: Pod, found: DraObjects, ledger: Ledger) -> ClaimsCheck:
 
 
 def extended(count: int) -> Pod:
-    """Return a pod that asks for an extended resource."""
     asked = ((GPU, quantity.from_int(count)),)
     return pod(PodSpec(containers=(Container(name="main", requests=asked),)))
 

@@ -37,7 +37,7 @@ from tests.support.harness.filter_plugins import (
 
 
 class Named:
-    """A rule that is only asked for its name and what it reads."""
+    """A stub plugin with only a name and declared inputs."""
 
     def __init__(self, name: str, reads: PluginScope = PluginScope.NODE) -> None:
         self.name = name

@@ -76,7 +76,7 @@ def row(
     node: Node = NODE1,
     also: Node | None = None,
 ) -> ParameterSet:
-    """Return one row: a pod, another that is there, and what a node says, maybe beside another."""
+    """Return a case: an incoming pod, a scheduled pod and the expected node result."""
     nodes = [node] if also is None else [node, also]
     there = [] if existing is None else [existing]
     return pytest.param(pending, nodes, there, expected, id=name)

@@ -55,7 +55,7 @@ def test_a_nominated_pod_is_only_seen_from_nodes_beside_its_own_once_it_is_there
 
 
 def test_a_rule_that_has_nothing_to_say_of_the_pod_does_not_hear_of_nominated_ones() -> None:
-    # As in kube-scheduler: nobody who is there keeps anybody away, so the rule is left out.
+    # As in kube-scheduler, the plugin is skipped because no scheduled pod has anti-affinity.
     shy = pod("first", nominated="n0", neighbours=anti_affinity_to(HOSTNAME_LABEL, "web"))
     web = pod(labels={"app": "web"})
 

@@ -109,7 +109,7 @@ def row(
     among: Sequence[Node] | None = None,
     others: Sequence[Pod] = (),
 ) -> ParameterSet:
-    """Return one row: a pod, how many pods are on a, b, x and y, and what each of these says."""
+    """Return a case: a pod, the pod counts on a, b, x and y, and each node's result."""
     there = [*running(counts), *others]
     return pytest.param(pod, nodes() if among is None else among, there, words, id=name)
 

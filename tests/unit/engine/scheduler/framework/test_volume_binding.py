@@ -118,7 +118,7 @@ def test_a_volume_that_is_gone_is_the_reason_where_the_others_are_in_reach() -> 
     assert reasons == [GONE.reasons, OUT_OF_REACH.reasons]
 
 
-# Claims that wait, and volumes that are there
+# Unbound claims and existing volumes
 
 
 def test_a_waiting_claim_takes_a_volume_that_is_there() -> None:

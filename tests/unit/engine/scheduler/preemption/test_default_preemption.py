@@ -170,7 +170,7 @@ def test_a_spread_counts_without_the_victims() -> None:
 
 
 def test_a_node_that_fits_for_the_rules_has_nobody_to_lose() -> None:
-    # The extender has refused it; whoever asks hands in such rows.
+    # The caller passes in rows that an extender rejected.
     there = setting([named("n0"), named("n1")], [pod(f"r{n}", on=f"n{n}") for n in range(2)])
 
     messages = [_asked_about(there, rows) for rows in ([0], [0, 1])]

@@ -34,7 +34,6 @@ class Shelf:
         self.fault: Exception | None = None
 
     async def observe(self) -> MemberObservation:
-        """Return who is there."""
         if self.fault is not None:
             raise self.fault
         nodes = tuple(MemberInstance(id=str(index), index=index) for index in sorted(self.members))
@@ -66,7 +65,6 @@ class Counter:
         return MemberObservation(replicas=self.orders[-1].desired if self.orders else 1)
 
     async def scale(self, order: ScaleRequest) -> None:
-        """Have so many."""
         self.orders.append(order)
 
 
@@ -105,7 +103,6 @@ class World:
 
 
 async def drive(driver: ExecutorDriver, seconds: float) -> None:
-    """Let it run so long."""
     task = asyncio.create_task(driver.run())
     await asyncio.sleep(seconds)
     driver.stop()

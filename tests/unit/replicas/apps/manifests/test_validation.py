@@ -18,7 +18,7 @@ DEPLOYMENT = {"name": "chat", "kind": "Deployment"}
 
 
 def demanded(choices: ManifestOptions | None = None, **fields: Any) -> None:
-    """Demand what must be said."""
+    """Validate a configuration."""
     validate_settings(settings(**fields), choices or chosen(), origin=ORIGIN)
 
 

@@ -77,7 +77,7 @@ def told(
     later_s: float = 0.0,
     workload: WorkloadCounts | None = None,
 ) -> str:
-    """Return the value, or the status and reason of the refusal."""
+    """Return the value, or the error status and reason."""
     asked = parse_metric_request(metric, namespace, selector)
     if isinstance(asked, MetricRejection):
         return f"{asked.code} {asked.reason}"

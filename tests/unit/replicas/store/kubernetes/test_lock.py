@@ -134,7 +134,7 @@ def test_who_stood_still_for_too_long_writes_nothing_though_nobody_took_the_lock
 
 
 class Meddled(KubeCluster):
-    """A cluster in which somebody else does something right before a text is written."""
+    """A cluster in which another client acts just before a write."""
 
     def __init__(self, place: FakeNamespace, meddler: KubernetesStore) -> None:
         super().__init__(
@@ -145,7 +145,7 @@ class Meddled(KubeCluster):
         self.held: LockGrant | None = None
 
     async def patch_data(self, target: ObjectRef, data: Mapping[str, str | None]) -> ConfigMap:
-        """Let the other one take the lock first, the first time that a status is written."""
+        """Hand the lock to the other member before the first status write."""
         meddler = self._meddler
         if "status" in data and meddler is not None:
             self._meddler = None

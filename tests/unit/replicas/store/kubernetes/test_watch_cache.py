@@ -17,7 +17,7 @@ def config(version: str, uid: str = "u") -> ConfigMap:
 
 
 def heard(version: str, uid: str = "u") -> InformerEvent[ConfigMap]:
-    """Return what a watch tells of this state."""
+    """Return the watch event for this version."""
     return Updated(key="t/m", uid=uid, version=version, record=config(version, uid))
 
 

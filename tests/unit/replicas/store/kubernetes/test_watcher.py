@@ -34,7 +34,7 @@ SETS = f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets"
 
 
 async def decide(place: FakeNamespace, status: ScalingStatus = DECIDED) -> None:
-    """Write a status as one who has no lock, while nobody has."""
+    """Write a status while the lock is free."""
     store = place.store("chat-9")
     there = await store.read_status()
     await store.put_status(StatusWrite(token=ABSENT, revision=there.revision, status=status))
@@ -122,7 +122,7 @@ def test_a_status_whose_object_was_made_anew_is_told_as_absent_first() -> None:
         await decide(place)
         async with watching(place.store()) as told:
             mark = told.mark
-            # Both come at once, before anything of the first can be told.
+            # Both changes happen before the first is delivered.
             gone = place.objects.delete(CONFIG_MAPS, NAMESPACE, STATUS, {})
             anew = {"metadata": {"name": STATUS}, "data": gone["data"]}
             place.objects.create(CONFIG_MAPS, NAMESPACE, anew)
