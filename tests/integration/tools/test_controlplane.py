@@ -76,7 +76,7 @@ def test_a_build_that_fails_leaves_nothing_to_be_found(tmp_path: Path) -> None:
 
     assert run.returncode == 1
     assert run.stderr.startswith(b"Building etcd")
-    assert b"Go could not build" in run.stderr
+    assert b"Building the test control plane failed" in run.stderr
     assert find_binaries(environ=environ) is None
     assert [each.name for each in (tmp_path / "springtide").iterdir()] == [
         f"{cache_dir(environ).name}.lock"

@@ -120,7 +120,7 @@ def test_two_processes_do_not_write_one_journal(tmp_path: Path) -> None:
     path = tmp_path / "rooms-0.jsonl"
     first = FileJournal(path)
 
-    with pytest.raises(JournalLockedError, match="is written by another process"):
+    with pytest.raises(JournalLockedError, match="is locked by another process"):
         FileJournal(path)
 
     first.close()
