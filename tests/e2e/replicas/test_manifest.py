@@ -23,7 +23,8 @@ from tests.support.builders.replica_manifests import (
     scaler,
     workload,
 )
-from tools import kubectl as fetching
+from tools.kubectl import MISSING as KUBECTL_MISSING
+from tools.kubectl import find_kubectl
 
 SETS: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets"
 SCALERS: Final = f"/apis/autoscaling/v2/namespaces/{NAMESPACE}/horizontalpodautoscalers"
@@ -44,7 +45,7 @@ def plane(planes: Planes) -> ControlPlane:
 
 
 class Operator:
-    """Somebody with a shell: prints, and gives it to kubectl."""
+    """Generates manifests and passes them to kubectl."""
 
     def __init__(self, plane: ControlPlane, folder: Path, capsys: Captured) -> None:
         self._plane = plane
@@ -69,9 +70,9 @@ class Operator:
 
     def kubectl(self, *arguments: str, text: str = "") -> str:
         """Return what kubectl prints."""
-        program = fetching.find_kubectl()
+        program = find_kubectl()
         if program is None:
-            pytest.skip(fetching.MISSING)
+            pytest.skip(KUBECTL_MISSING)
         done = subprocess.run(
             [str(program), f"--kubeconfig={self._plane.kubeconfig('admin')}", *arguments],
             input=text,
@@ -85,7 +86,6 @@ class Operator:
 
 @pytest.fixture
 def operator(plane: ControlPlane, tmp_path: Path, capsys: Captured) -> Operator:
-    """Somebody with a shell."""
     return Operator(plane, tmp_path, capsys)
 
 
