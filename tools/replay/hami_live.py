@@ -254,9 +254,9 @@ class SchedulerReplay:
     ) -> None:
         is_allowed = recorded.get("allowed", False)
         if is_allowed != ours.is_allowed:
-            if "is written by the scheduler alone" in ours.message:
+            if "is reserved for the scheduler" in ours.message:
                 raise KnownDifferenceError("forged")
-            if "which is not a whole number" in ours.message:
+            if "expected an integer from" in ours.message:
                 raise KnownDifferenceError("senseless quantity")
             raise _MismatchError(f"webhook: recorded {recorded}, ours {ours}")
         if not is_allowed:
@@ -551,7 +551,7 @@ class SchedulerReplay:
         for part, rule in (
             ("device registration malformed", "malformed registration"),
             ("unreadable", "unreadable"),
-            ("which is not a whole number", "senseless quantity"),
+            ("expected an integer from", "senseless quantity"),
         ):
             if part in texts:
                 return rule
@@ -618,7 +618,7 @@ def _rule_of(pod: Pod) -> str:
 def _bind_rule(error: str) -> str:
     if "has been locked" in error:
         return "strangers"
-    if "reserved" in error or "being bound already" in error:
+    if "reserved" in error or "already being bound" in error:
         return "reserved"
     if "parsing time" in error or "malformed lock" in error:
         return "malformed lock"

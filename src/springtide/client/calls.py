@@ -112,7 +112,8 @@ def decode_response(call: ApiCall[T], answer: RawResponse) -> T:
         found = msgspec.json.decode(answer.body, type=call.answer)
     except msgspec.MsgspecError as error:
         raise errors.ServiceUnreachableError(
-            f"{call.path}: what came is no answer ({error}). Check that the address is the service's."
+            f"{call.path}: invalid response ({error}). Check that the URL points to the "
+            "simulation service."
         ) from error
     if isinstance(found, SimulationResult) and found.error:
         raise _filter_error(found.error, answer)

@@ -60,4 +60,4 @@ def retry_steps(
                 raise
         yield WaitStep(pause_s)
         left_s -= pause_s
-    raise AssertionError("the last try returns or raises")
+    raise AssertionError("the last attempt returns or raises")

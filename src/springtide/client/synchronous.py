@@ -192,7 +192,7 @@ def to_raw_response(came: httpx2.Response) -> RawResponse:
 def unreachable_error(server: Server, fault: Exception) -> ServiceUnreachableError:
     cause = str(fault) or type(fault).__name__
     result = ServiceUnreachableError(
-        f"{server.url} did not answer: {cause}. Check address and certificates."
+        f"{server.url} did not respond: {cause}. Check the URL and certificates."
     )
     result.__cause__ = fault
     return result

@@ -40,13 +40,13 @@ async def run_worker(module: str, pieces: Iterable[bytes], *, time_s_max: float)
             output = await _read(process)
             code = await process.wait()
     except TimeoutError as error:
-        raise WorkerError(f"There was no answer within {time_s_max:g} s.") from error
+        raise WorkerError(f"The worker process timed out after {time_s_max:g} s.") from error
     finally:
         if process.returncode is None:
             process.kill()
             await process.wait()
     if code:
-        raise WorkerError(f"The process that was to answer ended with {code}.")
+        raise WorkerError(f"The worker process exited with code {code}.")
     return output
 
 
@@ -66,5 +66,5 @@ async def _read(process: Process) -> bytes:
     while part := await process.stdout.read(_READ_BYTES):
         output += part
         if len(output) > OUTPUT_BYTES_MAX:
-            raise WorkerError(f"The answer is larger than {OUTPUT_BYTES_MAX >> 20} MiB.")
+            raise WorkerError(f"The result is larger than {OUTPUT_BYTES_MAX >> 20} MiB.")
     return bytes(output)

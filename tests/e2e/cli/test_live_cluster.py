@@ -92,7 +92,7 @@ def test_rights_that_are_missing_are_named(cluster: ControlPlane, capsys: Captur
 
 
 @pytest.mark.parametrize(
-    ("user", "sentence"), [("nobody", "grant the right"), ("stranger", "Log in again")]
+    ("user", "sentence"), [("nobody", "RBAC permission"), ("stranger", "Log in again")]
 )
 def test_whoever_may_nothing_ends_with_4(
     user: str, sentence: str, cluster: ControlPlane, capsys: Captured

@@ -145,9 +145,7 @@ def test_a_pod_that_is_refused_is_told_why(plane: ControlPlane, ours: ExtenderRe
         found = [refusal(plane, each) for each in (privileged, forged)]
 
     denied = 'admission webhook "vgpu.hami.io" denied the request: '
-    is_ours = (
-        "annotation hami.io/vgpu-node is written by the scheduler alone: remove it from the pod"
-    )
+    is_ours = "annotation hami.io/vgpu-node is reserved for the scheduler; remove it from the pod"
     assert found == [
         (403, f"{denied}container c1 is privileged"),
         (403, f"{denied}{is_ours}"),

@@ -207,10 +207,10 @@ def test_what_was_not_read_is_said_in_the_answer(tmp_path: Path, capsys: Capture
 @pytest.mark.parametrize(
     ("reply", "code", "sentence"),
     [
-        (status(403, "nodes is forbidden"), 4, "have somebody grant the right to list them"),
+        (status(403, "nodes is forbidden"), 4, "request cluster-wide RBAC permission to list them"),
         (status(401, "Unauthorized"), 4, "Log in again"),
-        (ListReply(body=b"<html>"), 3, "Check that the kubeconfig names an API server"),
-        (status(429, retry_after="99"), 3, "Try again later"),
+        (ListReply(body=b"<html>"), 3, "Check that the kubeconfig points to an API server"),
+        (status(429, retry_after="99"), 3, "Retry later"),
     ],
 )
 def test_a_fault_of_the_cluster_is_one_sentence_and_a_code(

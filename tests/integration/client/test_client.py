@@ -226,7 +226,7 @@ def test_who_cannot_be_reached_is_named(tmp_path: Path) -> None:
         async with simulator(tmp_path) as server:
             access = reached(server, tries_max=1)
         async with AsyncClient(access) as client:
-            with pytest.raises(ServiceUnreachableError, match="did not answer"):
+            with pytest.raises(ServiceUnreachableError, match="did not respond"):
                 await client.filter(pod(), [node("t")])
 
     run(work())

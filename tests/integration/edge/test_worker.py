@@ -44,7 +44,7 @@ def test_others_have_their_turn_between_the_pieces() -> None:
 
 
 @pytest.mark.parametrize(
-    ("module", "sentence"), [("no.such.module", "ended with 1"), (ECHO, "ended with 1")]
+    ("module", "sentence"), [("no.such.module", "exited with code 1"), (ECHO, "exited with code 1")]
 )
 def test_one_that_fails_is_told_by_its_code(module: str, sentence: str) -> None:
     with pytest.raises(WorkerError, match=sentence):
@@ -56,5 +56,5 @@ def test_one_that_takes_too_long_is_ended() -> None:
         while True:
             yield b" "
 
-    with pytest.raises(WorkerError, match=r"no answer within 0\.3 s"):
+    with pytest.raises(WorkerError, match=r"timed out after 0\.3 s"):
         asyncio.run(run_worker(ECHO, for_ever(), time_s_max=0.3))

@@ -96,13 +96,13 @@ def test_the_row_of_a_group_names_its_taint(capsys, why):
 @pytest.mark.parametrize(
     ("constraint", "cause"),
     [
-        ("nodeSelector: {pool: gpus}", "the pod wants pool=gpus; here it is gpu"),
+        ("nodeSelector: {pool: gpus}", "the pod requires pool=gpus; the node's label is gpu"),
         (
             (
                 "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: "
                 "{nodeSelectorTerms: [{matchExpressions: [{key: pool, operator: In, values: [a]}]}]}}}"
             ),
-            "the labels meet no term of the required node affinity: pool In (a)",
+            "the labels match no term of the required node affinity: pool In (a)",
         ),
         (
             (

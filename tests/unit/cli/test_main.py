@@ -106,7 +106,7 @@ def test_a_missing_file_is_named(capsys: Captured) -> None:
     printed = capsys.readouterr()
     assert code == 2
     assert printed.err == (
-        "Error: nowhere/cluster.json: there is no such file or folder; check the path.\n"
+        "Error: nowhere/cluster.json: no such file or directory; check the path.\n"
     )
     assert printed.out == ""
 

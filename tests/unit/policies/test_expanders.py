@@ -164,7 +164,7 @@ def test_what_is_still_equal_is_decided_by_the_order_of_the_groups() -> None:
 
     assert choice.option is options[0]
     assert [(each.group.name, why) for each, why in choice.rejected] == [
-        ("a", "as good as b, which is named first")
+        ("a", "tied with b, which is listed first")
     ]
 
 

@@ -199,7 +199,7 @@ def test_manifests_beyond_a_quota_would_be_denied() -> None:
     assert denied.pod == "team/big"
     assert denied.reason == (
         "would be denied at admission: exceeding resource quota: nvidia.com/gpumem of namespace "
-        "team: 4000 asked, 3000 of 6000 used"
+        "team: 4000 requested, 3000 of 6000 used"
     )
     assert [each.pods for each in report.stuck] == [("team/part",)]
 
@@ -267,8 +267,8 @@ def test_why_names_the_smallest_quota_and_the_most_that_may_be_asked() -> None:
     assert changes[ChangeKind.ASK_LESS, MEM] == ("2000", "1500")
     assert changes[ChangeKind.ASK_LESS, "nvidia.com/gpu"] == ("2", "1")
     assert answer.verdicts[0].sentence == (
-        "1 of 2 devices would do, 2 asked; 1 of 2 devices would take more than the quota leaves; "
-        "namespace team has 3000 of 6000 nvidia.com/gpumem left; devices held by team/r1"
+        "1 of 2 devices would fit, 2 requested; 1 of 2 devices would exceed the quota; namespace "
+        "team has 3000 of 6000 nvidia.com/gpumem left; devices held by team/r1"
     )
 
 

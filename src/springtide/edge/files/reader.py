@@ -58,17 +58,15 @@ class _FileReader:
         if path == STDIN:
             source = InputSource(STDIN_NAME, self._content(STDIN, STDIN_NAME))
             return [
-                _require_content(source, "the command before it printed nothing; run it alone.")
+                _require_content(source, "the input is empty; check the command that is piped in.")
             ]
         if not os.path.isdir(path):
             source = InputSource(path, self._content(path, path))
-            return [
-                _require_content(source, "the file is empty; look at the command that wrote it.")
-            ]
+            return [_require_content(source, "the file is empty; check the command that wrote it.")]
         sources = list(self._walk(path, root=os.path.realpath(path)))
         if all(_is_blank(each) and not each.unread_reason for each in sources):
             known = ", ".join(SUFFIXES)
-            raise FileEmptyError(path, f"the folder holds no documents; put files there ({known}).")
+            raise FileEmptyError(path, f"the directory has no input files; add some ({known}).")
         return sources
 
     def _walk(self, folder: str, *, root: str) -> Iterator[InputSource]:
@@ -101,10 +99,14 @@ class _FileReader:
         except OSError as error:
             raise _file_error(name, error) from error
         except MemoryError:
-            message = "it does not fit in memory. Raise the memory limit, or dump fewer kinds."
+            message = (
+                "the input does not fit in memory. Raise the memory limit, or dump fewer kinds."
+            )
             raise FileTooLargeError(name, message) from None
         if re.match(_ARCHIVE, data):
-            message = "it is an archive or a workbook. Extract it, or save it as text."
+            message = (
+                "archives and workbooks are not supported. Extract the file, or save it as text."
+            )
             raise FileUnreadableError(name, message)
         return data
 
@@ -116,7 +118,7 @@ class _FileReader:
             if status.st_size > SOURCE_BYTES_MAX:
                 limit = f"{SOURCE_BYTES_MAX >> 30} GiB"
                 raise FileTooLargeError(
-                    path, f"it holds more than {limit}; split it into several files."
+                    path, f"the file is larger than {limit}; split it into several files."
                 )
             return file.read()
 
@@ -128,7 +130,7 @@ class _FileReader:
             with gzip.open(io.BytesIO(data)) as file:
                 return self._drain(file, name)
         except (OSError, EOFError, zlib.error) as error:
-            message = f"it is packed with gzip and cannot be unpacked: {error}. Pack it again."
+            message = f"invalid gzip data: {error}. Compress the file again."
             raise FileUnreadableError(name, message) from error
 
     def _drain(self, stream: BinaryIO | io.BufferedIOBase, name: str) -> bytes:
@@ -179,8 +181,8 @@ def _require_content(source: InputSource, remedy: str) -> InputSource:
 def _file_error(name: str, error: OSError) -> FileError:
     match error:
         case FileNotFoundError() | NotADirectoryError():
-            return FileMissingError(name, "there is no such file or folder; check the path.")
+            return FileMissingError(name, "no such file or directory; check the path.")
         case PermissionError():
-            return FilePermissionError(name, "it may not be read; change its permissions.")
+            return FilePermissionError(name, "permission denied; make it readable.")
         case _:
-            return FileUnreadableError(name, f"it cannot be read: {error.strerror or error}.")
+            return FileUnreadableError(name, f"read failed: {error.strerror or error}.")

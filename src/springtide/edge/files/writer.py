@@ -38,15 +38,15 @@ def check_writable(path: str) -> None:
     """Raise `FileUnwritableError` early if a later write is certain to fail."""
     folder = os.path.dirname(path) or os.curdir
     if os.path.isdir(path):
-        raise FileUnwritableError(path, "it is a folder. Name a file.")
+        raise FileUnwritableError(path, "is a directory. Specify a file.")
     if not os.path.isdir(folder):
         raise FileUnwritableError(
-            path, "its folder does not exist. Make it, or choose another place."
+            path, "the directory does not exist. Create it, or choose another path."
         )
     if not os.access(folder, os.W_OK):
-        raise FileUnwritableError(path, "its folder may not be written to. Choose another place.")
+        raise FileUnwritableError(path, "the directory is not writable. Choose another path.")
 
 
 def _unwritable(path: str, error: OSError) -> FileUnwritableError:
     why = error.strerror or error
-    return FileUnwritableError(path, f"it cannot be written: {why}. Choose another place.")
+    return FileUnwritableError(path, f"write failed: {why}. Choose another path.")

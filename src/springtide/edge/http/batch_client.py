@@ -133,5 +133,5 @@ def _client(server: HttpTarget) -> httpx2.AsyncClient:
         return new_client(_HEADERS, tls=server.tls, limits=limits)
     except (ValueError, ImportError, httpx2.InvalidURL) as error:
         text = str(error).rstrip(".")
-        why = f"The proxy that the environment names cannot be used: {text}. Correct {_PROXIES}."
+        why = f"Invalid proxy in the environment: {text}. Correct {_PROXIES}."
         raise HttpConfigError("", why) from error

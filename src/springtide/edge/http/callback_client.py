@@ -36,7 +36,9 @@ class CallbackClient(HttpClientOwner):
             return msgspec.json.decode(body, type=bool)
         except msgspec.DecodeError as error:
             text = body[:80].decode("utf-8", "replace")
-            raise MalformedHttpResponseError(url, f'"{text}" is neither true nor false.') from error
+            raise MalformedHttpResponseError(
+                url, f'"{text}" is not a boolean; use true or false.'
+            ) from error
 
     async def tell(self, url: str, news: bytes) -> None:
         """POST a JSON body. Raises `HttpError` unless the status is 2xx."""

@@ -75,7 +75,7 @@ def describe_error(fault: BaseException) -> str:
             case ssl.SSLCertVerificationError(verify_message=message):
                 return f"the certificate is not valid: {message}"
             case ssl.SSLError(reason=str(reason)):
-                return f"TLS fails: {reason.lower().replace('_', ' ')}"
+                return f"TLS error: {reason.lower().replace('_', ' ')}"
             case OSError(errno=int(number)) if number > 0:
                 return os.strerror(number)
             case OSError(strerror=str(told)):

@@ -18,7 +18,7 @@ class HttpTimeoutError(HttpError):
     """No complete response arrived before the timeout."""
 
     def __init__(self, url: str, timeout_s: float) -> None:
-        super().__init__(f'Post "{url}": no answer within {timeout_s:g} s')
+        super().__init__(f'Post "{url}": no response within {timeout_s:g} s')
 
 
 class HttpStatusError(HttpError):
@@ -33,7 +33,7 @@ class ResponseTooLargeError(HttpError):
     """The response exceeds the size limit."""
 
     def __init__(self, url: str, limit_mib: int, *, verb: str = "Post") -> None:
-        super().__init__(f'{verb} "{url}": the answer is larger than {limit_mib} MiB')
+        super().__init__(f'{verb} "{url}": the response is larger than {limit_mib} MiB')
 
 
 class MalformedHttpResponseError(HttpError):

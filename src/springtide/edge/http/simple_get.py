@@ -34,6 +34,6 @@ def http_get(
                     raise ResponseTooLargeError(url, RESPONSE_BYTES_MAX >> 20, verb="Get")
             return GetResponse(status=response.status_code, body=bytes(body))
     except (httpx2.InvalidURL, httpx2.UnsupportedProtocol) as error:
-        raise HttpConfigError("", f'"{url}" is no URL that can be asked: {error}.') from error
+        raise HttpConfigError("", f'"{url}" is not a valid URL: {error}.') from error
     except (httpx2.RequestError, OSError) as error:
         raise HttpUnreachableError(url, describe_error(error), verb="Get") from error

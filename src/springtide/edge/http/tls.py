@@ -25,7 +25,9 @@ def client_context(settings: ExtenderTLSConfig) -> ssl.SSLContext:
     if settings.insecure and has_ca:
         raise HttpConfigError("insecure", INSECURE_WITH_CA)
     if settings.server_name.startswith("."):
-        raise HttpConfigError("serverName", "a name cannot start with a dot; give a host name.")
+        raise HttpConfigError(
+            "serverName", "the name must not start with a dot; specify a hostname."
+        )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.hostname_checks_common_name = False
@@ -48,7 +50,7 @@ def _load_ca(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
     try:
         context.load_verify_locations(cadata=data.decode("ascii"))
     except (ssl.SSLError, UnicodeDecodeError) as error:
-        why = "there is no certificate in it that can be read; give PEM certificates."
+        why = "no valid certificate found; provide PEM certificates."
         raise HttpConfigError(field, why) from error
 
 
@@ -65,7 +67,10 @@ def _load_client_cert(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> N
         try:
             context.load_cert_chain(path, password=b"")
         except (ssl.SSLError, ValueError) as error:
-            why = f"with {key_field} it is no pair of PEM certificate and key; give both anew."
+            why = (
+                f"does not form a valid PEM certificate and key pair with {key_field}; replace "
+                "both."
+            )
             raise HttpConfigError(cert_field, why) from error
 
 
@@ -84,7 +89,7 @@ def _content(field: str, path: str) -> bytes:
         return Path(path).read_bytes()
     except OSError as error:
         why = (
-            f"{path} cannot be read: {error.strerror or error}. Copy the file to this machine, or "
-            "give its content in the configuration instead."
+            f"{path} cannot be read: {error.strerror or error}. Copy the file to this machine, "
+            "or embed its content in the configuration."
         )
         raise HttpConfigError(field, why) from error

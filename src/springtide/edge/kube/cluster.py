@@ -136,7 +136,9 @@ class KubeCluster:
         body = await self._send("GET", _path(node), what=str(node))
         found = _decode(TAINTS_DECODER.decode, body, str(node))
         if node.uid not in ("", found.uid) or node.version not in ("", found.version):
-            raise ConflictError(f"{node} is not the one that was meant any more. Read it again.")
+            raise ConflictError(
+                f"{node} was replaced by another node of the same name. Read it again."
+            )
         return found
 
     async def _write_taints(
@@ -204,7 +206,7 @@ class KubeCluster:
         return _decode(decode_lease, response, str(target))
 
     async def replace_lease(self, lease: Lease) -> Lease:
-        assert lease.version, "without a version, whatever is there would be overwritten"
+        assert lease.version, "an update requires a resource version"
         target, body = _lease(lease), lease_object(lease)
         response = await self._send("PUT", _path(target), body, what=str(target))
         return _decode(decode_lease, response, str(target))
@@ -249,8 +251,8 @@ def _decode(decode: Decode[T], body: bytes, what: str) -> T:
         return decode(msgspec.Raw(body))
     except msgspec.DecodeError as error:
         raise MalformedApiResponseError(
-            f"What came for {what} is no object of the API ({error}). "
-            "Check that the kubeconfig names an API server."
+            f"The response for {what} is not a Kubernetes object ({error}). Check that the "
+            "kubeconfig points to an API server."
         ) from error
 
 

@@ -227,20 +227,20 @@ class KubeConnection:
         except aiohttp.ClientConnectorError as error:
             raise ClusterUnreachableError(self._apart(str(error))) from error
         except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError, OSError) as error:
-            raise ConnectionLostError(self._apart(f"the connection broke: {error}")) from error
+            raise ConnectionLostError(self._apart(f"the connection was lost: {error}")) from error
         except (aiohttp.ClientError, ssl.SSLError) as error:
             raise ClusterUnreachableError(self._apart(str(error))) from error
 
     def _late(self) -> str:
         return (
-            f"{self.server} gave no whole answer within {self._timeout_s:g} s. "
-            "Check that it is up and can be reached from here, or allow more --request-timeout."
+            f"{self.server} sent no complete response within {self._timeout_s:g} s. Check that "
+            "it is running and reachable, or increase --request-timeout."
         )
 
     def _apart(self, why: str) -> str:
         return (
-            f"{self.server} cannot be reached: {why}. "
-            "Check that it is up, and the address and certificates in the kubeconfig."
+            f"{self.server} cannot be reached: {why}. Check that it is running, and verify the "
+            "address and certificates in the kubeconfig."
         )
 
 
@@ -358,14 +358,14 @@ def _load_in_cluster(settings: client.Configuration, access: ConnectionOptions) 
     """Use the service account of the pod that we run in."""
     if access.context:
         raise KubeconfigError(
-            f'There is no kubeconfig that could have the context "{access.context}": '
-            "name one with --kubeconfig or in KUBECONFIG."
+            f'No kubeconfig found for context "{access.context}"; specify one with '
+            "--kubeconfig or in KUBECONFIG."
         )
     try:
         config.load_incluster_config(client_configuration=settings)
     except config.ConfigException as error:
         raise KubeconfigError(
-            "There is no kubeconfig, and this is no pod of a cluster: name a kubeconfig with "
+            "No kubeconfig found, and not running in a cluster; specify a kubeconfig with "
             "--kubeconfig or in KUBECONFIG."
         ) from error
 

@@ -128,8 +128,8 @@ def _first(errors: BaseExceptionGroup[ClusterError]) -> ClusterError:
 
 def _essential(resource: ApiResource, error: ForbiddenError) -> str:
     return (
-        f"{error} Without {resource.name} there is no answer: have somebody grant the right to list "
-        "them in the whole cluster, or give a dump that somebody else has made."
+        f"{error} Listing {resource.name} is required: request cluster-wide RBAC permission to "
+        "list them, or use a dump instead."
     )
 
 

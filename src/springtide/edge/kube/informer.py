@@ -191,7 +191,7 @@ class Informer(Generic[T]):
                     await self._hear(one)
         if is_silent and clock.monotonic_s() - started_s < _WATCH_S_SHORTEST:
             raise ConnectionLostError(
-                f"The API server ended the watch of {self._path} at once. Look at its health."
+                f"The API server closed the watch of {self._path} immediately. Check its health."
             )
         self._failures = 0
         self._quiet_watches = self._quiet_watches + 1 if is_silent else 0
@@ -223,7 +223,7 @@ class Informer(Generic[T]):
             case "BOOKMARK":
                 await self._deliver(Synced(header.resource_version))
             case _:
-                raise self._malformed(f"there is no event {received.type}")
+                raise self._malformed(f"unknown event type {received.type}")
         self._position = header.resource_version
         self._failures = 0
 
@@ -288,8 +288,8 @@ class Informer(Generic[T]):
 
     def _malformed(self, why: str) -> MalformedApiResponseError:
         return MalformedApiResponseError(
-            f"What came for {self._path} is no object of the API ({why}). "
-            "Check that the kubeconfig names an API server."
+            f"The response for {self._path} is not a Kubernetes object ({why}). Check that the "
+            "kubeconfig points to an API server."
         )
 
 

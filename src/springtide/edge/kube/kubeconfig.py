@@ -62,9 +62,9 @@ def _read(path: Path) -> Fields:
             f"{path}: the kubeconfig cannot be read: {why}. Check the path."
         ) from error
     except DocumentError as error:
-        raise KubeconfigError(f"{error} It should be a kubeconfig.") from error
+        raise KubeconfigError(f"{error} Expected a kubeconfig file.") from error
     if not isinstance(value, dict):
-        raise KubeconfigError(f"{path}: this is no kubeconfig; give one, as kubectl uses it.")
+        raise KubeconfigError(f"{path}: not a kubeconfig; specify the file that kubectl uses.")
     return {
         "current-context": value.get("current-context") or "",
         **{section: _entries(value, section, path) for section in _SECTIONS},
@@ -79,7 +79,7 @@ def _entries(value: Fields, section: str, path: Path) -> dict[str, Fields]:
         body = entry.get(_SECTIONS[section]) if isinstance(entry, dict) else None
         if not isinstance(body, dict | None) or not isinstance(entry, dict):
             raise KubeconfigError(
-                f"{path}: {section} has an entry that is no map; correct the file."
+                f"{path}: {section} has an entry that is not a mapping; correct the file."
             )
         entries.setdefault(str(entry.get("name")), _resolve_paths(dict(body or {}), path.parent))
     return entries
@@ -108,7 +108,7 @@ def _select_context(merged: Fields, context: str) -> Kubeconfig:
     name = context or str(merged["current-context"])
     if not name:
         raise KubeconfigError(
-            f"No context is current: name one with --context.{_context_hint(merged, '')}"
+            f"No current context is set; specify one with --context.{_context_hint(merged, '')}"
         )
     chosen_context = merged["contexts"].get(name)
     if chosen_context is None:
@@ -117,14 +117,14 @@ def _select_context(merged: Fields, context: str) -> Kubeconfig:
     cluster = merged["clusters"].get(cluster_name)
     if cluster is None or not isinstance(cluster.get("server"), str):
         raise KubeconfigError(
-            f'The context "{name}" is of the cluster "{cluster_name}", of which no kubeconfig says '
-            "where its server is. Add it, or use another --context."
+            f'The context "{name}" refers to cluster "{cluster_name}", which has no server in '
+            "any kubeconfig. Add it, or use another --context."
         )
     user = merged["users"].get(user_name, {})
     if any(key in user for key in ("as", "as-groups", "as-uid", "as-user-extra")):
         raise KubeconfigError(
-            f'The user "{user_name}" acts as somebody else (as), which is not supported here. '
-            "Use a context with a user of its own."
+            f'The user "{user_name}" uses impersonation (as), which is not supported. Use a '
+            "context without it."
         )
     return Kubeconfig(
         context=name, server=cluster["server"], document=_document(name, cluster, user)
@@ -147,4 +147,4 @@ def _context_hint(merged: Fields, name: str) -> str:
     close = closest_match(name, names) if name else None
     if close is not None:
         return f" Did you mean {close}?"
-    return f" There are: {', '.join(names)}." if names else " The file names no contexts."
+    return f" Available contexts: {', '.join(names)}." if names else " The file has no contexts."

@@ -90,7 +90,7 @@ async def iter_pages(
             return
         if token in seen:
             raise MalformedApiResponseError(
-                f"The list of {path} leads back to a page that was read already."
+                f"The list of {path} returned a repeated continue token."
             )
         seen.add(token)
 
@@ -107,6 +107,6 @@ def _page(body: bytes, path: str) -> ListPage:
 
 def _malformed(path: str, why: str) -> MalformedApiResponseError:
     return MalformedApiResponseError(
-        f"What came for {path} is no list of objects ({why}). "
-        "Check that the kubeconfig names an API server."
+        f"The response for {path} is not a Kubernetes list ({why}). Check that the kubeconfig "
+        "points to an API server."
     )

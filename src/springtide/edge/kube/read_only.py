@@ -73,9 +73,7 @@ class TokenReviews:
         try:
             status = _REVIEW.decode(response.body).status
         except msgspec.DecodeError as error:
-            raise MalformedApiResponseError(
-                f"What came for {WHAT} is no answer to it ({error})."
-            ) from error
+            raise MalformedApiResponseError(f"Invalid response to {WHAT} ({error}).") from error
         return status.user.username if self._counts(status) else ""
 
     def _counts(self, status: _Status) -> bool:

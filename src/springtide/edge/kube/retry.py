@@ -42,7 +42,7 @@ async def get_with_retry(get: ApiGet, path: str, query: Query, *, patience: ApiB
             if tries + 1 == TRIES_MAX or (retry_after_s or 0.0) > WAIT_MAX_S:
                 raise
             await patience.wait(tries, retry_after_s)
-    raise AssertionError("the last try returns or raises")
+    raise AssertionError("the last attempt returns or raises")
 
 
 def _body(response: ApiResponse, path: str) -> bytes:

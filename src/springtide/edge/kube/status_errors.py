@@ -56,9 +56,9 @@ def list_error(answer: ApiResponse, path: str) -> ClusterError:
     status, suffix = _read(answer)
     match answer.status:
         case 404:
-            return NotServedError(f"The API server has no {path}.")
+            return NotServedError(f"The API server does not serve {path}.")
         case 410:
-            return GoneError(f"The list of {path} can no longer be continued{suffix}.")
+            return GoneError(f"The list of {path} has expired{suffix}.")
         case _:
             return _common(answer, path, status, suffix)
 
@@ -69,21 +69,21 @@ def object_error(answer: ApiResponse, what: str) -> ClusterError:
     match answer.status:
         case 404:
             return NotFoundError(
-                f"There is no {what}{suffix}. Let go of it, or create what it needs."
+                f"Cannot find {what}{suffix}. Check that it and its dependencies exist."
             )
         case 410:
-            return GoneError(f"{what} is no longer there{suffix}. Let go of it.")
+            return GoneError(f"{what} no longer exists{suffix}.")
         case code if code == _CONFLICT or _is_uid_mismatch(status.details):
             return _conflict(status, what, suffix)
         case 400 | 413 | 415 | 422:
             return InvalidObjectError(
-                f"The API server does not take this for {what}{suffix}. "
-                "Look at its admission webhooks and policies; else this is a bug to report."
+                f"The API server rejected the request for {what}{suffix}. Check its admission "
+                "webhooks and policies; otherwise report a bug."
             )
         case 429 if _is_budget(status.details):
             return EvictionBlockedError(
-                f"{what} may not be evicted now{suffix}. "
-                "Try again when more of its kind are healthy.",
+                f"{what} cannot be evicted now{suffix}. Retry when its PodDisruptionBudget "
+                "allows it.",
                 _retry_after_s(answer, status),
             )
         case _:
@@ -93,9 +93,7 @@ def object_error(answer: ApiResponse, what: str) -> ClusterError:
 def watch_error(status: ApiStatus, path: str) -> ClusterError:
     """Return the error for an ERROR event in a watch."""
     if status.code == _GONE or status.reason in {"Expired", "Gone"}:
-        return GoneError(
-            f"The watch of {path} can no longer be continued{_message_suffix(status)}."
-        )
+        return GoneError(f"The watch of {path} has expired{_message_suffix(status)}.")
     return _common(
         ApiResponse(status=status.code or _SERVER_ERRORS.start, body=b""),
         path,
@@ -106,34 +104,34 @@ def watch_error(status: ApiStatus, path: str) -> ClusterError:
 
 def _conflict(status: ApiStatus, what: str, suffix: str) -> ConflictError:
     if status.reason == _EXISTS:
-        return AlreadyExistsError(f"{what} exists already{suffix}. Read it, or take another name.")
-    return ConflictError(f"{what} is not as it was{suffix}. Read it again and decide again.")
+        return AlreadyExistsError(f"{what} already exists{suffix}. Use it, or choose another name.")
+    return ConflictError(f"{what} was modified{suffix}. Read it again and retry.")
 
 
 def _common(answer: ApiResponse, what: str, status: ApiStatus, suffix: str) -> ClusterError:
     match answer.status:
         case 401:
             return UnauthorizedError(
-                f"The API server does not know who is asking{suffix}. "
-                "Log in again, or use another --context."
+                f"Authentication to the API server failed{suffix}. Log in again, or use "
+                "another --context."
             )
         case 403:
-            return ForbiddenError(f"The API server refuses {what}{suffix}.")
+            return ForbiddenError(f"The API server denied access to {what}{suffix}.")
         case 429:
             return ThrottledError(
-                f"The API server is busy and asks to come back later{suffix}. Try again later.",
+                f"The API server is throttling requests{suffix}. Retry later.",
                 _retry_after_s(answer, status),
             )
         case code if code in _SERVER_ERRORS:
             return ApiServerError(
-                f"The API server answered {what} with code {code}{suffix}. "
-                "Look at its health, then try again.",
+                f"The API server failed the request for {what} with code {code}{suffix}. Check "
+                "its health, then retry.",
                 _retry_after_s(answer, status),
             )
         case code:
             return MalformedApiResponseError(
-                f"Code {code} is no answer to {what}{suffix}. "
-                "Check that the kubeconfig names an API server."
+                f"Unexpected status code {code} for {what}{suffix}. Check that the kubeconfig "
+                "points to an API server."
             )
 
 

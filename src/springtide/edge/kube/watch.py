@@ -51,7 +51,7 @@ async def watch_events(
                 yield decoded
         if lines.is_inside:
             raise ConnectionLostError(
-                f"The watch of {path} was cut inside an object. Nothing is lost by it."
+                f"The watch of {path} ended in the middle of an object. No events are lost."
             )
 
 
@@ -81,8 +81,8 @@ class LineSplitter:
             self._size += len(rest)
             if self._size > LINE_BYTES_MAX:
                 raise MalformedApiResponseError(
-                    f"The watch of {self._path} sent more than {LINE_BYTES_MAX >> 20} MiB for one "
-                    "object. Check that the kubeconfig names an API server."
+                    f"The watch of {self._path} sent more than {LINE_BYTES_MAX >> 20} MiB for "
+                    "one object. Check that the kubeconfig points to an API server."
                 )
 
 
@@ -92,8 +92,8 @@ async def _chunk(stream: ApiStream, path: str, silence_s_max: float) -> bytes:
             return await stream.chunk()
     except TimeoutError as error:
         raise WatchStalledError(
-            f"The watch of {path} was silent for {silence_s_max:g} s, so it is taken for dead. "
-            "Check the network on the way to the API server."
+            f"The watch of {path} was silent for {silence_s_max:g} s and timed out. Check the "
+            "network path to the API server."
         ) from error
 
 
@@ -112,7 +112,7 @@ def _decode_event(line: bytes, path: str) -> WatchEvent:
             raise watch_error(_STATUS.decode(decoded.object), path)
     except msgspec.DecodeError as error:
         raise MalformedApiResponseError(
-            f"What came from the watch of {path} is no event ({error}). "
-            "Check that the kubeconfig names an API server."
+            f"The watch of {path} sent an invalid event ({error}). Check that the kubeconfig "
+            "points to an API server."
         ) from error
     return decoded

@@ -36,14 +36,14 @@ ExceptionLogger = Callable[[str, Exception], None]
 RequestGuard = Callable[[Route, HttpRequest], Awaitable[str | HttpResponse]]
 """Returns the client's name or a rejection. It runs before the body is read."""
 
-INTERNAL_ERROR: Final = "an internal error; see the log"
-ENCODED: Final = "send the body as it is"
+INTERNAL_ERROR: Final = "internal error; see the server log"
+ENCODED: Final = "send the body uncompressed"
 CLIENT_CERT_RESPONSES: Final = {
-    403: Content(media_type=TEXT, description="The caller has to show a client certificate.")
+    403: Content(media_type=TEXT, description="A client certificate is required.")
 }
 """Additional responses of non-public endpoints."""
 OVERLOAD_RESPONSES: Final = {
-    503: Content(media_type=TEXT, description="Too much is being sent at once: try again.")
+    503: Content(media_type=TEXT, description="Too much request data is in flight. Retry later.")
 }
 """Additional responses of endpoints with a request body."""
 
@@ -56,7 +56,7 @@ async def require_client_cert(route: Route, asked: HttpRequest) -> str | HttpRes
     """Require a client certificate, except for public endpoints."""
     if route.endpoint.is_public or asked.peer:
         return ""
-    return text_response("Show a client certificate.", 403)
+    return text_response("A client certificate is required.", 403)
 
 
 class HttpApplication:
@@ -107,8 +107,8 @@ class HttpApplication:
 
     def _missing(self, found: RouteMatch | None) -> HttpResponse:
         if found is None:
-            return self._refuse("There is no such path.", 404)
-        text = f"This path takes {found.allowed} alone."
+            return self._refuse("Path not found.", 404)
+        text = f"Method not allowed; use {found.allowed}."
         return replace(self._refuse(text, 405), headers=((b"allow", found.allowed.encode()),))
 
     async def _called(

@@ -57,7 +57,7 @@ class BodyBudget:
     def take(self, size: int) -> None:
         """Reserve bytes. Raises `BodyBudgetError`."""
         if size > self._left:
-            raise BodyBudgetError("Too much is being sent at once. Try again.")
+            raise BodyBudgetError("Too much request data is in flight. Retry later.")
         self._left -= size
 
 
@@ -85,7 +85,8 @@ async def read(
             return await _collect(receive, limits=limits, share=share)
     except TimeoutError as error:
         raise BodyTimeoutError(
-            f"unexpected EOF: the body did not come within {limits.time_s_max:g} s. Send it faster."
+            f"unexpected EOF: the body was not received within {limits.time_s_max:g} s. Check "
+            "the connection and retry."
         ) from error
 
 
@@ -97,7 +98,7 @@ async def _collect(
     while True:
         message: Any = await receive()
         if message["type"] != "http.request":
-            raise ClientDisconnectedError("The caller went away before its body had come.")
+            raise ClientDisconnectedError("The client disconnected before sending the whole body.")
         part = message.get("body", b"")
         share.grow(len(part))
         if share.size > limits.size_max:
@@ -117,4 +118,4 @@ def _content_length(scope: HTTPScope) -> int:
 def _too_large(limits: BodyLimits) -> BodyTooLargeError:
     mib, rest = divmod(limits.size_max, MIB)
     size = f"{limits.size_max} bytes" if rest else f"{mib} MiB"
-    return BodyTooLargeError(f"the body is larger than {size}. Send less.")
+    return BodyTooLargeError(f"the body is larger than {size}. Send a smaller request.")

@@ -90,8 +90,8 @@ def _context(files: CertificateFiles, authorities: str = "") -> ssl.SSLContext:
             context.verify_mode = ssl.CERT_OPTIONAL
     except (ssl.SSLError, OSError, ValueError) as error:
         raise CertificateError(
-            f"{' and '.join(files.paths)} cannot be used: {error}. "
-            "Give the PEM files of a certificate and its key."
+            f"{' and '.join(files.paths)} cannot be used: {error}. Provide a PEM certificate "
+            "and its key."
         ) from error
     return context
 

@@ -81,7 +81,7 @@ class BoundedProtocol(HttpToolsProtocol):
         """Count parsed bytes, which catches oversized headers that arrive in one read."""
         self._fields_bytes += size
         if self._fields_bytes > HEAD_BYTES_MAX:
-            raise ValueError("The head is too large.")
+            raise ValueError("The request headers are too large.")
 
     def _is_answered(self) -> bool:
         return not self._is_in_head and (not self._has_asked or self.cycle.response_complete)

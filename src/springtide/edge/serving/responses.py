@@ -66,7 +66,7 @@ async def _send_chunk(send: ASGISendCallable, piece: bytes, *, goes_on: bool) ->
         async with asyncio.timeout(CHUNK_S_MAX):
             await send({"type": "http.response.body", "body": piece, "more_body": goes_on})
     except TimeoutError as error:
-        raise ClientDisconnectedError("The caller does not take its answer.") from error
+        raise ClientDisconnectedError("The client is not reading the response.") from error
 
 
 async def _linger(receive: ASGIReceiveCallable) -> None:

@@ -43,7 +43,9 @@ def open_listener(address: str) -> Listener:
     host, colon, port = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not port.isdecimal() or not 0 <= int(port) < 1 << 16:
-        raise ListenError(f'"{address}" is no address to listen on; write it like 0.0.0.0:443.')
+        raise ListenError(
+            f'"{address}" is not a valid listen address; use host:port, for example 0.0.0.0:443.'
+        )
     # As in Go, a wildcard of either family serves both.
     is_dual = host in _WILDCARDS and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if is_dual or ":" in host else socket.AF_INET
@@ -56,8 +58,8 @@ def open_listener(address: str) -> Listener:
         )
     except OSError as error:
         raise ListenError(
-            f"{address} cannot be listened on: {error.strerror or error}. "
-            "Choose another address, or stop what uses it."
+            f"Cannot listen on {address}: {error.strerror or error}. Choose another address, "
+            "or stop the process that uses it."
         ) from error
     opened.settimeout(0.0)
     # Inherited by connections; asyncio sets it only on sockets with an explicit protocol. Headers

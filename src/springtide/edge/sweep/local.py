@@ -20,8 +20,8 @@ from springtide.edge.sweep.errors import WorkerDiedError
 from springtide.edge.sweep.port import JobT, ResultT
 
 WORKER_DIED: Final = (
-    "the process that did it ended without an answer; it may have run out of memory. Use fewer "
-    "--workers, or make room."
+    "the worker process exited without a result; it may have run out of memory. Use fewer "
+    "--workers, or free memory."
 )
 
 

@@ -28,10 +28,8 @@ _ADDRESS: Final = re.compile(
     r"(?P<scheme>[a-z]+)://(?:\[[0-9a-f:.]+\]|[^\s/:\[\]]+):[0-9]{1,5}", re.ASCII
 )
 _UNPACKING: Final = "deserialization"
-VERSION_HINT: Final = "Install the same springtide for the scheduler and for the workers."
-WORKER_DIED: Final = (
-    "the workers that took it ended without an answer; look at their logs and memory."
-)
+VERSION_HINT: Final = "Install the same springtide version on the scheduler and the workers."
+WORKER_DIED: Final = "the workers exited without a result; check their logs and memory."
 
 
 class DaskSweep:
@@ -59,7 +57,7 @@ class DaskSweep:
             )
         except (OSError, TimeoutError) as error:
             raise DaskUnreachableError(
-                f"{where} does not answer. Start it, or correct it."
+                f"{where} is not responding. Start it, or correct the address."
             ) from error
         with client:
             try:
@@ -79,8 +77,8 @@ def _check(address: str, distributed: Any) -> None:
         why = "it needs a scheme, a host and a port"
     except ValueError as error:
         why = str(error)
-    message = f"{address!r} is no address of a Dask scheduler: {why}."
-    raise DaskConfigError(f"{message} Write it like tcp://host:8786.")
+    message = f"{address!r} is not a valid Dask scheduler address: {why}."
+    raise DaskConfigError(f"{message} Example: tcp://host:8786.")
 
 
 def _library() -> Any:
@@ -130,10 +128,10 @@ def _result(future: Any, job: NamedJob) -> Any:
         raise WorkerDiedError(job.name, WORKER_DIED) from error
     except distributed.CancelledError as error:
         raise DaskUnreachableError(
-            f"{job.name}: the Dask scheduler went away. Start it again."
+            f"{job.name}: the Dask scheduler disconnected. Restart it."
         ) from error
     except (ImportError, AttributeError, RuntimeError) as error:
         if isinstance(error, RuntimeError) and _UNPACKING not in str(error):
             raise
-        why = f"the Dask cluster cannot do it: {str(error).partition('.')[0]}"
+        why = f"the Dask cluster cannot run the job: {str(error).partition('.')[0]}"
         raise DaskConfigError(f"{job.name}: {why}. {VERSION_HINT}") from error

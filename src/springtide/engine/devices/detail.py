@@ -32,8 +32,8 @@ def memory(asked_mib: int, devices: Devices) -> str:
     """Compare requested memory with the device sizes."""
     sizes = sizes_of(devices)
     if asked_mib > max(device.memory_mib for device in devices):
-        return f"{asked_mib} MiB asked, {sizes} a card"
-    return f"{asked_mib} MiB asked, less is free of {sizes} a card"
+        return f"{asked_mib} MiB requested, {sizes} per card"
+    return f"{asked_mib} MiB requested, not enough free of {sizes} per card"
 
 
 def sizes_of(devices: Devices) -> str:
@@ -44,20 +44,20 @@ def sizes_of(devices: Devices) -> str:
 def cores(asked: int, most: int) -> str:
     """Compare requested cores with the maximum per device."""
     if asked > most:
-        return f"{asked} cores asked, {most} a card"
-    return f"{asked} cores asked, fewer are free of {most} a card"
+        return f"{asked} cores requested, {most} per card"
+    return f"{asked} cores requested, not enough free of {most} per card"
 
 
 def count(asked: int, devices: Devices) -> str:
     """Compare the requested device count with the node's."""
     cards = "card" if asked == 1 else "cards"
-    return f"{asked} {cards} asked, {len(devices)} on the node"
+    return f"{asked} {cards} requested, {len(devices)} on the node"
 
 
 def ids(use: Iterable[str] | None, avoid: Iterable[str] | None, devices: Devices) -> str:
     """List the requested, excluded and present device IDs."""
-    requested = [f"card {', '.join(use)} asked"] if use else []
-    requested += [f"card {', '.join(avoid)} unwanted"] if avoid else []
+    requested = [f"card {', '.join(use)} requested"] if use else []
+    requested += [f"card {', '.join(avoid)} excluded"] if avoid else []
     present = ", ".join(device.id for device in devices)
     return f"{', '.join(requested)}; the node has {present}"
 

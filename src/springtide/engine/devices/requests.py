@@ -45,14 +45,14 @@ def read_amount(
         return units
     mib, rest = divmod(quantity.nano, NANO * _MIB)
     reason = (
-        f"container {container.name} asks {name}: {quantity}, "
-        f"which is not a whole number from 0 to {maximum}"
+        f"container {container.name} requests {name}: {quantity}; expected an integer from 0 "
+        f"to {maximum}"
     )
     return Rejection(
         rule=family,
         reasons=(reason,),
         is_unresolvable=True,
-        detail=f"memory is counted in MiB: write {mib}" if mib > 0 and not rest else "",
+        detail=f"the unit is MiB; use {mib}" if mib > 0 and not rest else "",
     )
 
 

@@ -208,7 +208,7 @@ class StandardFamily:
         use = [name for request in requests for name in request.use_ids or ()]
         avoid = [name for request in requests for name in request.avoid_ids or ()]
         return {
-            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} asked",
+            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} requested",
             DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
             DeviceReason.CARD_INSUFFICIENT_MEMORY: detail.memory(memory_mib, devices),
             DeviceReason.CARD_INSUFFICIENT_CORE: detail.cores(cores, cores_total),

@@ -85,7 +85,9 @@ def _handle(
         case LeaseSeen(lease, now_s):
             return _on_watch_event(election, state, lease, now_s)
         case ElectionStopped(now_s):
-            state, lost = _step_down(replace(state, is_stopping=True), "the process ends")
+            state, lost = _step_down(
+                replace(state, is_stopping=True), "the process is shutting down"
+            )
             state, commands = (
                 (state, ()) if state.asked_s is not None else _release(election, state, now_s)
             )
@@ -116,7 +118,8 @@ def _acquire_or_renew(
     if lease is not None and lease.holder == election.identity:
         return _write_lease(election, state, lease, now_s)
     state, lost = _step_down(
-        state, f"{lease.holder or 'nobody'} holds the lease" if lease else "it is gone"
+        state,
+        f"{lease.holder or 'no candidate'} holds the lease" if lease else "the lease was deleted",
     )
     if lease is None or _is_free(election, state, lease, now_s):
         state, commands = _write_lease(election, state, lease, now_s)
@@ -145,7 +148,7 @@ def _on_written(
     election: ElectionConfig, state: CandidateState, lease: Lease, now_s: float
 ) -> tuple[CandidateState, Commands]:
     sent_s = state.asked_s
-    assert sent_s is not None, "only what was asked for is written"
+    assert sent_s is not None, "no lease write is in flight"
     state = _observe(replace(state, asked_s=None, is_doubtful=False), lease, now_s)
     if state.is_stopping:
         return _release(election, state, now_s)
@@ -190,7 +193,7 @@ def _check_deadline(
 ) -> tuple[CandidateState, Commands]:
     if state.renewed_s is None or state.is_leading(election, now_s):
         return state, ()
-    return _step_down(state, f"there was no renewal within {election.renewal_s_max:g} s")
+    return _step_down(state, f"the lease was not renewed within {election.renewal_s_max:g} s")
 
 
 def _step_down(state: CandidateState, why: str) -> tuple[CandidateState, Commands]:

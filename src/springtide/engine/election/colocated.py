@@ -70,5 +70,5 @@ def _transition(state: ColocatedState, *, leads: bool) -> ElectionCommand:
     if lease.holder.startswith(f"{state.host}{_AFTER_HOST}"):
         return StoppedLeading("No longer the leader: kube-scheduler has not renewed its lease.")
     return StoppedLeading(
-        f"No longer the leader: {lease.holder or 'nobody'} holds kube-scheduler's lease."
+        f"No longer the leader: {lease.holder or 'no candidate'} holds kube-scheduler's lease."
     )

@@ -55,7 +55,7 @@ def describe_device_rejection(
     """Describe the device shortage on nodes that share a rejection."""
     if NODE_UNREGISTERED in refusal.reasons:
         return (
-            f"no {refusal.rule} device is registered there; if it has some, start its device plugin"
+            f"no {refusal.rule} device is registered; if the node has any, start its device plugin"
         )
     if cells is None:
         return refusal.detail
@@ -87,8 +87,11 @@ def _whole_node(rejection: Rejection, cells: MaskedCells, wishes: RequestsByKind
     request = wishes.get(ReducibleKind.DEVICES)
     requested = 0 if request is None else request.asked
     most = int(cells.columns.count[cells.rows].max(initial=0))
-    others = " of another" if 0 < requested <= most else ""
-    return f"the node has {format_counted(most, 'device')} of type {_types_of(cells)}, {requested}{others} asked"
+    others = " of another type" if 0 < requested <= most else ""
+    return (
+        f"the node has {format_counted(most, 'device')} of type {_types_of(cells)}, "
+        f"{requested}{others} requested"
+    )
 
 
 def _types_of(cells: MaskedCells) -> str:
@@ -107,11 +110,11 @@ def _memory(context: _ReasonContext) -> str:
     largest = format_memory(int(free[freest]))
     requested = context.asked(ReducibleKind.MEMORY)
     if requested:
-        return f"{lacks}: largest free is {largest}{of}, {format_memory(requested)} asked"
+        return f"{lacks}: largest free is {largest}{of}, {format_memory(requested)} requested"
     part = int((free.astype(np.int64) * _PERCENT // np.maximum(totals, 1)).max())
     pct = context.asked(ReducibleKind.MEMORY_PART) or _PERCENT
     whole = "a whole device" if pct == _PERCENT else f"{pct}%"
-    return f"{lacks}: the freest has {part}% free, {whole} asked"
+    return f"{lacks}: largest free is {part}%, {whole} requested"
 
 
 def _cores(context: _ReasonContext) -> str:
@@ -119,7 +122,7 @@ def _cores(context: _ReasonContext) -> str:
     cells = context.cells
     free = cells.of(cells.columns.cores_total) - cells.of(cells.columns.cores_used)
     most = int(free.max(initial=0))
-    return f"{lacks}: most free are {most}, {context.asked(ReducibleKind.CORES)} asked"
+    return f"{lacks}: largest free is {most}, {context.asked(ReducibleKind.CORES)} requested"
 
 
 def _types(context: _ReasonContext) -> str:
@@ -131,16 +134,16 @@ def _types(context: _ReasonContext) -> str:
 def _shared(context: _ReasonContext) -> str:
     most = int(context.cells.of(context.cells.columns.slots_total).max(initial=0))
     has = "has" if context.is_one else "have"
-    return f"{context.some} {has} as many containers as may share one ({most})"
+    return f"{context.some} {has} reached the limit of containers per device ({most})"
 
 
 def _exclusive(context: _ReasonContext) -> str:
     is_in = "is" if context.is_one else "are"
-    return f"{context.some} {is_in} in use, and the pod wants its devices for itself"
+    return f"{context.some} {is_in} in use, and the pod requires exclusive access"
 
 
 def _too_few(context: _ReasonContext) -> str:
-    return f"{context.some} would do, {context.asked(ReducibleKind.DEVICES)} asked"
+    return f"{context.some} would fit, {context.asked(ReducibleKind.DEVICES)} requested"
 
 
 def _verb(one: str, many: str) -> Callable[[_ReasonContext], str]:
@@ -152,23 +155,21 @@ _FORMATTERS: Final[Mapping[str, Callable[[_ReasonContext], str]]] = {
     DeviceReason.CARD_INSUFFICIENT_CORE: _cores,
     DeviceReason.CARD_TYPE_MISMATCH: _types,
     DeviceReason.CARD_UUID_MISMATCH: _verb(
-        "is not one that the pod names", "are not what the pod names"
+        "is excluded by the pod's UUID filter", "are excluded by the pod's UUID filter"
     ),
     DeviceReason.CARD_TIME_SLICING_EXHAUSTED: _shared,
-    DeviceReason.CARD_COMPUTE_UNITS_EXHAUSTED: _verb("has no core left", "have no core left"),
+    DeviceReason.CARD_COMPUTE_UNITS_EXHAUSTED: _verb("has no free cores", "have no free cores"),
     DeviceReason.CARD_NOT_HEALTH: _verb("is unhealthy", "are unhealthy"),
     DeviceReason.CARD_CORDONED: _verb("is cordoned", "are cordoned"),
     DeviceReason.NUMA_NOT_FIT: _verb(
-        "was given up, as all must be of one NUMA node",
-        "were given up, as all must be of one NUMA node",
+        "was skipped because all devices must share a NUMA node",
+        "were skipped because all devices must share a NUMA node",
     ),
     DeviceReason.EXCLUSIVE_DEVICE_ALLOCATE_CONFLICT: _exclusive,
     DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE: _verb(
-        "has no free place for a MIG instance with enough memory",
-        "have no free place for a MIG instance with enough memory",
+        "has no free placement for a MIG instance with enough memory",
+        "have no free placement for a MIG instance with enough memory",
     ),
-    DeviceReason.RESOURCE_QUOTA_NOT_FIT: _verb(
-        "would take more than the quota leaves", "would take more than the quota leaves"
-    ),
+    DeviceReason.RESOURCE_QUOTA_NOT_FIT: _verb("would exceed the quota", "would exceed the quota"),
     DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: _too_few,
 }

@@ -48,18 +48,18 @@ def _resource(reason: str, case: _RejectedRows) -> str:
     free = int((resources.allocatable[index, rows] - resources.used[index, rows]).max())
     allocatable = int(resources.allocatable[index, rows].max())
     if name == PODS:
-        return f"no room for another pod: {allocatable} may run on a node, and as many do"
+        return f"the limit of {allocatable} pods per node is reached"
     requested = dict(case.pod_class.amounts).get(name, 0)
     if not allocatable:
-        return f"the node has no {name}, {format_amount(name, requested)} asked"
+        return f"the node has no {name}, {format_amount(name, requested)} requested"
     return (
-        f"{name}: largest free is {format_amount(name, max(free, 0))} of {format_amount(name, allocatable)}, "
-        f"{format_amount(name, requested)} asked"
+        f"{name}: largest free is {format_amount(name, max(free, 0))} of "
+        f"{format_amount(name, allocatable)}, {format_amount(name, requested)} requested"
     )
 
 
 def _cordoned(_case: _RejectedRows) -> str:
-    return "the node is cordoned; kubectl uncordon undoes that"
+    return "the node is cordoned; run kubectl uncordon"
 
 
 _FORMATTERS: Final[Mapping[str, Callable[[_RejectedRows], str]]] = {

@@ -63,10 +63,12 @@ def release_devices(
     best = _fewest(list(islice(holders, DEPENDENT_ROWS_MAX)), evaluator, evictable)
     if best is not None:
         node = ledger.names[best.row]
-        budgets = f" (breaks {format_counted(best.broken, 'budget')})" if best.broken else ""
+        budgets = (
+            f" (violates {format_counted(best.broken, 'disruption budget')})" if best.broken else ""
+        )
         yield SuggestedChange(
             kind=ChangeKind.RELEASE_DEVICES,
-            text=f"end {join_truncated([each.key for each in best.pods])} first, to free devices{budgets}",
+            text=f"stop {join_truncated([each.key for each in best.pods])} to free devices{budgets}",
             subject=node,
             node=node,
             pods=best.pods,
@@ -108,7 +110,11 @@ def _change(pod: Pod, victims: NodeVictims, node: str) -> SuggestedChange:
     pods = victims.pods
     priority = max(each.spec.priority for each in pods)
     names = join_truncated([each.key for each in pods])
-    budgets = f", and breaks {format_counted(victims.broken, 'budget')}" if victims.broken else ""
+    budgets = (
+        f", violating {format_counted(victims.broken, 'disruption budget')}"
+        if victims.broken
+        else ""
+    )
     limit = "" if len(pods) == 1 else "at most "
     return SuggestedChange(
         kind=ChangeKind.FREE_PODS,

@@ -146,7 +146,7 @@ def _change(
     (requested, value), (before, after) = amounts, formatted
     return SuggestedChange(
         kind=ChangeKind.ASK_LESS,
-        text=f"ask {name}: {after} instead of {before}",
+        text=f"request {name}: {after} instead of {before}",
         subject=name,
         before=before,
         after=after,

@@ -73,7 +73,7 @@ def _node_affinity(pod: Pod) -> Iterator[Relaxation]:
     yield (
         ChangeKind.DROP_AFFINITY,
         every or "no term",
-        f"drop the required node affinity ({every or 'it has no term, so no node meets it'})",
+        f"drop the required node affinity ({every or 'it is empty and matches no node'})",
         _with_spec(pod, replace(pod.spec, required_node_terms=None)),
     )
 
@@ -102,7 +102,7 @@ def _inter_pod_constraints(pod: Pod) -> Iterator[Relaxation]:
         yield (
             ChangeKind.DROP_AFFINITY,
             f"topology spread over {key}",
-            f"drop the topology spread constraint over {key}, or let it be ScheduleAnyway",
+            f"drop the topology spread constraint over {key}, or set it to ScheduleAnyway",
             _with_spec(pod, replace(pod.spec, neighbours=replace(constraints, spread=left))),
         )
     for name, terms in (

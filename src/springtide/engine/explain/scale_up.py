@@ -129,7 +129,7 @@ def _addition(item: SizedGroup) -> SuggestedChange:
     group = item.group
     count = group.max_size - item.size if group.is_zero_or_max else 1
     after = item.size + count
-    what = "1 more node" if count == 1 else f"all {count} nodes, as it has none or all of them,"
+    what = "1 more node" if count == 1 else f"all {count} nodes (zero-or-max scaling)"
     return SuggestedChange(
         kind=ChangeKind.ADD_NODE,
         text=f"add {what} to group {group.name} ({item.size} → {after})",

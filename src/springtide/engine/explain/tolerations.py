@@ -94,7 +94,7 @@ def _restore_message(node: str, taints: list[Taint]) -> str:
     if all(taint.key == UNSCHEDULABLE.key for taint in taints):
         return f"uncordon node {node}"
     names = " and ".join(map(format_taint, taints))
-    return f"bring node {node} back, which is tainted {names}"
+    return f"restore node {node}, which is tainted {names}"
 
 
 def _toleration(taint: Taint) -> Toleration:

@@ -35,9 +35,7 @@ def admit(
         return _deny("pod has no containers")
     forged = _reserved_annotation(pod, families)
     if forged:
-        return _deny(
-            f"annotation {forged} is written by the scheduler alone: remove it from the pod"
-        )
+        return _deny(f"annotation {forged} is reserved for the scheduler; remove it from the pod")
     if _is_other_scheduler(submitted.scheduler_name, settings):
         return AdmissionDecision(is_allowed=True, message=OTHER_SCHEDULER)
     if unsupported:

@@ -34,11 +34,11 @@ class BindChecks:
         """Return an error unless the pod has a reservation on this node."""
         reserved = self._tracking.reservations.get(pod.uid)
         if reserved is None:
-            return f"pod {pod.key} has no devices reserved on node {node}: it is scheduled again"
+            return f"pod {pod.key} has no devices reserved on node {node}; it will be rescheduled"
         if reserved.node != node:
             return (
-                f"pod {pod.key} has its devices reserved on node {reserved.node}, not on {node}: "
-                "it is scheduled again"
+                f"pod {pod.key} has its devices reserved on node {reserved.node}, not on "
+                f"{node}; it will be rescheduled"
             )
         return ""
 
@@ -48,11 +48,11 @@ class BindChecks:
         if reserved is None or not reserved.is_unwritten:
             return ""
         if not self._leads():
-            return "this replica does not lead any more: the pod is scheduled again"
+            return "this replica is no longer the leader; the pod will be rescheduled"
         exceeded = self._holders.exceeded(uid)
         if exceeded:
             return (
-                f"device {exceeded} of node {reserved.node} has been given to another pod meanwhile: "
-                "the pod is scheduled again"
+                f"device {exceeded} of node {reserved.node} was allocated to another pod; the "
+                "pod will be rescheduled"
             )
         return ""

@@ -63,7 +63,7 @@ class NodeCandidates:
             self._tracking.reserve(pod, node, placed.allocations, now_s=now_s)
             return ""
         reason = NODE_UNREGISTERED if placed is None else placed.text
-        return f"node {node} does not take pod {pod.key} ({reason}): it is scheduled again"
+        return f"node {node} cannot fit pod {pod.key} ({reason}); it will be rescheduled"
 
 
 def _best(rows: Rows, rank: Float32) -> Rows:

@@ -38,8 +38,9 @@ LOOKUP_DELAY_MAX_S: Final = 60.0
 LOOKUPS_PER_TICK: Final = 32
 
 BOUND_EXTERNALLY: Final = (
-    "the pod was bound before its devices were written on it, so its plugin does not know them: give "
-    "the extender a bindVerb in kube-scheduler's configuration, or set reservationWrittenAt to filter"
+    "the pod was bound before its allocation was written, so the device plugin cannot read "
+    "it; set the extender's bindVerb in kube-scheduler's configuration, or set "
+    "reservationWrittenAt to filter"
 )
 
 

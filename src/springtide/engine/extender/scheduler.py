@@ -64,7 +64,9 @@ class DeviceScheduler:
         policies: PolicyTable | None = None,
     ) -> None:
         """Start empty. `policies` are available in addition to the families' built-in ones."""
-        assert settings.writes_at_bind or not settings.leaves_choice, "nothing is reserved before"
+        assert settings.writes_at_bind or not settings.leaves_choice, (
+            "leaves_choice requires writes_at_bind"
+        )
         self.families = families
         self.settings = settings
         self.is_leading = True
@@ -173,9 +175,9 @@ class DeviceScheduler:
         held = self.holders.get(pod.uid)
         if held is not None and not pod.node_name and pod.uid not in self.tracking.reservations:
             # The caller's view is stale. Do not release the devices of a bound pod.
-            return FilterDecision(error=f"pod {pod.key} is bound to node {held.node} already")
+            return FilterDecision(error=f"pod {pod.key} is already bound to node {held.node}")
         if self._queues.is_in_flight(pod.uid):
-            return FilterDecision(error=f"pod {pod.key} is being bound already")
+            return FilterDecision(error=f"pod {pod.key} is already being bound")
         self.tracking.release(pod, now_s=now_s)
         cancelled = self._went_on(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
         self._know(pod)
@@ -222,7 +224,7 @@ class DeviceScheduler:
         if pod is None or (uid in self.holders and uid not in self.tracking.reservations):
             return self._unknown(uid, name, node)
         if uid in self._queues:
-            return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
+            return (AnswerBind(uid=uid, error=f"pod {pod.key} is already being bound"),)
         if node not in self.stock:
             event = events.binding_failed(pod, f"failed to get node {node}")
             return self._refused(pod, f'node "{node}" not found', event)
@@ -311,7 +313,7 @@ class DeviceScheduler:
         if unsupported := self._unsupported.scheduling_error(pod):
             return unsupported
         if self._queues.is_full(node):
-            return f"too many pods wait for node {node} to be unlocked: node lock contention"
+            return f"too many pods are waiting for node {node} to be unlocked: node lock contention"
         if has_devices and not self.settings.leaves_choice:
             return self._objecting.unreserved(pod, node)
         error = self._objecting.foreign(pod, self.settings.scheduler_name)

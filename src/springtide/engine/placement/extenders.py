@@ -204,5 +204,5 @@ def _rejection(name: str, node: str, result: ExtenderVerdict) -> Rejection:
         rule=RULE,
         reasons=(message,),
         is_unresolvable=is_unresolvable,
-        detail=f"says extender {name}",
+        detail=f"from extender {name}",
     )

@@ -51,7 +51,7 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     @property
     def text(self) -> str:
         return (
-            f"{self.resource} of namespace {self.namespace}: {self.asked} asked, "
+            f"{self.resource} of namespace {self.namespace}: {self.asked} requested, "
             f"{self.used} of {self.limit} used"
         )
 

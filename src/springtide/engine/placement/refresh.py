@@ -237,7 +237,7 @@ class TableRefresher:
         columns = self._ledger.devices[ask.family]
         results = self._families[ask.family].evaluate(ask, columns, rows)
         is_short = table.code[rows] == DEVICES
-        assert (results.fits != is_short).all(), "a screen says otherwise than the verdict"
+        assert (results.fits != is_short).all(), "the fast filter disagrees with evaluate"
         table.tell(rows, results.codes)
         table.code[rows[is_short & ~results.is_exact]] = DEVICES_INEXACT
 

@@ -72,7 +72,7 @@ class RejectionBuilder:
             family = self._grounds.families[ask.family]
             return family.refusal(ask, table.device_codes[row, :width])
         result = self._exact.on_row(ask, row)
-        assert isinstance(result, Rejection), "a family's vector verdict refuses what it can place"
+        assert isinstance(result, Rejection), "evaluate rejected a row that place accepts"
         table.refuse(row, result)
         return result
 

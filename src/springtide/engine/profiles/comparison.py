@@ -43,7 +43,7 @@ class DeviceDifference(msgspec.Struct, frozen=True, kw_only=True):
         one = "devices" if self.position is None else f"device {self.position}"
         if not self.promised and not self.found:
             return f"{self.family} {one}: {self.field} differs"
-        return f"{self.family} {one}: {self.field} is {self.found}, {self.promised} promised"
+        return f"{self.family} {one}: {self.field} is {self.found}, expected {self.promised}"
 
 
 class InventoryComparison(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,7 +60,7 @@ class InventoryComparison(msgspec.Struct, frozen=True, kw_only=True):
         if self.fault:
             return self.fault
         if self.missing:
-            return f"no devices of {', '.join(self.missing)} are registered"
+            return f"no {', '.join(self.missing)} devices are registered"
         if not self.differences:
             return ""
         more = len(self.differences) - 1

@@ -36,8 +36,8 @@ def find_conflicts(
         for name, other in conflicting_profiles([profiles[each] for each in selected[node]]):
             found.setdefault(
                 name,
-                f"It selects {node} as {other} does, with other devices; neither is used. "
-                "Narrow one of the selectors.",
+                f"Node {node} is also selected by profile {other}, which has different "
+                "devices; neither is used. Narrow one of the selectors.",
             )
     return found
 

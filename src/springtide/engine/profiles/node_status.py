@@ -88,7 +88,7 @@ def verify_node(
         return NodeVerification(
             standing=VerificationState.AWAITING, why=comparison.text, due_s=due_s
         )
-    detail = f"{comparison.text} {profile.registration_timeout_s:g} s after it was ready"
+    detail = f"{comparison.text} {profile.registration_timeout_s:g} s after the node became ready"
     return NodeVerification(standing=VerificationState.TIMED_OUT, why=detail)
 
 

@@ -35,7 +35,7 @@ from springtide.model.rejection import Rejection
 MISMATCHES_MAX: Final = 32
 _NOTHING: Final[FamilyDevices] = ()
 TRUE, FALSE, UNKNOWN = "True", "False", "Unknown"
-_ALL_MATCH: Final = "Every node that has registered devices has what the profile promises."
+_ALL_MATCH: Final = "All registered nodes match the profile."
 
 
 class ProfileNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -143,21 +143,21 @@ def _verified(
         return FALSE, REASONS[bad[0].judgement.standing], _mismatch_message(bad)
     states = {each.judgement.standing for each in members}
     if not states:
-        return UNKNOWN, ProfileReason.NO_NODES, "No node is described by the profile."
+        return UNKNOWN, ProfileReason.NO_NODES, "The profile selects no nodes."
     if not states & GOOD:
         return (
             UNKNOWN,
             ProfileReason.AWAITING_REGISTRATION,
-            "No node that the profile describes has registered its devices yet.",
+            "No selected node has registered its devices yet.",
         )
     if not is_same(expected_devices(profile), profile.devices):
         return (
             TRUE,
             ProfileReason.ADOPTED,
-            "Every node that has registered devices has what was adopted in status.lastVerified.",
+            "All registered nodes match the devices adopted in status.lastVerified.",
         )
     if VerificationState.EXCEEDS in states:
-        return TRUE, ProfileReason.EXCEEDED, "Every node has what is promised, and some have more."
+        return TRUE, ProfileReason.EXCEEDED, "All nodes satisfy the profile, and some exceed it."
     return TRUE, ProfileReason.VERIFIED, _ALL_MATCH
 
 
@@ -165,12 +165,16 @@ def _degraded(
     profile: DeviceProfile, bad: Sequence[ProfileNode], adoption_error: str
 ) -> ConditionValues:
     if adoption_error:
-        return TRUE, ProfileReason.HETEROGENEOUS, f"Nothing is adopted: {adoption_error}."
+        return (
+            TRUE,
+            ProfileReason.HETEROGENEOUS,
+            f"Cannot adopt the registered devices: {adoption_error}.",
+        )
     degrading = [each for each in bad if _degrades(profile, each)]
     if degrading:
         return TRUE, REASONS[degrading[0].judgement.standing], _mismatch_message(degrading)
     if bad:
-        return FALSE, ProfileReason.MISMATCH, "Nodes that differ are reported only."
+        return FALSE, ProfileReason.MISMATCH, "Mismatched nodes are only reported."
     return FALSE, ProfileReason.AS_PROMISED, "No node differs from the profile."
 
 
@@ -186,7 +190,7 @@ def _degrades(profile: DeviceProfile, member: ProfileNode) -> bool:
 
 def _mismatch_message(bad: Sequence[ProfileNode]) -> str:
     more = f" {len(bad) - 1} more differ." if len(bad) > 1 else ""
-    return f"On {bad[0].name} {bad[0].judgement.why}.{more}"
+    return f"Node {bad[0].name}: {bad[0].judgement.why}.{more}"
 
 
 def _conditions(

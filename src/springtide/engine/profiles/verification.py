@@ -251,13 +251,13 @@ def event_message(profile: DeviceProfile, judgement: NodeVerification) -> str:
     detail = f"{judgement.why[:1].upper()}{judgement.why[1:]}"
     match judgement.standing:
         case VerificationState.VERIFIED:
-            return f"The node has registered what the device profile {profile.name} promises."
+            return f"The registered devices match device profile {profile.name}."
         case VerificationState.EXCEEDS:
-            return f"{detail}: more than the device profile {profile.name} promises."
+            return f"{detail}. The node exceeds device profile {profile.name}."
         case VerificationState.TIMED_OUT:
             return (
-                f"{detail}, though the device profile {profile.name} promises them. "
-                "Check its device plugin."
+                f"{detail}, but device profile {profile.name} expects them. Check the device "
+                "plugin."
             )
         case _:
             return f"{detail}. {_consequence(profile)}"
@@ -267,10 +267,15 @@ def _consequence(profile: DeviceProfile) -> str:
     match profile.on_mismatch:
         case OnMismatch.QUARANTINE:
             return (
-                f"The device profile {profile.name} has the node tainted until both agree: "
-                "correct the node or the profile."
+                f"The node is tainted until it matches device profile {profile.name}. Correct "
+                "the node or the profile."
             )
         case OnMismatch.REPORT:
-            return f"The device profile {profile.name} only reports it: correct it or the node."
+            return (
+                f"Device profile {profile.name} only reports mismatches. Correct the node or "
+                "the profile."
+            )
         case OnMismatch.ADOPT:
-            return f"The device profile {profile.name} adopts what its nodes agree on."
+            return (
+                f"Device profile {profile.name} adopts the devices that its nodes have in common."
+            )

@@ -39,11 +39,12 @@ def constraint_cause(spec: PodSpec, refusal: Rejection, ledger: Ledger, rows: Se
         return f"not tolerated: {join_truncated(sorted(taints))}"
     if _ENFORCED in refusal.reasons:
         return (
-            f"the profile of scheduler {spec.scheduler_name} adds an affinity that it does not meet"
+            f"the profile of scheduler {spec.scheduler_name} adds a node affinity that does "
+            "not match"
         )
     if refusal.rule == "NodeAffinity":
         return "; ".join(_unmet_labels(spec, nodes)) or (
-            "the labels meet no term of the required node affinity: "
+            "the labels match no term of the required node affinity: "
             f"{format_terms(spec.required_node_terms or ()) or 'it is empty'}"
         )
     return "; ".join(_pod_affinity(spec, refusal))
@@ -53,7 +54,10 @@ def _unmet_labels(spec: PodSpec, nodes: Sequence[Node]) -> Iterator[str]:
     for key, value in spec.node_selector:
         present = {node.labels.get(key, "not set") for node in nodes} - {value}
         if present:
-            yield f"the pod wants {key}={value}; here it is {join_truncated(sorted(present))}"
+            yield (
+                f"the pod requires {key}={value}; the node's label is "
+                f"{join_truncated(sorted(present))}"
+            )
 
 
 def _pod_affinity(spec: PodSpec, refusal: Rejection) -> Iterator[str]:

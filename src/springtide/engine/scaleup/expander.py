@@ -91,8 +91,8 @@ def choose_option(options: Sequence[ExpansionOption], chain: Sequence[Expander])
 
 def _tie_reason(option: ExpansionOption, best: ExpansionOption) -> str:
     is_equal = _idle_accelerators(option) == _idle_accelerators(best)
-    reason = "is named first" if is_equal else "leaves fewer accelerators idle"
-    return f"as good as {best.group.name}, which {reason}"
+    reason = "is listed first" if is_equal else "leaves fewer accelerators idle"
+    return f"tied with {best.group.name}, which {reason}"
 
 
 def _idle_accelerators(option: ExpansionOption) -> float:

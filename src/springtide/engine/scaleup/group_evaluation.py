@@ -209,9 +209,9 @@ class GroupEvaluator:
         total_max = self._situation.bounds.nodes_total_max
         if 0 < total_max <= self._overlay.ledger.count:
             return CLUSTER_FULL
-        reason = "time limit of the estimate reached"
+        reason = "estimation time limit reached"
         if self._course.is_cut_off:
-            reason = f"a plan takes at most {ROUNDS_MAX} steps"
+            reason = f"plan limit of {ROUNDS_MAX} steps reached"
         elif candidate.group.name in self._course.rejected:
             reason = self._course.rejected[candidate.group.name]
         return Rejection(rule=LIMIT, reasons=(reason,))

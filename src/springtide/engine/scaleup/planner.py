@@ -48,7 +48,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
-SHUT_OUT: Final = "new nodes that come up together take none of the pods"
+SHUT_OUT: Final = "no pod fits when the new nodes are added together"
 
 
 def plan(situation: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
@@ -87,7 +87,7 @@ class _Planner:
             (*allocation.left, *(pod for gang in allocation.unmet for pod in gang.pods))
         )
         gangs = self._gangs(allocation)
-        self.progress.begin("Explaining what fits nowhere")
+        self.progress.begin("Explaining unschedulable pods")
         remaining = batch_pods(allocation.left, self.situation.classifier)
         limits = self.asking.limits(remaining)
         served = self.course.served()
@@ -189,7 +189,7 @@ class _Planner:
             return None
         self.overlay.commit()
         rejected = tuple((option.group.name, why) for option, why in choice.rejected)
-        sharing = f"shares what {best} would get, being similar to it"
+        sharing = f"balanced with similar group {best}"
         for scale_up, names in zip(growths, applied.names, strict=True):
             if scale_up.name == best:
                 self._record(scale_up, names, why=choice.why, rejected=rejected)

@@ -16,7 +16,8 @@ def describe_shortage(refusal: Rejection, pod_class: PodClass, free: Mapping[str
     requested = dict(pod_class.amounts)
     short = [reason.removeprefix(_SHORT) for reason in refusal.reasons if reason.startswith(_SHORT)]
     return ", ".join(
-        f"{format_amount(name, requested.get(name, 0))} {name} asked, {format_amount(name, free.get(name, 0))} free"
+        f"{format_amount(name, requested.get(name, 0))} {name} requested, "
+        f"{format_amount(name, free.get(name, 0))} free"
         for name in short
     )
 

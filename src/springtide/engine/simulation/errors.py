@@ -20,8 +20,8 @@ class RevisionMismatchError(SimulationStateError):
 
     def __init__(self, *, wanted: int, revision: int) -> None:
         super().__init__(
-            f"the session is at revision {revision}, and the call is for {wanted}: look at what has "
-            "changed, and decide again"
+            f"the session is at revision {revision}, but the request expects {wanted}; read "
+            "the session again and retry"
         )
         self.revision = revision
 
@@ -31,7 +31,8 @@ class OperationReusedError(SimulationStateError):
 
     def __init__(self, operation: str) -> None:
         super().__init__(
-            f"operation {operation} was another call before; give every operation an id of its own"
+            f"operation {operation} was already used for a different request; use a unique ID "
+            "for each operation"
         )
 
 

@@ -98,8 +98,8 @@ class SessionState:
         wanted = self.node_count + len(nodes)
         if wanted > self._bounds.session_nodes_max:
             raise SimulationTooLargeError(
-                f"the session would have {wanted} nodes, and {self._bounds.session_nodes_max} are the "
-                "most; ask about fewer nodes"
+                f"the session would have {wanted} nodes, above the limit of "
+                f"{self._bounds.session_nodes_max}; send fewer nodes"
             )
         with self._step():
             vacant = sorted(self._ledger.vacant, reverse=True)
@@ -110,7 +110,7 @@ class SessionState:
         ledger, inspected = self._ledger, self._sight.seen(node)
         if node.name in ledger.rows:
             raise InvalidOperationError(
-                f"the session has a node {node.name} already; names of nodes must be unique"
+                f"the session already has a node {node.name}; node names must be unique"
             )
         bare = Node(name=node.name)
         inventories = {
@@ -141,7 +141,7 @@ class SessionState:
         with self._step():
             rows = [self._row(name) for name in names]
             if len(set(rows)) < len(rows):
-                raise InvalidOperationError("a node is named twice; name every node once")
+                raise InvalidOperationError("a node is listed twice; list each node once")
             leaving = set(rows)
             gone = [uid for uid, each in self._ledger.holdings.items() if each.row in leaving]
             taken = tuple(self._release(uid) for uid in gone)
@@ -184,11 +184,12 @@ class SessionState:
         existing = self._placements.get(pod.uid)
         if existing is not None:
             raise InvalidOperationError(
-                f"pod {pod.key} with uid {pod.uid} is on node {existing.node} already; remove it first"
+                f"pod {pod.key} with uid {pod.uid} is already on node {existing.node}; remove "
+                "it first"
             )
         if self.pod_count >= self._bounds.session_pods_max:
             raise SimulationTooLargeError(
-                f"the session has {self.pod_count} pods, and these are the most; remove some"
+                f"the session has reached its limit of {self.pod_count} pods; remove some"
             )
         result = self._verdicts.answer(self._judge.class_of(pod), row)
         if isinstance(result, Rejection):
@@ -208,7 +209,7 @@ class SessionState:
     def fork(self) -> None:
         if self.levels >= self._bounds.levels_max:
             raise SimulationTooLargeError(
-                f"{self.levels} forks are open, and these are the most; commit or revert one"
+                f"{self.levels} forks are open, which is the limit; commit or revert one"
             )
         self._open()
 
@@ -267,7 +268,7 @@ class SessionState:
     def _hold(self, pod: Pod, row: int, fit: DeviceFit) -> SessionPod:
         if self._placements.get(pod.uid) is not None:
             raise InvalidOperationError(
-                f"pod {pod.key} with uid {pod.uid} stands on two nodes; uids must be unique"
+                f"pod {pod.key} with uid {pod.uid} is listed on two nodes; UIDs must be unique"
             )
         self._must_have_room()
         node = self._ledger.names[row]
@@ -291,8 +292,8 @@ class SessionState:
     def _must_have_room(self) -> None:
         if self._placements.changes >= self._bounds.changes_max:
             raise SimulationTooLargeError(
-                f"{self._placements.changes} changes are in open forks, and these are the most; commit or "
-                "revert them"
+                f"{self._placements.changes} changes are in open forks, which is the limit; "
+                "commit or revert them"
             )
 
     # Names

@@ -181,10 +181,10 @@ class SessionStore:
         if lease is None:
             if (client, name) in self._ended:
                 raise SessionEndedError(
-                    f"session {name} is gone; open a new one from the snapshot, and make it last "
-                    "longer if it was not used in time"
+                    f"session {name} expired or was closed; open a new one from the snapshot, "
+                    "with a longer lease if needed"
                 )
-            raise UnknownSessionError(f"there is no session {name}; open one from the snapshot")
+            raise UnknownSessionError(f"session {name} not found; open one from the snapshot")
         if renews:
             lease.renew(now_s)
         return lease
@@ -207,8 +207,8 @@ class SessionStore:
         if total + nodes > limit:
             self.counts.refused += 1
             raise SessionCapacityError(
-                f"all sessions together have {total} nodes, and {limit} are the most; try again once "
-                "others have ended"
+                f"sessions hold {total} nodes in total, and the limit is {limit}; retry after "
+                "other sessions close"
             )
 
     def _must_have_place(self, client: str) -> None:
@@ -217,12 +217,12 @@ class SessionStore:
         if own >= bounds.sessions_per_client_max:
             self.counts.refused += 1
             raise SessionCapacityError(
-                f"the client has {own} sessions, and these are the most; end one of them"
+                f"the client has reached its limit of {own} sessions; close one"
             )
         if len(self) >= bounds.sessions_max:
             self.counts.refused += 1
             raise SessionCapacityError(
-                f"there are {len(self)} sessions, and these are the most; try again later"
+                f"the server has reached its limit of {len(self)} sessions; retry later"
             )
 
     def _end(self, key: tuple[str, str]) -> None:

@@ -26,7 +26,7 @@ def profile_of(
     wanted = node.annotations.get(PROFILE_ANNOTATION) or named
     if wanted:
         found = next((profile for profile in profiles if profile.name == wanted), None)
-        return found or _unusable(f"missing: {wanted} is named, but is not in the input")
+        return found or _unusable(f"missing: {wanted} is referenced but is not in the input")
     matching = matching_profiles(profiles, node.labels)
     if conflicting_profiles(matching):
         names = ", ".join(profile.name for profile in matching)

@@ -71,14 +71,13 @@ def recorded_workload(
         name = min(unmatched)
         side = "nodes" if name in by_name else "ranks"
         raise UnusableTraceError(
-            f"{name} is only in the list of {side}; give the list of nodes of the recording."
+            f"{name} is only in the list of {side}; use the recording's node list."
         )
     indices = {pod.name: index for index, pod in enumerate(pods)}
     named = list(arrivals)
     if unknown := next((name for name, _ in named if name not in indices), None):
         raise UnusableTraceError(
-            f"{unknown} comes in the recording but is not in the list of pods;"
-            " give the list of pods of the recording."
+            f"{unknown} is in the recording but not in the pod list; use the recording's pod list."
         )
     return _workload(
         [by_name[name] for name in ranks],
@@ -108,9 +107,7 @@ def _workload(
 def _capacity(nodes: Sequence[TraceNode]) -> TraceCapacity:
     capacity = capacity_of(tuple(nodes))
     if not capacity.gpus:
-        raise UnusableTraceError(
-            "The nodes have no GPU, and shares of GPUs are measured; add nodes."
-        )
+        raise UnusableTraceError("The trace has no GPUs to measure; add GPU nodes.")
     return capacity
 
 
@@ -128,14 +125,16 @@ def tune_arrivals(
     that check counts only one GPU of a clone, so a multi-GPU clone may overshoot.
     """
     if not math.isfinite(target_milli) or target_milli < 0:
-        raise UnusableTraceError("The share of GPUs to ask for is no number from 0 on; give one.")
+        raise UnusableTraceError(
+            "The target GPU demand (--tune) must be a finite number, 0 or greater."
+        )
     total_milli = sum(pod.gpus * pod.gpu_milli for pod in pods)
     if target_milli == 0:
         return list(order)
     if total_milli > target_milli:
         return _drop_pods(order, pods, excess_milli=total_milli - target_milli, chance=chance)
     if not total_milli:
-        raise UnusableTraceError("No pod asks for a GPU, so clones add none; tune to 0.")
+        raise UnusableTraceError("No pod requests a GPU, so demand cannot be scaled; use --tune 0.")
     arrivals = _add_clones(
         order,
         pods,
@@ -145,7 +144,7 @@ def tune_arrivals(
     )
     if len(arrivals) >= arrivals_max:
         raise UnusableTraceError(
-            f"It takes {arrivals_max:,} pods or more to ask for that many GPUs; tune to less."
+            f"The target GPU demand needs {arrivals_max:,} pods or more; lower --tune."
         )
     return arrivals
 

@@ -44,7 +44,7 @@ def _memory(ask: NvidiaPodRequest, devices: Devices) -> str:
     if request.memory_mib or requested > largest.memory_mib:
         return detail.memory(requested, devices)
     sizes = detail.sizes_of(devices)
-    return f"{request.memory_pct} % of a card's memory asked, less is free of {sizes} a card"
+    return f"{request.memory_pct} % of card memory requested, not enough free of {sizes} per card"
 
 
 def _cores(ask: NvidiaPodRequest, devices: Devices) -> str:
@@ -57,16 +57,16 @@ def _totals(ask: NvidiaPodRequest, devices: Devices) -> str:
     largest = max(devices, key=lambda device: device.memory_mib)
     memory = sum(each.count * requested_memory(each, largest) for each in _requests(ask))
     cores = sum(each.count * min(each.cores, PERCENT) for each in _requests(ask))
-    return f"{memory} MiB{f' and {cores} cores' if cores else ''} asked in all"
+    return f"{memory} MiB{f' and {cores} cores' if cores else ''} requested in total"
 
 
 def _types(ask: NvidiaPodRequest, devices: Devices) -> str:
     present = detail.types_of(devices)
     modes = ", ".join(sorted({device.mode for device in devices if device.mode}))
-    requested = [f"type {', '.join(ask.use_types)} asked"] if ask.use_types else []
-    requested += [f"type {', '.join(ask.avoid_types)} unwanted"] if ask.avoid_types else []
+    requested = [f"type {', '.join(ask.use_types)} requested"] if ask.use_types else []
+    requested += [f"type {', '.join(ask.avoid_types)} excluded"] if ask.avoid_types else []
     requested += (
-        [f"mode {ask.vgpu_mode} asked, {modes or 'none'} registered"] if ask.vgpu_mode else []
+        [f"mode {ask.vgpu_mode} requested, {modes or 'none'} registered"] if ask.vgpu_mode else []
     )
     return (
         f"{', '.join(requested)}; the node has {present}"

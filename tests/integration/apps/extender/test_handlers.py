@@ -89,7 +89,7 @@ def test_bodies_that_are_too_large_or_too_slow_are_told_so() -> None:
 
             assert "larger than" in large["Error"]
             assert review["response"]["status"]["code"] == 413
-            assert "did not come within" in slow["Error"]
+            assert "was not received within" in slow["Error"]
 
     run(work())
 

@@ -100,7 +100,7 @@ def test_a_body_that_comes_byte_by_byte_is_given_up(path: str) -> None:
             trickling = asyncio.create_task(trickle(writer))
             said = fault(path, await read_response(reader))
             trickling.cancel()
-            assert "did not come within 0.1 s" in said
+            assert "was not received within 0.1 s" in said
 
     run(work())
 
@@ -172,7 +172,7 @@ def test_a_body_that_is_compressed_is_refused_in_words(path: str) -> None:
         async with attacked() as extender:
             extra = f"{JSON_BODY}Content-Encoding: gzip\r\n"
             answered = await call(extender.calls, "POST", path, body, extra=extra)
-            assert fault(path, answered) == "send the body as it is, not as gzip"
+            assert fault(path, answered) == "send the body uncompressed, not as gzip"
 
     run(work())
 

@@ -101,7 +101,7 @@ def test_a_process_whose_lease_has_run_out_meanwhile_binds_nothing_that_it_alone
             cluster.held.set()
             error = await binding
 
-            assert error == "this replica does not lead any more: the pod is scheduled again"
+            assert error == "this replica is no longer the leader; the pod will be rescheduled"
             assert world.lock("a") is None
             assert world.annotations("train") == {}
             assert "nodeName" not in world.pod("train")["spec"]

@@ -66,7 +66,7 @@ def test_a_pod_that_fits_nowhere_is_told_why_and_what_would_help(query: str) -> 
             assert pod.pods == ("team/big",)
             assert not pod.fits
             assert pod.verdicts[0].reason == "2/2 CardInsufficientMemory"
-            assert pod.changes[0].text == "ask nvidia.com/gpumem: 24576 instead of 90000"
+            assert pod.changes[0].text == "request nvidia.com/gpumem: 24576 instead of 90000"
 
     run(work())
 

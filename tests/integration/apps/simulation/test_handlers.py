@@ -350,7 +350,7 @@ def test_a_cluster_without_the_kind_has_no_profiles(tmp_path: Path) -> None:
     async def work() -> None:
         told = Profiles()
         async with simulator(tmp_path, follow=told.follow) as server:
-            fault = NotServedError("The API server has no deviceprofiles.")
+            fault = NotServedError("The API server does not serve deviceprofiles.")
             told.tell(Interrupted(fault=fault, failures=1))
             await until(server.process.ready.is_set)
 

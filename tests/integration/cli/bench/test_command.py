@@ -186,7 +186,10 @@ def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> N
         (["--seeds", "many"], "'many' names no seeds; write 42 or 42-51."),
         (["--seeds", "0-10000"], "are more than 10,000 seeds"),
         (["--seeds", str(2**63)], "a seed is at most"),
-        (["--tune", "nan", "--seeds", "1"], "The share of GPUs to ask for is no number"),
+        (
+            ["--tune", "nan", "--seeds", "1"],
+            "The target GPU demand (--tune) must be a finite number",
+        ),
         (["--tune", "-1"], "is not in the range x>=0"),
         (["--plot", "a.pdf"], "'a.pdf' has no known format; let it end in .svg or .png."),
         (["--trace", "default", "--pods", "a"], "--trace and --pods exclude each other"),
@@ -195,8 +198,8 @@ def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> N
         (["--dask", "tcp://a:1"], "--workers and --dask exclude each other"),
         (["--placements", "a"], "--placements are of one trace and one order"),
         (["--replay", "nowhere/a"], "nowhere/a_arrivals.csv: there is no such file"),
-        (["--pods", "none.csv"], "none.csv: there is no such file or folder"),
-        (["--json", "none/a"], "none/a: its folder does not exist. Make it"),
+        (["--pods", "none.csv"], "none.csv: no such file or directory"),
+        (["--json", "none/a"], "none/a: the directory does not exist. Create it"),
     ],
 )
 def test_what_makes_no_sense_is_told_with_what_to_do(
@@ -270,9 +273,7 @@ def test_a_worker_that_dies_is_told_with_its_run() -> None:
         _, err = process.communicate()
 
     assert process.returncode == 3
-    assert re.search(
-        r"^Error: fgd on pods, seed \d+: the process that did it ended", err, re.MULTILINE
-    )
+    assert re.search(r"^Error: fgd on pods, seed \d+: the worker process exited", err, re.MULTILINE)
     assert "Use fewer --workers" in err
 
 

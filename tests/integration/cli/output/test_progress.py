@@ -28,9 +28,9 @@ def test_a_note_says_what_is_done_and_how_far_it_is() -> None:
 def test_what_begins_has_placed_nothing_yet() -> None:
     note = ProgressState()
     note.placed(1204, 2000)
-    note.begin("Explaining what fits nowhere")
+    note.begin("Explaining unschedulable pods")
 
-    assert note.text(80) == "Explaining what fits nowhere…"
+    assert note.text(80) == "Explaining unschedulable pods…"
 
 
 def test_nothing_is_said_before_anything_begins() -> None:

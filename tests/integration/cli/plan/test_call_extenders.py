@@ -86,7 +86,7 @@ def test_an_extender_decides_which_nodes_take_pods(tmp_path: Path, capsys: Captu
     printed = capsys.readouterr()
     assert code == 0
     assert "2 pods already fit the nodes that are there. Adding 2 nodes to b" in printed.out
-    assert f"no licence left: says extender {server.url}" in printed.out
+    assert f"no licence left: from extender {server.url}" in printed.out
     assert printed.err == ""
 
 

@@ -191,7 +191,7 @@ def test_an_extender_by_its_address_is_asked_directly(capsys: Captured) -> None:
         (["a/b", "-A", "--server", "http://127.0.0.1:9"], 2, "leave out --server"),
         (["a/b", "-f", "x.yaml", "--server", "http://127.0.0.1:9"], 2, "leave out --server"),
         (["a/b", "--server", "http://127.0.0.1:9"], 3, "Check that the extender is up"),
-        (["a/b", "--server", "127.0.0.1:9"], 2, "is no URL"),
+        (["a/b", "--server", "127.0.0.1:9"], 2, "is not a valid URL"),
     ],
 )
 def test_an_address_that_cannot_be_asked_is_told(

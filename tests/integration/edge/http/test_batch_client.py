@@ -82,7 +82,7 @@ def test_a_call_ends_when_its_time_is_up_whatever_the_server_does(reply: Scripte
         (fault,) = post(extender, timeout_s=SHORT_S)
 
     assert isinstance(fault, HttpTimeoutError)
-    assert str(fault) == f'Post "{extender.url}/filter": no answer within 0.05 s'
+    assert str(fault) == f'Post "{extender.url}/filter": no response within 0.05 s'
 
 
 def test_one_call_that_fails_does_not_take_others_along() -> None:

@@ -156,10 +156,10 @@ def test_at_least_tls_1_2_is_spoken() -> None:
             "insecure",
             "specifying a root certificates file with the insecure flag is not allowed",
         ),
-        (ExtenderTLSConfig(server_name=".x"), "serverName", "cannot start with a dot"),
+        (ExtenderTLSConfig(server_name=".x"), "serverName", "must not start with a dot"),
         (ExtenderTLSConfig(ca_file="nowhere.pem"), "caFile", "No such file or directory"),
-        (ExtenderTLSConfig(ca_data=b"no PEM"), "caData", "no certificate in it"),
-        (ExtenderTLSConfig(ca_data=b"\xff"), "caData", "no certificate in it"),
+        (ExtenderTLSConfig(ca_data=b"no PEM"), "caData", "no valid certificate found"),
+        (ExtenderTLSConfig(ca_data=b"\xff"), "caData", "no valid certificate found"),
         (
             ExtenderTLSConfig(cert_file="nowhere.pem", key_data=KEY),
             "certFile",
@@ -168,7 +168,7 @@ def test_at_least_tls_1_2_is_spoken() -> None:
         (
             ExtenderTLSConfig(cert_data=CERTIFICATE, key_data=b"no PEM"),
             "certData",
-            "no pair of PEM certificate and key",
+            "not form a valid PEM certificate and key pair",
         ),
         (
             ExtenderTLSConfig(
@@ -176,7 +176,7 @@ def test_at_least_tls_1_2_is_spoken() -> None:
                 key_data=AUTHORITY.issue_cert("b@example.com").private_key_pem.bytes(),
             ),
             "certData",
-            "no pair of PEM certificate and key",
+            "not form a valid PEM certificate and key pair",
         ),
     ],
 )

@@ -79,7 +79,7 @@ def test_a_stream_that_is_cut_is_broken(tmp_path: Path) -> None:
             while True:
                 await stream.chunk()
 
-    with pytest.raises(ConnectionLostError, match="the connection broke"):
+    with pytest.raises(ConnectionLostError, match="the connection was lost"):
         asyncio.run(play())
 
 

@@ -130,7 +130,7 @@ def test_without_nodes_or_pods_there_is_no_answer(kind: str, tmp_path: Path) -> 
         server.scripted[PATHS[kind]] = [status(403, "forbidden: User x")]
 
         with pytest.raises(
-            ForbiddenError, match=r"forbidden: User x.*have somebody grant the right"
+            ForbiddenError, match=r"forbidden: User x.*request cluster-wide RBAC permission"
         ):
             read_from(server, tmp_path)
 

@@ -199,7 +199,7 @@ def test_what_is_no_list_is_told(body: Callable[[], bytes]) -> None:
         server.scripted[PODS] = [msgspec.structs.replace(status(200), body=body())]
 
         with pytest.raises(
-            MalformedApiResponseError, match="Check that the kubeconfig names an API server"
+            MalformedApiResponseError, match="Check that the kubeconfig points to an API server"
         ):
             listed(server)
 
@@ -209,5 +209,5 @@ def test_a_list_that_leads_back_to_itself_ends() -> None:
     with api_server() as server:
         server.scripted[PODS] = [msgspec.structs.replace(status(200), body=page)] * 3
 
-        with pytest.raises(MalformedApiResponseError, match="read already"):
+        with pytest.raises(MalformedApiResponseError, match="repeated continue token"):
             listed(server)

@@ -195,14 +195,14 @@ def test_a_connection_serves_one_call_after_the_other() -> None:
 
 @pytest.mark.parametrize("address", ["8080", "host:", "1.2.3.4:70000", ":x"])
 def test_an_address_that_makes_no_sense_is_told(address: str) -> None:
-    with pytest.raises(ListenError, match="no address"):
+    with pytest.raises(ListenError, match="not a valid listen address"):
         open_listener(address)
 
 
 def test_an_address_that_is_taken_is_told() -> None:
     taken = open_listener("127.0.0.1:0")
 
-    with taken.socket, pytest.raises(ListenError, match="stop what uses it"):
+    with taken.socket, pytest.raises(ListenError, match="stop the process that uses it"):
         open_listener(f"127.0.0.1:{taken.port}")
 
 
@@ -280,7 +280,7 @@ def test_files_that_make_no_certificate_are_told(tmp_path: Path) -> None:
 
     pair.certificate.write_text("no")
     pair.key.write_text("certificate")
-    with pytest.raises(CertificateError, match="Give the PEM files"):
+    with pytest.raises(CertificateError, match="Provide a PEM certificate"):
         ServerCertificates(pair.files())
 
 

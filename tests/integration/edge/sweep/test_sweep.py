@@ -118,13 +118,13 @@ def test_no_worker_outlives_whoever_waits_for_it(ending: signal.Signals, tmp_pat
 def test_a_scheduler_that_does_not_answer_is_unreachable() -> None:
     address = f"tcp://127.0.0.1:{free_port()}"
 
-    with pytest.raises(DaskUnreachableError, match=r"does not answer\. Start it"):
+    with pytest.raises(DaskUnreachableError, match=r"is not responding\. Start it"):
         list(DaskSweep(address, patience_s=0.5).each(added, JOBS))
 
 
 @pytest.mark.parametrize("address", ["nonsense", "tcp://a", "tcp://a:b", "nowhere://a:1"])
 def test_an_address_that_makes_no_sense_is_told(address: str) -> None:
-    with pytest.raises(DaskConfigError, match=r"Write it like tcp://host:8786"):
+    with pytest.raises(DaskConfigError, match=r"Example: tcp://host:8786"):
         list(DaskSweep(address, patience_s=0.5).each(added, JOBS))
 
 
@@ -158,5 +158,7 @@ def test_a_cluster_without_the_code_is_told_to_have_it_installed(
     monkeypatch.syspath_prepend(tmp_path)
     module = importlib.import_module("only_here")
 
-    with pytest.raises(DaskConfigError, match=r"1 \+ 10: the Dask cluster cannot do it: .*Install"):
+    with pytest.raises(
+        DaskConfigError, match=r"1 \+ 10: the Dask cluster cannot run the job: .*Install"
+    ):
         list(DaskSweep(scheduler, patience_s=PATIENCE_S).each(module.length, JOBS[:1]))

@@ -30,7 +30,7 @@ def test_a_call_lasts_no_longer_than_the_extenders_time() -> None:
         )
 
     assert report.stuck[0].message == (
-        f'Post "{server.url}/licences/filter": no answer within 0.03 s'
+        f'Post "{server.url}/licences/filter": no response within 0.03 s'
     )
 
 

@@ -51,7 +51,7 @@ def test_existing_and_new_nodes_are_asked_about() -> None:
     }
     (objection,) = report.groups[0].objections
     assert (objection.rule, objection.reason) == ("ExtenderFilter", "no licence left")
-    assert objection.detail == f"says extender {server.url}/licences/"
+    assert objection.detail == f"from extender {server.url}/licences/"
     assert report.is_satisfied
     assert [requested_nodes(request) for _, request in server.asked] == [
         ["a", "b"],

@@ -96,7 +96,7 @@ def test_what_is_wrong_with_a_trace_is_told_before_anybody_works() -> None:
     pods = InputSource("cpu.csv", b"name,cpu_milli,memory_mib,num_gpu,gpu_milli\na,1000,1,0,0\n")
     broken = msgspec.structs.replace(asked, traces=(*asked.traces, BenchTrace(name="b", pods=pods)))
 
-    with pytest.raises(UnusableTraceError, match="No pod asks for a GPU"):
+    with pytest.raises(UnusableTraceError, match="No pod requests a GPU"):
         run(broken, Idle())
 
 

@@ -108,7 +108,7 @@ def test_a_recorded_order_is_taken_as_it_is() -> None:
 def test_a_recording_of_other_nodes_is_refused() -> None:
     order = ArrivalOrder(recording=recording("seq,pod,clone\n0,chat-0,0\n", "rank,sn\n0,other\n"))
 
-    with pytest.raises(UnusableTraceError, match="give the list of nodes of the recording"):
+    with pytest.raises(UnusableTraceError, match="use the recording's node list"):
         run_job(job(order=order))
 
 

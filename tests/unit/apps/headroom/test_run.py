@@ -204,7 +204,7 @@ def test_an_ask_that_admission_denies_is_told_so() -> None:
     ask = given(node(cards=cards(1)), ask="gpu=1,gpumem=16Gi")
 
     assert ask.more == 0
-    assert ask.denied.endswith("memory is counted in MiB: write 16384")
+    assert ask.denied.endswith("the unit is MiB; use 16384")
 
 
 def test_given_asks_are_answered_alone() -> None:

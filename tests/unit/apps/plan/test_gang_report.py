@@ -136,7 +136,9 @@ def test_a_group_that_is_not_the_closest_says_what_limits_it() -> None:
 def test_a_group_that_refuses_the_pods_says_so_itself() -> None:
     report = reported(members(2, cpu=4), pod_group(2), groups=[growing("g", cpu=2)])
 
-    assert only(report).why == ("short by 2; closest is g: Insufficient cpu: 4 cpu asked, 2 free")
+    assert only(report).why == (
+        "short by 2; closest is g: Insufficient cpu: 4 cpu requested, 2 free"
+    )
     assert report.groups[0].why.startswith("Insufficient cpu")
 
 

@@ -39,7 +39,7 @@ def test_fc_005_a_bare_count_wants_a_card_that_nobody_uses() -> None:
     answer = why(pod("p", gpu=1, gpucores=100), with_cards("n1", card()), placed=(taken,))
 
     assert on(answer, "n1").reason == "1/1 CardInsufficientMemory"
-    assert answer.changes[0].text == "ask nvidia.com/gpumem-percentage: 95 instead of 100"
+    assert answer.changes[0].text == "request nvidia.com/gpumem-percentage: 95 instead of 100"
 
 
 def test_fc_006_all_cores_are_an_exclusive_claim() -> None:
@@ -50,7 +50,7 @@ def test_fc_006_all_cores_are_an_exclusive_claim() -> None:
     )
 
     assert on(answer, "n1").reason == "1/1 ExclusiveDeviceAllocateConflict"
-    assert answer.changes[0].text == "ask nvidia.com/gpucores: 99 instead of 100"
+    assert answer.changes[0].text == "request nvidia.com/gpucores: 99 instead of 100"
 
 
 def test_fc_008_a_byte_suffix_is_refused_with_what_to_write() -> None:
@@ -102,7 +102,7 @@ def test_fc_030_a_percentage_is_one_of_each_card() -> None:
 
     answer = why(who, nodes, placed=taken)
 
-    assert answer.changes[0].text == "ask nvidia.com/gpumem-percentage: 75 instead of 80"
+    assert answer.changes[0].text == "request nvidia.com/gpumem-percentage: 75 instead of 80"
 
 
 def test_fc_036_an_allocation_that_cannot_be_read_closes_its_node() -> None:

@@ -42,8 +42,8 @@ def test_a_slice_is_proposed_in_the_size_of_a_template() -> None:
     answer = why(pod(container(count=1)), on(chip("NPU-0")), busy)
 
     assert [each.text for each in answer.changes] == [
-        "ask huawei.com/Ascend910B3-memory: 32768 instead of 65536",
-        "end team-a/busy first, to free devices",
+        "request huawei.com/Ascend910B3-memory: 32768 instead of 65536",
+        "stop team-a/busy to free devices",
     ]
 
 
@@ -52,7 +52,9 @@ def test_chips_that_are_given_in_pairs_are_proposed_in_pairs() -> None:
 
     answer = why(pod(container("main", "Ascend910C", count=8)), modules)
 
-    assert [each.text for each in answer.changes] == ["ask huawei.com/Ascend910C: 4 instead of 8"]
+    assert [each.text for each in answer.changes] == [
+        "request huawei.com/Ascend910C: 4 instead of 8"
+    ]
 
 
 def test_every_chip_has_the_first_reason_that_refuses_it() -> None:
@@ -72,5 +74,5 @@ def test_a_node_with_chips_of_another_kind_says_which() -> None:
     answer = why(pod(container("main", "Ascend910C", count=2)), on(*chips("a", "b")))
 
     assert answer.verdicts[0].sentence == (
-        "the node has 2 devices of type Ascend910B3, 2 of another asked"
+        "the node has 2 devices of type Ascend910B3, 2 of another type requested"
     )

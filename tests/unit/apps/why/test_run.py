@@ -221,7 +221,7 @@ def test_the_chain_is_the_answer_the_reasons_and_the_smallest_change() -> None:
     report = answered(pod("p", cpu=2), nodes=nodes)
 
     assert only(report).chain == (
-        "It fits on none of the 3 nodes. On 2 nodes: cpu: largest free is 1 of 1, 2 asked. "
+        "It fits on none of the 3 nodes. On 2 nodes: cpu: largest free is 1 of 1, 2 requested. "
         "On node n3: not tolerated: team:NoSchedule. "
         "Smallest change: tolerate the taint team:NoSchedule; then n3 takes it."
     )
@@ -282,8 +282,8 @@ def test_every_node_is_told_by_itself_with_its_own_numbers_and_devices() -> None
 
     verdicts = only(report).verdicts
     assert [(each.nodes, each.sentence.partition(": ")[2]) for each in verdicts] == [
-        (("n1",), "largest free is 24 GiB, 99999 MiB asked"),
-        (("n2",), "largest free is 1 GiB, 99999 MiB asked"),
+        (("n1",), "largest free is 24 GiB, 99999 MiB requested"),
+        (("n2",), "largest free is 1 GiB, 99999 MiB requested"),
     ]
     assert [each.devices[0].devices[0].memory_free for each in verdicts] == [24_576, 1024]
     assert [each.devices[0].devices[0].reason for each in verdicts] == [

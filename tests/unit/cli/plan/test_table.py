@@ -125,12 +125,14 @@ def test_a_group_that_does_not_grow_says_why_not() -> None:
 
 
 def test_stuck_pods_name_the_closest_group_and_the_nodes_there_are() -> None:
-    closest = GroupVerdict(group="a", reason="8/8 CardInsufficientMemory", detail="90000 MiB asked")
+    closest = GroupVerdict(
+        group="a", reason="8/8 CardInsufficientMemory", detail="90000 MiB requested"
+    )
 
     text = lines(report(groups=(group("a"),), stuck=(stuck("t/big-0", closest=closest),)))
 
     at = text.index(
-        "t/big-0 fits nowhere. Closest is a: 8/8 CardInsufficientMemory, 90000 MiB asked."
+        "t/big-0 fits nowhere. Closest is a: 8/8 CardInsufficientMemory, 90000 MiB requested."
     )
     assert text[at + 1] == (
         "  The nodes that are there: 0/2 nodes are available: 2 8/8 CardInsufficientMemory."

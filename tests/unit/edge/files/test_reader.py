@@ -74,15 +74,13 @@ def test_sources_come_in_the_order_of_their_names(tmp_path: Path) -> None:
 
 
 def test_a_missing_file_says_so(tmp_path: Path) -> None:
-    with pytest.raises(FileMissingError, match="there is no such file or folder; check the path"):
+    with pytest.raises(FileMissingError, match="no such file or directory; check the path"):
         read([str(tmp_path / "nope.json")], NOTHING)
 
 
 @pytest.mark.parametrize("data", [b"", b" \n"])
 def test_empty_standard_input_says_so(data: bytes) -> None:
-    with pytest.raises(
-        FileEmptyError, match="standard input: the command before it printed nothing"
-    ):
+    with pytest.raises(FileEmptyError, match="standard input: the input is empty"):
         read(["-"], io.BytesIO(data))
 
 
@@ -97,7 +95,7 @@ def test_an_empty_file_says_so(tmp_path: Path) -> None:
 def test_a_folder_without_documents_says_so(tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_bytes(b"x")
 
-    with pytest.raises(FileEmptyError, match="the folder holds no documents"):
+    with pytest.raises(FileEmptyError, match="the directory has no input files"):
         read([str(tmp_path)], NOTHING)
 
 
@@ -105,5 +103,5 @@ def test_a_packed_file_that_breaks_off_says_so(tmp_path: Path) -> None:
     path = tmp_path / "a.json.gz"
     path.write_bytes(gzip.compress(b"{}" * 1000)[:-10])
 
-    with pytest.raises(FileUnreadableError, match="packed with gzip and cannot be unpacked"):
+    with pytest.raises(FileUnreadableError, match="invalid gzip data"):
         read([str(path)], NOTHING)

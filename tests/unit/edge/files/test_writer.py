@@ -62,7 +62,7 @@ def test_a_file_without_its_folder_is_unwritable(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "why"), [("none/a", "Make it, or choose another place"), ("", "Name a file")]
+    ("name", "why"), [("none/a", "Create it, or choose another path"), ("", "Name a file")]
 )
 def test_what_is_bound_to_fail_is_told_before(name: str, why: str, tmp_path: Path) -> None:
     with pytest.raises(FileUnwritableError, match=why):
@@ -87,5 +87,5 @@ def test_a_folder_is_made_with_those_around_it_unless_it_is_there(tmp_path: Path
 def test_a_folder_where_a_file_is_cannot_be_made(tmp_path: Path) -> None:
     (tmp_path / "a").write_bytes(b"")
 
-    with pytest.raises(FileUnwritableError, match="Choose another place"):
+    with pytest.raises(FileUnwritableError, match="Choose another path"):
         make_folder(str(tmp_path / "a" / "b"))

@@ -578,7 +578,7 @@ def test_a_watch_that_is_cut_inside_an_object_goes_on_before_it() -> None:
         told = [await pods.next(), await pods.next()]
 
         assert isinstance(told[0], Interrupted)
-        assert "cut inside an object" in str(told[0].fault)
+        assert "in the middle of an object" in str(told[0].fault)
         assert [each.query["resourceVersion"] for each in pods.watches] == ["100", "100"]
 
     played(pods, play)

@@ -99,13 +99,17 @@ def test_a_command_without_a_folder_is_looked_for_where_commands_are(tmp_path: P
 @pytest.mark.parametrize(
     ("text", "context", "sentence"),
     [
-        ("[]", "", "this is no kubeconfig"),
-        ("a: [", "", "It should be a kubeconfig."),
-        ("{}", "", "No context is current: name one with --context. The file names no contexts."),
+        ("[]", "", "not a kubeconfig"),
+        ("a: [", "", "Expected a kubeconfig file."),
+        (
+            "{}",
+            "",
+            "No current context is set; specify one with --context. The file has no contexts.",
+        ),
         ('{"contexts": [{"name": "prod"}]}', "", "There are: prod."),
         ('{"contexts": [{"name": "prod"}]}', "prd", "Did you mean prod?"),
-        ('{"contexts": [{"name": "prod"}]}', "prod", "of which no kubeconfig says where"),
-        ('{"contexts": ["prod"]}', "prod", "contexts has an entry that is no map"),
+        ('{"contexts": [{"name": "prod"}]}', "prod", "which has no server in any kubeconfig"),
+        ('{"contexts": ["prod"]}', "prod", "contexts has an entry that is not a mapping"),
     ],
 )
 def test_nonsense_is_told_with_what_to_do(
@@ -130,5 +134,5 @@ def test_acting_as_somebody_else_is_refused_rather_than_ignored(tmp_path: Path) 
         tmp_path / "config", contexts={"a": "https://a"}, current="a", **{"as": "somebody"}
     )
 
-    with pytest.raises(KubeconfigError, match="acts as somebody else"):
+    with pytest.raises(KubeconfigError, match="uses impersonation"):
         load_kubeconfig(path, "", environ={})

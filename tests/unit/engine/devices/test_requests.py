@@ -23,7 +23,7 @@ def test_what_makes_no_sense_is_refused(text: str) -> None:
 
     assert isinstance(answer, Rejection)
     assert answer.reasons == (
-        f"container main asks x/mem: {text}, which is not a whole number from 0 to 8",
+        f"container main requests x/mem: {text}; expected an integer from 0 to 8",
     )
 
 
@@ -31,7 +31,7 @@ def test_the_remedy_for_bytes_is_named() -> None:
     answer = read_amount(asking("16Gi"), "x/mem", family="X")
 
     assert isinstance(answer, Rejection)
-    assert answer.detail == "memory is counted in MiB: write 16384"
+    assert answer.detail == "the unit is MiB; use 16384"
 
 
 def test_a_resource_without_a_name_is_never_asked() -> None:

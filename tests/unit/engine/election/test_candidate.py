@@ -77,7 +77,9 @@ def test_a_leader_whose_renewal_fails_reads_and_tries_again() -> None:
 def test_a_leader_without_renewal_stops_in_time() -> None:
     _, commands = after(*LEADING, ElectionTick(2.2), LeaseRequestFailed(7.2), ElectionTick(10.1))
 
-    assert commands[0] == StoppedLeading("No longer the leader: there was no renewal within 10 s.")
+    assert commands[0] == StoppedLeading(
+        "No longer the leader: the lease was not renewed within 10 s."
+    )
 
 
 def test_a_renewal_that_comes_too_late_makes_no_leader() -> None:
@@ -138,7 +140,7 @@ def test_a_leader_that_ends_stops_and_then_gives_the_lease_back() -> None:
     finished, then = step(ELECTION, state, LeaseWritten(replace(freed, version="2"), 1.1))
 
     assert commands == (
-        StoppedLeading("No longer the leader: the process ends."),
+        StoppedLeading("No longer the leader: the process is shutting down."),
         WriteLease(lease=freed, takes=False, within_s=5.0),
     )
     assert then == (ElectionFinished(),)

@@ -35,7 +35,7 @@ def test_nodes_that_say_the_same_stand_together_with_the_most_that_any_has_free(
     found = ExplainCluster(nodes, [taken]).explain(pod(gpu=1, gpumem=30_000)).verdicts
 
     assert [(each.rows, each.sentence) for each in found] == [
-        ((0, 1), "the only device lacks memory: largest free is 24 GiB, 30000 MiB asked")
+        ((0, 1), "the only device lacks memory: largest free is 24 GiB, 30000 MiB requested")
     ]
 
 
@@ -46,7 +46,7 @@ def test_the_nodes_that_take_the_pod_come_first_and_say_nothing() -> None:
 
     assert [(each.rows, each.refusal is None, each.sentence) for each in found] == [
         ((1,), True, ""),
-        ((0,), False, "cpu: largest free is 1 of 1, 2 asked"),
+        ((0,), False, "cpu: largest free is 1 of 1, 2 requested"),
     ]
 
 
@@ -129,9 +129,9 @@ def test_part_of_a_device_is_told_in_percent() -> None:
 
     assert (
         whole
-        == "the only device lacks memory: the freest has 75% free, a whole device asked" + HELD
+        == "the only device lacks memory: largest free is 75%, a whole device requested" + HELD
     )
-    assert part == "the only device lacks memory: the freest has 75% free, 80% asked" + HELD
+    assert part == "the only device lacks memory: largest free is 75%, 80% asked" + HELD
 
 
 def test_of_a_device_in_use_its_size_is_told_too() -> None:
@@ -141,7 +141,8 @@ def test_of_a_device_in_use_its_size_is_told_too() -> None:
 
     assert (
         found
-        == "the only device lacks memory: largest free is 20 GiB of 24 GiB, 22000 MiB asked" + HELD
+        == "the only device lacks memory: largest free is 20 GiB of 24 GiB, 22000 MiB requested"
+        + HELD
     )
 
 
@@ -149,8 +150,8 @@ def test_several_reasons_are_told_one_after_the_other() -> None:
     found = said(pod(gpu=1, gpumem=1000, gpucores=60), card("a", memory=10), card("b", cores=50))
 
     assert found == (
-        "1 of 2 devices lacks cores: most free are 50, 60 asked; "
-        "1 of 2 devices lacks memory: largest free is 10 MiB, 1000 MiB asked"
+        "1 of 2 devices lacks cores: largest free is 50, 60 requested; 1 of 2 devices lacks "
+        "memory: largest free is 10 MiB, 1000 MiB requested"
     )
 
 
@@ -164,27 +165,27 @@ def test_each_reason_of_devices_has_its_sentence() -> None:
         "the only device is of a type or mode that the pod does not accept: NVIDIA-T4"
     )
     assert said(pod(gpu=1, gpumem=10, annotations=named), card("a")) == (
-        "the only device is not one that the pod names"
+        "the only device is excluded by the pod's UUID filter"
     )
     assert said(
         pod(gpu=1, gpumem=10), card("a", is_healthy=False), card("b", is_healthy=False)
     ) == ("both devices are unhealthy")
     assert said(pod(gpu=1, gpumem=10), card("a", slots=1), placed=(shared,)) == (
-        "the only device has as many containers as may share one (1)" + HELD
+        "the only device has reached the limit of containers per device (1)" + HELD
     )
     assert said(pod(gpu=1, gpumem=10, gpucores=100), card("a"), placed=(shared,)) == (
-        "the only device lacks cores: most free are 99, 100 asked" + HELD
+        "the only device lacks cores: largest free is 99, 100 requested" + HELD
     )
     assert (
         said(pod(gpu=1, gpumem=10), card("a"), placed=(full,))
-        == "the only device has no core left" + HELD
+        == "the only device has no free cores" + HELD
     )
     assert said(pod(gpu=2, gpumem=10), card("a"), card("b", is_healthy=False)) == (
-        "1 of 2 devices would do, 2 asked; 1 of 2 devices is unhealthy"
+        "1 of 2 devices would fit, 2 requested; 1 of 2 devices is unhealthy"
     )
     assert (
         said(pod(gpu=2, gpumem=10), card("a"))
-        == "the node has 1 device of type NVIDIA-A10, 2 asked"
+        == "the node has 1 device of type NVIDIA-A10, 2 requested"
     )
 
 
@@ -194,13 +195,13 @@ def test_a_device_that_is_in_use_cannot_be_had_alone() -> None:
 
     found = said(pod(gpu=1, gpumem=10, annotations=alone), card("a"), placed=(shared,))
 
-    assert found == "the only device is in use, and the pod wants its devices for itself" + HELD
+    assert found == "the only device is in use, and the pod requires exclusive access" + HELD
 
 
 def test_a_node_without_devices_is_told_as_such() -> None:
     (found,) = sentences(pod(gpu=1, gpumem=10), node())
 
-    assert found.startswith("no NVIDIA device is registered there")
+    assert found.startswith("no NVIDIA device is registered; if the node")
 
 
 # Sentences about rules
@@ -210,21 +211,21 @@ def test_each_rule_of_the_scheduler_has_its_sentence() -> None:
     wanted = {"zone": "a"}
 
     assert sentences(pod(cpu=2, memory="2Gi"), node(cpu=1, memory="1Gi")) == [
-        "cpu: largest free is 1 of 1, 2 asked; memory: largest free is 1Gi of 1Gi, 2Gi asked"
+        "cpu: largest free is 1 of 1, 2 requested; memory: largest free is 1Gi of 1Gi, 2Gi requested"
     ]
     assert sentences(pod(others={"example.com/x": 1}), node()) == ["no node has example.com/x"]
-    assert sentences(pod(), node(pods=0)) == [
-        "no room for another pod: 0 may run on a node, and as many do"
-    ]
+    assert sentences(pod(), node(pods=0)) == ["the limit of 0 pods per node is reached"]
     assert sentences(pod(selector=wanted), node(labels={"zone": "b"})) == [
-        "the pod wants zone=a; here it is b"
+        "the pod requires zone=a; the node's label is b"
     ]
-    assert sentences(pod(selector=wanted), node()) == ["the pod wants zone=a; here it is not set"]
+    assert sentences(pod(selector=wanted), node()) == [
+        "the pod requires zone=a; the node's label is not set"
+    ]
     assert sentences(pod(terms=(term("zone", "Exists"),)), node()) == [
-        "the labels meet no term of the required node affinity: zone Exists"
+        "the labels match no term of the required node affinity: zone Exists"
     ]
     assert sentences(pod(), node(is_unschedulable=True)) == [
-        "the node is cordoned; kubectl uncordon undoes that"
+        "the node is cordoned; run kubectl uncordon"
     ]
 
 
@@ -233,7 +234,7 @@ def test_a_resource_that_only_other_nodes_have_is_told_as_such() -> None:
 
     found = sentences(pod(others={"example.com/x": 1}), *nodes)
 
-    assert "the node has no example.com/x, 1 asked" in found
+    assert "the node has no example.com/x, 1 requested" in found
 
 
 def test_an_ask_that_makes_no_sense_says_what_to_write() -> None:
@@ -241,5 +242,5 @@ def test_an_ask_that_makes_no_sense_says_what_to_write() -> None:
         pod(gpu=1, others={"nvidia.com/gpumem": "16Gi"})
     )
 
-    assert [each.sentence for each in found.verdicts] == ["memory is counted in MiB: write 16384"]
+    assert [each.sentence for each in found.verdicts] == ["the unit is MiB; use 16384"]
     assert found.changes == ()

@@ -20,7 +20,7 @@ def test_as_much_device_memory_is_asked_as_a_card_has_free() -> None:
 
     found = changes(pod(gpu=1, gpumem=20_000), node("n1", cards=cards(1)), placed=(taken,))
 
-    assert [each.text for each in found] == ["ask nvidia.com/gpumem: 14575 instead of 20000"]
+    assert [each.text for each in found] == ["request nvidia.com/gpumem: 14575 instead of 20000"]
     assert found[0].node == "n1"
     assert found[0].size == (20_000 - 14_575) / 20_000
 
@@ -28,7 +28,7 @@ def test_as_much_device_memory_is_asked_as_a_card_has_free() -> None:
 def test_fewer_cards_are_asked_where_a_node_has_fewer() -> None:
     found = changes(pod(gpu=4, gpumem=1000), node(cards=cards(2)))
 
-    assert [each.text for each in found] == ["ask nvidia.com/gpu: 2 instead of 4"]
+    assert [each.text for each in found] == ["request nvidia.com/gpu: 2 instead of 4"]
 
 
 def test_fewer_cores_are_asked() -> None:
@@ -38,7 +38,7 @@ def test_fewer_cores_are_asked() -> None:
         pod(gpu=1, gpumem=1000, gpucores=50), node("n1", cards=cards(1)), placed=(taken,)
     )
 
-    assert [each.text for each in found] == ["ask nvidia.com/gpucores: 30 instead of 50"]
+    assert [each.text for each in found] == ["request nvidia.com/gpucores: 30 instead of 50"]
 
 
 def test_a_whole_card_becomes_a_part_of_one_without_all_its_cores() -> None:
@@ -46,19 +46,21 @@ def test_a_whole_card_becomes_a_part_of_one_without_all_its_cores() -> None:
 
     found = changes(pod(gpu=1, gpucores=100), node("n1", cards=cards(1)), placed=(taken,))
 
-    assert [each.text for each in found] == ["ask nvidia.com/gpumem-percentage: 75 instead of 100"]
+    assert [each.text for each in found] == [
+        "request nvidia.com/gpumem-percentage: 75 instead of 100"
+    ]
 
 
 def test_less_cpu_is_asked_to_the_thousandth_of_a_core() -> None:
     found = changes(pod(cpu=9), node(cpu="7777m"))
 
-    assert [each.text for each in found] == ["ask cpu: 7777m instead of 9"]
+    assert [each.text for each in found] == ["request cpu: 7777m instead of 9"]
 
 
 def test_less_memory_is_asked_in_whole_mebibytes() -> None:
     found = changes(pod(memory="3Gi"), node(memory=str((2 << 30) + 5)))
 
-    assert [each.text for each in found] == ["ask memory: 2Gi instead of 3Gi"]
+    assert [each.text for each in found] == ["request memory: 2Gi instead of 3Gi"]
 
 
 def test_a_resource_of_the_pod_as_a_whole_is_lowered_too() -> None:
@@ -67,7 +69,7 @@ def test_a_resource_of_the_pod_as_a_whole_is_lowered_too() -> None:
 
     found = changes(whole, node(cpu=2))
 
-    assert [each.text for each in found] == ["ask cpu: 2 instead of 4"]
+    assert [each.text for each in found] == ["request cpu: 2 instead of 4"]
 
 
 def test_nothing_is_told_where_no_amount_would_do() -> None:

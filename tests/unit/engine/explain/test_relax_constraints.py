@@ -72,7 +72,7 @@ def test_a_field_of_a_term_is_a_condition_like_others() -> None:
 def test_an_affinity_without_terms_says_that_no_node_meets_it() -> None:
     found = changes(pod(terms=()), node())
 
-    assert "it has no term, so no node meets it" in found[0].text
+    assert "it is empty and matches no node" in found[0].text
 
 
 def test_an_annotation_is_dropped_with_the_types_that_would_do_then() -> None:
@@ -114,7 +114,7 @@ def test_terms_about_other_pods_are_dropped_one_by_one() -> None:
     assert found == [
         "drop the required pod anti-affinity over zone to pods with app=a",
         "drop the required pod affinity over zone to pods with app=b",
-        "drop the topology spread constraint over rack, or let it be ScheduleAnyway",
+        "drop the topology spread constraint over rack, or set it to ScheduleAnyway",
     ]
 
 

@@ -75,7 +75,7 @@ def test_a_group_of_all_or_none_gets_all_its_nodes() -> None:
 
     proposed, _ = told(pod(cpu=2), whole)
 
-    assert proposed == ["add all 4 nodes, as it has none or all of them, to group whole (0 → 4)"]
+    assert proposed == ["add all 4 nodes (zero-or-max scaling) to group whole (0 → 4)"]
 
 
 def changes_of(who: Pod, *groups: NodeGroup) -> list[tuple[str, str]]:
@@ -94,8 +94,8 @@ def test_where_no_group_takes_the_pod_it_may_ask_as_much_as_a_new_node_has() -> 
     found = changes_of(pod(gpu=1, gpumem=30_000), larger)
 
     assert found == [
-        ("ask nvidia.com/gpumem: 24576 instead of 30000", "a new node of larger"),
-        ("ask nvidia.com/gpumem: 1000 instead of 30000", "n1"),
+        ("request nvidia.com/gpumem: 24576 instead of 30000", "a new node of larger"),
+        ("request nvidia.com/gpumem: 1000 instead of 30000", "n1"),
     ]
 
 

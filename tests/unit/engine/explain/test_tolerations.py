@@ -67,7 +67,7 @@ def test_a_node_in_trouble_is_to_be_brought_back() -> None:
 
     assert [each.text for each in found] == [
         "tolerate the taint new:NoSchedule",
-        "bring node n1 back, which is tainted node.kubernetes.io/not-ready:NoExecute",
+        "restore node n1, which is tainted node.kubernetes.io/not-ready:NoExecute",
     ]
 
 

@@ -136,7 +136,7 @@ def test_an_ask_that_makes_no_sense_is_denied_with_the_remedy() -> None:
     answer = admit(pod("p", others={"nvidia.com/gpu": 1, "nvidia.com/gpumem": "16Gi"}))
 
     assert answer.code == 403
-    assert answer.message.endswith("memory is counted in MiB: write 16384")
+    assert answer.message.endswith("the unit is MiB; use 16384")
 
 
 def test_a_quota_that_would_be_exceeded_denies_a_pod() -> None:

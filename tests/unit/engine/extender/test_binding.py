@@ -270,7 +270,7 @@ def test_a_filter_does_not_move_a_pod_whose_bind_has_a_request_in_flight() -> No
     again = cluster.filter(asking("p"), ["n2"])
     cluster.perform(locking)
 
-    assert again.error == "pod default/p is being bound already"
+    assert again.error == "pod default/p is already being bound"
     assert cluster.answers == {"default/p": ""}
     assert (cluster.used("n1"), cluster.used("n2")) == ({"GPU-n1": (1, 1000, 0)}, {})
 
@@ -614,7 +614,7 @@ def test_a_bind_that_is_asked_for_twice_is_answered_as_what_it_is() -> None:
 
     waiting = cluster.bind("default/b", "n1")
 
-    assert waiting == "pod default/b is being bound already"
+    assert waiting == "pod default/b is already being bound"
     assert cluster.bind("default/a", "n1") == ""
     assert cluster.bind("default/a", "n2") == 'pod "a" not found'
 
@@ -655,7 +655,7 @@ def test_more_binds_than_may_wait_for_one_node_are_refused() -> None:
 
     assert answers[0] == ""
     assert answers[1:-1] == [None] * 1024
-    assert str(answers[-1]).startswith("too many pods wait for node n1")
+    assert str(answers[-1]).startswith("too many pods are waiting for node n1")
     cluster.wait(30)
     assert len(cluster.answers) == 1026
 

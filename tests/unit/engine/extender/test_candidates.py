@@ -103,7 +103,7 @@ def test_a_bind_to_a_node_that_has_filled_up_fails_with_its_reason_and_holds_not
 
     assert first == ""
     assert second == (
-        "node n1 does not take pod default/b (1/1 CardInsufficientMemory): it is scheduled again"
+        "node n1 cannot fit pod default/b (1/1 CardInsufficientMemory); it will be rescheduled"
     )
     assert cluster.used("n1") == {"GPU-n1": (1, 12000, 0)}
     assert uid("b") not in cluster.live.holders
@@ -119,7 +119,7 @@ def test_a_bind_to_a_node_without_devices_fails_with_its_reason() -> None:
     error = cluster.bind(uid("train"), "bare")
 
     assert error is not None
-    assert "node bare does not take pod default/train (node unregistered)" in error
+    assert "node bare cannot fit pod default/train (node unregistered)" in error
 
 
 @pytest.mark.parametrize("failing", [PatchPod, CreateBinding])

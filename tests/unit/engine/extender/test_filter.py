@@ -450,7 +450,7 @@ def test_a_pod_that_is_bound_already_is_not_given_other_devices() -> None:
 
     answer = cluster.live.filter(wanted, ["n1", "n2"], now_s=NOW_S)
 
-    assert answer.error == "pod default/p is bound to node n1 already"
+    assert answer.error == "pod default/p is already bound to node n1"
     assert cluster.used("n1") == {"GPU-a": (1, 1000, 0)}
 
 

@@ -96,7 +96,7 @@ def test_a_bind_that_nobody_holds_devices_for_is_told_to_schedule_again() -> Non
 
     error = cluster.bind(P, "n1")
 
-    assert error == "pod default/p has no devices reserved on node n1: it is scheduled again"
+    assert error == "pod default/p has no devices reserved on node n1; it will be rescheduled"
     assert cluster.events()[-1] == f"BindingFailed: {error}"
     assert cluster.used("n1") == {}
     assert NODE_LOCK not in cluster.nodes["n1"].annotations
@@ -172,7 +172,7 @@ def test_a_pod_that_is_filtered_twice_is_bound_to_its_second_node_only() -> None
     second = cluster.bind(P, "n2")
 
     assert first == (
-        "pod default/p has its devices reserved on node n2, not on n1: it is scheduled again"
+        "pod default/p has its devices reserved on node n2, not on n1; it will be rescheduled"
     )
     assert second == ""
     assert cluster.used("n1") == {}
@@ -243,7 +243,7 @@ def test_nothing_is_bound_by_a_process_that_has_lost_the_lead_while_it_waited() 
     cluster.annotate("n1", {NODE_LOCK: None})
 
     assert waiting is None
-    assert cluster.answers[P] == "this replica does not lead any more: the pod is scheduled again"
+    assert cluster.answers[P] == "this replica is no longer the leader; the pod will be rescheduled"
     assert NODE_LOCK not in cluster.nodes["n1"].annotations
     assert pod_patches(cluster) == []
 
@@ -259,7 +259,7 @@ def test_devices_that_another_scheduler_has_given_away_meanwhile_are_not_bound()
     error = cluster.bind(P, "n1")
 
     assert error == (
-        "device GPU-n1 of node n1 has been given to another pod meanwhile: the pod is scheduled again"
+        "device GPU-n1 of node n1 was allocated to another pod; the pod will be rescheduled"
     )
     assert NODE_LOCK not in cluster.nodes["n1"].annotations
     assert cluster.pods[P].node_name == ""
@@ -295,7 +295,7 @@ def test_a_pod_that_somebody_else_binds_unwritten_is_told_what_to_configure() ->
     cluster.change(P, node_name="n1")
 
     assert cluster.events()[-1].startswith(
-        "BindingFailed: the pod was bound before its devices were written on it"
+        "BindingFailed: the pod was bound before its allocation was written"
     )
     assert "reservationWrittenAt" in cluster.events()[-1]
     assert cluster.used("n1") == {}

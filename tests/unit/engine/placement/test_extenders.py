@@ -129,9 +129,9 @@ def test_reasons_are_kept_and_the_unresolvable_one_wins() -> None:
     answers = asked([Scripted(lambda _: answer, name="lic")], "a", "b", "c", "d")
 
     assert answers == [
-        Rejection(rule=RULE, reasons=("no licence",), detail="says extender lic"),
+        Rejection(rule=RULE, reasons=("no licence",), detail="from extender lic"),
         Rejection(
-            rule=RULE, reasons=("wrong rack",), is_unresolvable=True, detail="says extender lic"
+            rule=RULE, reasons=("wrong rack",), is_unresolvable=True, detail="from extender lic"
         ),
         Rejection(
             rule=RULE, reasons=("node(s) filtered out by extender lic",), is_unresolvable=True

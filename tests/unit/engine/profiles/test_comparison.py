@@ -153,7 +153,7 @@ def test_the_first_difference_is_told_with_position_and_both_values() -> None:
 
     text = compare_inventory(nvidia(cards()), {"NVIDIA": Inventory("NVIDIA", found)}).text
 
-    assert text == "NVIDIA device 1: memoryMiB is 5, 24576 promised, and 1 more differs"
+    assert text == "NVIDIA device 1: memoryMiB is 5, expected 24576, and 1 more differs"
 
 
 DEVICES = st.builds(

@@ -61,7 +61,7 @@ def test_a_node_with_less_is_quarantined_and_degrades_its_profile() -> None:
     (mismatch,) = seen.status().mismatches
     assert (mismatch.node, mismatch.message) == (
         "n2",
-        "NVIDIA devices: count is 1, 2 promised.",
+        "NVIDIA devices: count is 1, expected 2.",
     )
     assert seen.machine.differing == {"count": 1}
 

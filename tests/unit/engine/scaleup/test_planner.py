@@ -132,7 +132,7 @@ def test_a_plan_says_how_far_it_is_and_answers_the_same() -> None:
     assert watching.begun == [
         "Planning: step 1",
         "Planning: step 2",
-        "Explaining what fits nowhere",
+        "Explaining unschedulable pods",
     ]
     assert watching.counts == [(1, 4), (2, 4), (2, 4), (3, 4)]
 
@@ -284,7 +284,7 @@ class HastyClock:
 def test_running_out_of_time_is_told_so() -> None:
     answer = planned([pod("p")], [sized("g", SMALL)], clock=HastyClock())
 
-    assert answer.stuck[0].on_groups[0][1].text == "time limit of the estimate reached"
+    assert answer.stuck[0].on_groups[0][1].text == "estimation time limit reached"
 
 
 def test_every_group_takes_what_only_it_can_take() -> None:
@@ -312,8 +312,8 @@ def test_objections_count_the_pods_that_a_group_refuses() -> None:
     ((name, found),) = answer.objections
     assert name == "g"
     assert [(refusal.text, refusal.detail, count) for refusal, count in found] == [
-        ("Insufficient cpu", "10 cpu asked, 4 free", 5),
-        ("Insufficient cpu", "9 cpu asked, 4 free", 3),
+        ("Insufficient cpu", "10 cpu requested, 4 free", 5),
+        ("Insufficient cpu", "9 cpu requested, 4 free", 3),
     ]
 
 
@@ -380,7 +380,7 @@ def test_groups_are_looked_up_by_their_first_of_equals() -> None:
     answer = planned([pod("p", cpu=4)], [sized("b", SMALL), sized("a", SMALL)])
 
     assert answer.sizes == (("b", 0, 1), ("a", 0, 0))
-    assert answer.steps[0].rejected == (("a", "as good as b, which is named first"),)
+    assert answer.steps[0].rejected == (("a", "tied with b, which is listed first"),)
 
 
 def test_without_groups_everything_is_stuck() -> None:
@@ -399,7 +399,7 @@ def test_similar_groups_grow_together() -> None:
     answer = planned(pending, groups, manner=BALANCING)
 
     assert answer.sizes == (("a", 0, 3), ("b", 1, 3))
-    assert answer.steps[1].why == "shares what a would get, being similar to it"
+    assert answer.steps[1].why == "balanced with similar group a"
     assert sum(len(each.pods) for step in answer.steps for each in step.nodes) == 5
     assert answer.stuck == ()
 
@@ -617,7 +617,7 @@ def test_nodes_that_shut_pods_out_once_they_are_there_together_are_not_planned()
 
     assert answer.sizes == (("g", 0, 0), ("h", 0, 0))
     assert {refusal.text for _, refusal in answer.stuck[0].on_groups} == {
-        "new nodes that come up together take none of the pods"
+        "no pod fits when the new nodes are added together"
     }
 
 
@@ -630,4 +630,4 @@ def test_a_plan_that_takes_too_many_steps_says_so() -> None:
 
     (left,) = answer.stuck
     assert len(left.pods) == 1
-    assert left.on_groups[0][1].text == f"a plan takes at most {ROUNDS_MAX} steps"
+    assert left.on_groups[0][1].text == f"plan limit of {ROUNDS_MAX} steps reached"

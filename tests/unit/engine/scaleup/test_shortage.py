@@ -16,7 +16,7 @@ def test_a_shortage_says_what_was_asked_and_what_is_free() -> None:
 
     text = describe_shortage(refusal("Insufficient cpu", "Insufficient memory"), wanted, free)
 
-    assert text == "12500m cpu asked, 7900m free, 64Gi memory asked, 31233Mi free"
+    assert text == "12500m cpu requested, 7900m free, 64Gi memory requested, 31233Mi free"
 
 
 def test_a_resource_that_the_node_lacks_is_free_zero_times() -> None:
@@ -24,7 +24,7 @@ def test_a_resource_that_the_node_lacks_is_free_zero_times() -> None:
 
     text = describe_shortage(refusal("Insufficient example.com/dongle"), wanted, {})
 
-    assert text == "2 example.com/dongle asked, 0 free"
+    assert text == "2 example.com/dongle requested, 0 free"
 
 
 def test_a_node_full_of_pods_has_no_numbers() -> None:

@@ -240,17 +240,18 @@ def test_a_profile_that_is_named_but_missing_is_said_to_be() -> None:
     template = built(group(template=node("described"), profile="named"), profiles=[profile()])
 
     assert (
-        refusal(template).text == "device profile missing: named is named, but is not in the input"
+        refusal(template).text
+        == "device profile missing: named is referenced but is not in the input"
     )
 
 
 def test_a_profile_that_is_degraded_promises_nothing_for_a_group_without_nodes() -> None:
-    degraded = replace(profile("bad"), degraded="On n1 NVIDIA devices: count is 1, 2 promised.")
+    degraded = replace(profile("bad"), degraded="Node n1: NVIDIA devices: count is 1, expected 2.")
 
     template = built(group(template=node("described")), profiles=[degraded])
 
     assert refusal(template).text == (
-        "device profile degraded: bad: On n1 NVIDIA devices: count is 1, 2 promised."
+        "device profile degraded: bad: Node n1: NVIDIA devices: count is 1, expected 2."
     )
 
 

@@ -99,7 +99,7 @@ def test_clones_follow_until_the_next_would_ask_for_too_much() -> None:
 
 
 def test_the_number_of_clones_is_bounded() -> None:
-    with pytest.raises(UnusableTraceError, match=r"^It takes 20 pods or more to ask for that many"):
+    with pytest.raises(UnusableTraceError, match=r"^The target GPU demand needs 20 pods or more"):
         tune_arrivals(
             [0],
             [trace_pod()],
@@ -174,9 +174,7 @@ def test_a_recording_gives_order_clones_and_ranks() -> None:
 
 
 def test_a_recording_of_other_pods_is_refused() -> None:
-    with pytest.raises(
-        UnusableTraceError, match=r"^q comes in the recording but is not in the list"
-    ):
+    with pytest.raises(UnusableTraceError, match=r"^q is in the recording but not in the pod list"):
         recorded_workload(NODES, PODS, arrivals=[("q", False)], ranks=["n0", "n1", "n2"])
 
 
@@ -191,17 +189,17 @@ def test_a_recording_of_other_nodes_is_refused(ranks: list[str], message: str) -
 
 @pytest.mark.parametrize("tune", [-1, math.inf, math.nan])
 def test_a_share_that_is_no_number_is_refused(tune: float) -> None:
-    with pytest.raises(UnusableTraceError, match="is no number from 0 on"):
+    with pytest.raises(UnusableTraceError, match="must be a finite number, 0 or greater"):
         seeded_workload(NODES, PODS, seed=1, tune=tune)
 
 
 def test_clones_of_pods_without_gpus_never_ask_for_more() -> None:
     pods = [trace_pod(gpus=0, milli=0)]
 
-    with pytest.raises(UnusableTraceError, match="No pod asks for a GPU"):
+    with pytest.raises(UnusableTraceError, match="No pod requests a GPU"):
         seeded_workload(NODES, pods, seed=1, tune=1)
 
 
 def test_nodes_without_gpus_cannot_be_measured() -> None:
-    with pytest.raises(UnusableTraceError, match="The nodes have no GPU"):
+    with pytest.raises(UnusableTraceError, match="The trace has no GPUs"):
         seeded_workload([trace_node(gpus=0)], PODS, seed=1, tune=0)

@@ -21,21 +21,25 @@ def detail(wanted: Pod, node: DeviceView) -> str:
 @pytest.mark.parametrize(
     ("wanted", "node", "expected"),
     [
-        (pod(container(count=1)), view(chip(memory_mib=100)), "65536 MiB asked, 100 MiB a card"),
+        (
+            pod(container(count=1)),
+            view(chip(memory_mib=100)),
+            "65536 MiB requested, 100 MiB per card",
+        ),
         (
             pod(container(count=1)),
             view(chip(), uses=[DeviceUsage(memory_mib=1)]),
-            "65536 MiB asked, less is free of 65536 MiB a card",
+            "65536 MiB requested, not enough free of 65536 MiB per card",
         ),
         (
             pod(container(count=2)),
             view(chip()),
-            "2 cards asked, 1 on the node: Ascend910B3, Ascend910B3 asked",
+            "2 cards requested, 1 on the node: Ascend910B3, Ascend910B3 asked",
         ),
         (
             pod(container("main", C, count=2)),
             view(chip("a", word=C), chip("b", word=C, index=2)),
-            "2 cards asked, 2 on the node, in whole modules of two",
+            "2 cards requested, 2 on the node, in whole modules of two",
         ),
         (
             pod(container(count=1, memory=5, core=50), annotations=SOFT),
@@ -45,12 +49,12 @@ def detail(wanted: Pod, node: DeviceView) -> str:
         (
             pod(container(count=1, memory=5, core=50), annotations=SOFT),
             view(chip(mode="hami-core"), uses=[DeviceUsage(cores=60)]),
-            "50 cores asked, fewer are free of 100 a card",
+            "50 cores requested, not enough free of 100 per card",
         ),
         (
             pod(container(count=1), annotations={"hami.io/use-Ascend910B3-uuid": "x"}),
             view(*chips("a", "b")),
-            "card x asked; the node has a, b",
+            "card x requested; the node has a, b",
         ),
         (pod(container(count=1)), view(chip("a", is_healthy=False)), "unhealthy: a"),
     ],

@@ -30,18 +30,18 @@ def detail(limits: Limits, devices: list[Device], notes: dict[str, str] | None =
 @pytest.mark.parametrize(
     ("limits", "notes", "text"),
     [
-        ({"gpu": 1, "mem": 12000}, {}, "12000 MiB asked, 11441 MiB a card"),
-        ({"gpu": 9, "mem": 1}, {}, "9 cards asked, 2 on the node"),
+        ({"gpu": 1, "mem": 12000}, {}, "12000 MiB requested, 11441 MiB per card"),
+        ({"gpu": 9, "mem": 1}, {}, "9 cards requested, 2 on the node"),
         ({"gpu": 1, "mem": 1}, {"nvidia.com/use-gputype": "V100"},
-         "type V100 asked; the node has NVIDIA-A10"),
+         "type V100 requested; the node has NVIDIA-A10"),
         ({"gpu": 1, "mem": 1}, {"nvidia.com/nouse-gputype": "A10"},
-         "type A10 unwanted; the node has NVIDIA-A10"),
+         "type A10 excluded; the node has NVIDIA-A10"),
         ({"gpu": 1, "mem": 1}, {"nvidia.com/vgpu-mode": "mig"},
-         "mode mig asked, hami-core registered; the node has NVIDIA-A10"),
+         "mode mig requested, hami-core registered; the node has NVIDIA-A10"),
         ({"gpu": 1, "mem": 1}, {"nvidia.com/use-gpuuuid": "GPU-x"},
-         "card GPU-x asked; the node has GPU-a, GPU-b"),
+         "card GPU-x requested; the node has GPU-a, GPU-b"),
         ({"gpu": 1, "mem": 1}, {"nvidia.com/nouse-gpuuuid": "GPU-a,GPU-b"},
-         "card GPU-a, GPU-b unwanted; the node has GPU-a, GPU-b"),
+         "card GPU-a, GPU-b excluded; the node has GPU-a, GPU-b"),
     ],
 )  # fmt: skip
 def test_what_was_asked_stands_beside_what_there_is(
@@ -53,12 +53,15 @@ def test_what_was_asked_stands_beside_what_there_is(
 def test_cards_of_several_sizes_are_named_as_a_span() -> None:
     devices = [card("a", memory_mib=8192), card("b", memory_mib=11441)]
 
-    assert detail({"gpu": 1, "mem": 12000}, devices) == "12000 MiB asked, 8192 to 11441 MiB a card"
+    assert (
+        detail({"gpu": 1, "mem": 12000}, devices)
+        == "12000 MiB requested, 8192 to 11441 MiB per card"
+    )
 
 
 def test_too_few_cores_are_told() -> None:
     assert detail({"gpu": 1, "mem": 1, "cores": 60}, [card(cores=50)]) == (
-        "60 cores asked, 50 a card"
+        "60 cores requested, 50 per card"
     )
 
 
@@ -74,10 +77,10 @@ def test_sick_and_cordoned_cards_are_named() -> None:
 @pytest.mark.parametrize(
     ("limits", "text"),
     [
-        ({"gpu": 1, "mem": 5000}, "5000 MiB asked, less is free of 24576 MiB a card"),
+        ({"gpu": 1, "mem": 5000}, "5000 MiB requested, not enough free of 24576 MiB per card"),
         (
             {"gpu": 1, "pct": 50},
-            "50 % of a card's memory asked, less is free of 24576 MiB a card",
+            "50 % of card memory requested, not enough free of 24576 MiB per card",
         ),
     ],
 )
@@ -100,7 +103,7 @@ def test_taken_slots_and_cores_are_told() -> None:
 
     assert FAMILY.detail(wish, inventory(card()), full) == "10 containers may share a card"
     assert FAMILY.detail(wish, inventory(card()), busy) == (
-        "60 cores asked, fewer are free of 100 a card"
+        "60 cores requested, not enough free of 100 per card"
     )
 
 

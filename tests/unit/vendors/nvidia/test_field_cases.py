@@ -162,7 +162,7 @@ def test_fc_008_the_remedy_is_named() -> None:
     refusal = FAMILY.ask(pod(container(gpu=1, mem="16Gi")))
 
     assert isinstance(refusal, Rejection)
-    assert refusal.detail == "memory is counted in MiB: write 16384"
+    assert refusal.detail == "the unit is MiB; use 16384"
 
 
 def test_fc_009_allow_and_deny_lists_of_types_apply_together() -> None:
@@ -442,7 +442,7 @@ def test_fc_016_every_card_counts_for_the_quota() -> None:
     assert node == "n1"
     assert cluster.used() == {GPUMEM: 4096, GPUCORES: 40}
     assert denied is not None
-    assert "1 asked, 4096 of 4096 used" in denied.detail
+    assert "1 requested, 4096 of 4096 used" in denied.detail
 
 
 def test_fc_017_whole_cards_and_parts_of_them_count_for_the_quota() -> None:

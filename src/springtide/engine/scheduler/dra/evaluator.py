@@ -28,7 +28,7 @@ from springtide.model.claim_usage import DevicePoolUsage
 from springtide.model.resource_claims import ALL
 from springtide.model.resource_slices import PoolName
 
-TOGETHER = "each request could be met alone, but not all of them together"
+TOGETHER = "each request can be satisfied alone, but not all together"
 
 CANNOT_ALLOCATE: Final = "cannot allocate all claims"
 INVALID_POOLS: Final = "invalid resource pools were encountered"
@@ -76,7 +76,7 @@ class _AvailableDevices:
             before, left = left, list(filter(passes, left))
             if len(left) < requested:
                 count = f"{len(left)} of {len(before)}" if before else "none"
-                return f"{requested} device{'s' * (requested > 1)} asked, {count} {what}"
+                return f"{requested} device{'s' * (requested > 1)} requested, {count} {what}"
         return ""
 
     def _conditions(
@@ -84,13 +84,13 @@ class _AvailableDevices:
     ) -> Iterator[tuple[str, Callable[[PoolDevice], bool]]]:
         own_class, tolerated = wanted.device_class, wanted.request.tolerations
         yield f"of class {own_class.name}", self._selected(own_class.selectors)
-        yield "as its selectors ask", self._selected(wanted.request.selectors)
+        yield "matching its selectors", self._selected(wanted.request.selectors)
         yield (
             "without taints",
             lambda each: first_untolerated(each.device.taints, tolerated) is None,
         )
         yield (
-            "with the capacity",
+            "with enough capacity",
             lambda each: capacity.consumption(each.device, wanted.capacity) is not None,
         )
         yield "free", lambda each: self._choices.is_free(claim, wanted, each)

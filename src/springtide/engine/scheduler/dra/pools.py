@@ -202,7 +202,7 @@ def _validation_error(slices: Sequence[ResourceSlice], counters: Sequence[Counte
     consumed = (use for each in slices for device in each.devices for use in device.consumes)
     for use in consumed:
         if use.name not in sets:
-            return f"there is no counter set {use.name}"
+            return f"unknown counter set {use.name}"
         if any(counter not in sets[use.name] for counter, _ in use.counters):
             return f"a counter of the set {use.name} does not exist"
     return ""

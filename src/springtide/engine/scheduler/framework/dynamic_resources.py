@@ -39,7 +39,7 @@ class DynamicResources:
     def __init__(
         self, objects: DraObjects | None = None, selectors: DeviceSelectors | None = None
     ) -> None:
-        assert objects is None or selectors is not None, "devices are found by their selectors"
+        assert objects is None or selectors is not None, "DRA objects require a selector evaluator"
         self._allocator = (
             ClaimAllocator(objects, selectors)
             if objects is not None and selectors is not None

@@ -210,7 +210,7 @@ class Framework:
             assert (
                 not isinstance(again, PreFilterReject | PluginFailure)
                 or plugin.name in self._unprepared
-            ), "a rejection is about the ask itself"
+            ), "PreFilter rejections must depend only on the pod"
             if isinstance(again, PreFilterSuccess) and plugin.name not in self._disabled:
                 checks.append((code, again.check))
         if not checks and not prepared.cluster_checks:

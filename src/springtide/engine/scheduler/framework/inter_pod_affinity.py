@@ -142,7 +142,7 @@ class _AffinityCheck:
         self._is_first = is_first
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        assert ledger.count == len(self._any_codes()), "the ask must be prepared again"
+        assert ledger.count == len(self._any_codes()), "the PreFilter state is stale"
         far: Bool = np.zeros(len(selected.rows), np.bool_)
         for codes, has in self._wanted:
             here = codes[selected.cells]

@@ -95,7 +95,7 @@ class FilterRunner:
 
     def verdicts_now(self, rows: Rows) -> FilterResults:
         """Filter rows in their current state. Several rows require `is_by_row`."""
-        assert self.is_by_row or len(rows) <= 1, "a trial on one row is seen from the others"
+        assert self.is_by_row or len(rows) <= 1, "these rows are not independent"
         return self._with_nominees(self._evaluate(self._now(), rows), rows)
 
     def told(self, verdicts: FilterResults, index: int) -> Rejection | None:

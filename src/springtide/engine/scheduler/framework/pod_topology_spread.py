@@ -117,7 +117,7 @@ class _SpreadCheck:
         self._spread = spread
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        assert ledger.count == len(self._spread[0][0]), "the ask must be prepared again"
+        assert ledger.count == len(self._spread[0][0]), "the PreFilter state is stale"
         rejected: Bool = np.zeros(len(selected.rows), np.bool_)
         unlabelled: Bool = np.zeros(len(selected.rows), np.bool_)
         for codes, full in self._spread:

@@ -81,7 +81,7 @@ class PreFilterBuilder:
     def read(self, elsewhere: Hashable) -> None:
         """Record cross-node state. At most one plugin may have any."""
         if elsewhere is not None:
-            assert self._elsewhere is None, "two rules read other rows"
+            assert self._elsewhere is None, "only one plugin may have cross-node state"
             self._elsewhere = elsewhere
             self._is_lasting = False
 

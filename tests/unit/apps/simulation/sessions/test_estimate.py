@@ -59,7 +59,7 @@ def test_pods_that_fit_nowhere_are_told_with_the_reason_of_every_template() -> N
 
     assert answer["nowhere"] == [0]
     left = {each["template"]: each["left"] for each in answer["estimates"]}
-    assert left["a"][0]["reason"].startswith("1/1 CardInsufficientMemory: 30000 MiB asked")
+    assert left["a"][0]["reason"].startswith("1/1 CardInsufficientMemory: 30000 MiB requested")
     assert left["a"][0] | {"reason": ""} == {
         "group": 0, "pods": 3, "reason": "", "unresolvable": True,
     }  # fmt: skip

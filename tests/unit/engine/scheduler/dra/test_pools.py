@@ -47,7 +47,7 @@ def test_a_pool_is_incomplete_while_a_slice_is_missing() -> None:
     ("slices", "fault"),
     [
         ([resource_slice(dra_device("x"), dra_device("x"))], "two devices have the same name"),
-        ([resource_slice(dra_device("x", takes={"slices": "1"}))], "there is no counter set set"),
+        ([resource_slice(dra_device("x", takes={"slices": "1"}))], "unknown counter set set"),
         (
             [resource_slice(dra_device("x", takes={"slices": "1"}), shared={"memory": "1"})],
             "a counter of the set set does not exist",

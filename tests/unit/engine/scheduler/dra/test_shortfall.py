@@ -37,16 +37,26 @@ def lacks(asked: ClaimContent, *slices: ResourceSlice, used: str = "") -> str:
 @pytest.mark.parametrize(
     ("asked", "slices", "used", "told"),
     [
-        (request(), (), "", "1 device asked, none of class gpu"),
-        (request(count=3), (TWO,), "", "3 devices asked, 2 of 2 of class gpu"),
-        (request(selector="model=c"), (TWO,), "", "1 device asked, 0 of 2 as its selectors ask"),
-        (request(selector="size=c"), (TWO,), "", "1 device asked, 0 of 2 as its selectors ask"),
-        (request(selector="model=a"), (TWO,), "d", "1 device asked, 0 of 1 free"),
+        (request(), (), "", "1 device requested, none of class gpu"),
+        (request(count=3), (TWO,), "", "3 devices requested, 2 of 2 of class gpu"),
+        (
+            request(selector="model=c"),
+            (TWO,),
+            "",
+            "1 device requested, 0 of 2 matching its selectors",
+        ),
+        (
+            request(selector="size=c"),
+            (TWO,),
+            "",
+            "1 device requested, 0 of 2 matching its selectors",
+        ),
+        (request(selector="model=a"), (TWO,), "d", "1 device requested, 0 of 1 free"),
         (
             request(),
             (resource_slice(dra_device("d", taints=[Taint(key="k", effect="NoSchedule")])),),
             "",
-            "1 device asked, 0 of 1 without taints",
+            "1 device requested, 0 of 1 without taints",
         ),
     ],
 )
@@ -67,4 +77,4 @@ def test_requests_that_only_fail_together_say_so() -> None:
 def test_an_alternative_that_could_be_met_is_not_what_is_lacking() -> None:
     lacking = content(request("one"), request("two", count=9))
 
-    assert lacks(lacking, TWO).startswith("claim default/mine, request two: 9 devices asked")
+    assert lacks(lacking, TWO).startswith("claim default/mine, request two: 9 devices requested")
