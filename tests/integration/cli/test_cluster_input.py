@@ -121,8 +121,8 @@ def test_what_is_piped_in_comes_before_the_current_cluster(tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("flags", "sentence"),
     [
-        (["-A"], b"There is no kubeconfig, and this is no pod of a cluster"),
-        (["--context", "prod"], b'no kubeconfig that could have the context "prod"'),
+        (["-A"], b"No kubeconfig found, and not running in a cluster"),
+        (["--context", "prod"], b'No kubeconfig found for context "prod"'),
     ],
 )
 def test_without_any_kubeconfig_the_remedy_is_named(

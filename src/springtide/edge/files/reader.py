@@ -185,4 +185,4 @@ def _file_error(name: str, error: OSError) -> FileError:
         case PermissionError():
             return FilePermissionError(name, "permission denied; make it readable.")
         case _:
-            return FileUnreadableError(name, f"read failed: {error.strerror or error}.")
+            return FileUnreadableError(name, f"cannot be read: {error.strerror or error}.")

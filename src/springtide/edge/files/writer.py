@@ -49,4 +49,4 @@ def check_writable(path: str) -> None:
 
 def _unwritable(path: str, error: OSError) -> FileUnwritableError:
     why = error.strerror or error
-    return FileUnwritableError(path, f"write failed: {why}. Choose another path.")
+    return FileUnwritableError(path, f"cannot be written: {why}. Choose another path.")

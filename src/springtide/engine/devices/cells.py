@@ -72,7 +72,6 @@ class DeviceCells:
         return found
 
     def check_slots(self, found: Codes, *, is_mutex: bool) -> None:
-        """Record failed slot checks."""
         record_check(found, self.slots_total <= self.slots_used, checks.SLOTS_TAKEN)
         record_check(found, self.slots_total <= 0, checks.WITHOUT_SLOTS)
         if is_mutex:
@@ -88,7 +87,6 @@ class DeviceCells:
         return requested
 
     def check_memory(self, found: Codes, memory: RequestedMemory) -> None:
-        """Record failed memory checks."""
         record_check(found, self.memory_total < memory, checks.MEMORY_TOO_SMALL)
         record_check(found, self.memory_free < memory, checks.MEMORY_TAKEN)
 

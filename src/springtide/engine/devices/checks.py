@@ -93,7 +93,6 @@ def rejection_of(
 
 
 def rejection_of_codes(family: str, codes: npt.NDArray[np.uint8]) -> Rejection:
-    """Build a node's rejection from its device codes."""
     found: dict[int, int] = {}
     for code in codes.tolist():
         found[code] = found.get(code, 0) + 1

@@ -63,7 +63,6 @@ def ids(use: Iterable[str] | None, avoid: Iterable[str] | None, devices: Devices
 
 
 def types_of(devices: Devices) -> str:
-    """List the distinct device types."""
     return ", ".join(sorted({device.type or "unnamed" for device in devices}))
 
 
@@ -73,7 +72,6 @@ def slots(devices: Devices) -> str:
 
 
 def unhealthy(devices: Devices) -> str:
-    """List the unhealthy devices."""
     return format_list("unhealthy", (device.id for device in devices if not device.is_healthy))
 
 

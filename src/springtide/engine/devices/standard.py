@@ -307,7 +307,7 @@ class StandardFamily:
         chips = self._chips_of(portion.types)
         if len(chips) != 1:
             known = ", ".join(chip.word for chip in self.chips)
-            return self.reject(f"a pod asks for one kind of {self.name} chip: {known}")
+            return self.reject(f"a pod must request one kind of {self.name} chip: {known}")
         (chip,) = chips
         amounts = [(chip.count_name, portion.count)]
         if portion.memory_mib:

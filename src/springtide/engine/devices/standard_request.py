@@ -92,5 +92,4 @@ class StandardPodRequest(msgspec.Struct, frozen=True, kw_only=True, cache_hash=T
         return 0
 
     def all_requests(self) -> list[ChipRequest]:
-        """Return the requests of all containers."""
         return [request for requests in self.requests for request in requests or ()]

@@ -17,8 +17,6 @@ _SHORT: Final = "Insufficient "
 
 
 class _RejectedRows(msgspec.Struct, frozen=True):
-    """Rows that share one rejection."""
-
     pod_class: PodClass
     refusal: Rejection
     ledger: Ledger

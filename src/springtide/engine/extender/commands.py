@@ -59,8 +59,6 @@ class ReadPod(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class CreateBinding(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Bind a pod to a node."""
-
     uid: str
     namespace: str
     name: str

@@ -49,7 +49,6 @@ class DeviceFilter:
         return FilterDecision(node=node, patch=patch, events=(recorded,))
 
     def reject(self, pod: Pod, names: Sequence[str], reason: str) -> FilterDecision:
-        """Reject all nodes for one reason."""
         return self._refused(pod, dict.fromkeys(names, reason), len(names))
 
     def _offered(

@@ -83,7 +83,6 @@ class NodeCache:
         return self.judge(entry, now_s=now_s)
 
     def forget(self, name: str) -> None:
-        """Remove a deleted node."""
         if self._nodes.pop(name, None) is not None:
             self._holders.unseat(name)
 

@@ -99,7 +99,6 @@ class PodTracker:
     # Informer events
 
     def see(self, pod: Pod, *, now_s: float) -> Commands:
-        """Handle a pod add or update."""
         self._unseen.pop(pod.uid, None)
         if pod.is_finished:
             self.forget(pod.uid)

@@ -113,12 +113,10 @@ class DeviceScheduler:
         return (*self._asking(node.name, wanted), *self._went_on(progress))
 
     def node_gone(self, name: str, *, now_s: float) -> Commands:
-        """Handle a node deletion."""
         self.stock.forget(name)
         return self._went_on(self._queues.lock_seen(name, now_s=now_s))
 
     def pod_seen(self, pod: Pod, *, now_s: float) -> Commands:
-        """Handle a pod add or update."""
         found = self.tracking.see(pod, now_s=now_s)
         if pod.is_finished:
             return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
@@ -136,12 +134,10 @@ class DeviceScheduler:
         return self._ended(uid, now_s=now_s)
 
     def quota_seen(self, quota: NamespaceQuota) -> None:
-        """Handle a ResourceQuota add or update."""
         if self._limiting.see(quota):
             self.restrict(self._limiting.limits())
 
     def quota_gone(self, namespace: str, name: str) -> None:
-        """Handle a ResourceQuota deletion."""
         if self._limiting.forget(namespace, name):
             self.restrict(self._limiting.limits())
 

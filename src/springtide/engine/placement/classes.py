@@ -83,7 +83,6 @@ _Key = tuple[PodInfo, tuple[tuple[str, str], ...], str, str]
 
 
 def without_quota(pod_class: PodClass) -> PodClass:
-    """Return the same class without a namespace quota."""
     return replace(pod_class, quota="")
 
 

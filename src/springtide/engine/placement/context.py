@@ -26,7 +26,6 @@ class PlacementContext(msgspec.Struct, frozen=True, kw_only=True):
     is_strict: bool = False
 
     def framework_of(self, pod_class: PodClass) -> Framework:
-        """Return the framework for the class's scheduler."""
         if not self.by_scheduler:
             return self.framework
         return self.by_scheduler.get(pod_class.framework.spec.scheduler_name, self.framework)

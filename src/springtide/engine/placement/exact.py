@@ -29,7 +29,6 @@ class ExactFit:
         return self.on(ask, view)
 
     def on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
-        """Return the placement on a view."""
         policy = self._policies.for_devices(ask)
         ranks = () if policy is None else policy.ranks(ask, view)
         key = (ask, view, ranks)

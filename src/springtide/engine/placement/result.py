@@ -20,7 +20,6 @@ class Placement(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def holding_of(uid: str, pod_class: PodClass, placement: Placement) -> Holding:
-    """Return the ledger holding for a placed pod."""
     return Holding(
         uid=uid,
         row=placement.row,

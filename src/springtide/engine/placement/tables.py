@@ -81,7 +81,6 @@ class ClassTables:
         self._refusals = RejectionBuilder(self._grounds, self._exact)
 
     def framework_of(self, pod_class: PodClass) -> Framework:
-        """Return the framework for the class's scheduler."""
         return self._grounds.framework_of(pod_class)
 
     def asks_of(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
@@ -285,5 +284,4 @@ class ClassTables:
     # Devices
 
     def place_on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
-        """Return the exact placement on a view."""
         return self._exact.on(ask, view)

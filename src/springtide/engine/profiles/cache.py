@@ -98,7 +98,6 @@ class VerificationCache:
             self._rematch(stored.name)
 
     def profile_gone(self, name: str) -> None:
-        """Remove a deleted profile."""
         if self.profiles.pop(name, None) is not None:
             self._rematch(name)
             self.dirty_nodes.update(self._tainted_by(name))
@@ -120,7 +119,6 @@ class VerificationCache:
         self.dirty_nodes.add(node.name)
 
     def node_gone(self, name: str) -> None:
-        """Remove a deleted node."""
         observed = self.nodes.pop(name, None)
         if observed is None:
             return
@@ -196,7 +194,6 @@ class VerificationCache:
                 self.dirty_nodes.add(observed.node.name)
 
     def profile_of(self, known: ObservedNode) -> DeviceProfile | None:
-        """Return the profile that applies to a node."""
         own = annotated_profile(known.node)
         for name in (own,) if own else known.selected:
             cached = self.profiles.get(name)

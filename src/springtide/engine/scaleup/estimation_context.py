@@ -50,7 +50,6 @@ class EstimationContext(msgspec.Struct, frozen=True, kw_only=True):
     standing: tuple[Holding, ...]
 
     def name(self, index: int) -> str:
-        """Return the name of the new node with this index."""
         return f"{self.template.node.name}-e-{index}"
 
     def add(self, name: str) -> int:

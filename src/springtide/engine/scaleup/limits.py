@@ -33,7 +33,6 @@ def cluster_threshold(total_max: int, count: int) -> EstimationThreshold:
 
 
 def tightest(one: float, other: float) -> float:
-    """Return the tighter of two bounds."""
     if one < 0 or other < 0:
         return -1
     if one == 0 or other == 0:

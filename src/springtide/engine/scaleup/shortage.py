@@ -30,5 +30,4 @@ def format_amount(name: str, amount: int) -> str:
 
 
 def is_bytes(name: str) -> bool:
-    """Return whether a resource is counted in bytes."""
     return name.startswith(_BYTES)

@@ -198,7 +198,6 @@ class SessionState:
             return self._hold(pod, row, result)
 
     def remove(self, uid: str) -> SessionPod:
-        """Remove a placed pod."""
         if self._placements.get(uid) is None:
             raise InvalidOperationError(f"no pod with uid {uid} is placed in the session")
         with self._step():

@@ -71,8 +71,6 @@ class SessionOperation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SessionCounters(msgspec.Struct, kw_only=True):
-    """Cumulative session counts."""
-
     opened: int = 0
     expired: int = 0
     closed: int = 0
@@ -120,8 +118,6 @@ class SessionLease:
 
 
 class SessionStore:
-    """The sessions of all clients."""
-
     def __init__(self, bounds: SimulationBounds) -> None:
         self._bounds = bounds
         self._leases: dict[tuple[str, str], SessionLease] = {}

@@ -197,7 +197,7 @@ def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> N
         (["--tune", "1", "--replay", "a"], "--tune and --replay exclude each other"),
         (["--dask", "tcp://a:1"], "--workers and --dask exclude each other"),
         (["--placements", "a"], "--placements are of one trace and one order"),
-        (["--replay", "nowhere/a"], "nowhere/a_arrivals.csv: there is no such file"),
+        (["--replay", "nowhere/a"], "nowhere/a_arrivals.csv: no such file or directory"),
         (["--pods", "none.csv"], "none.csv: no such file or directory"),
         (["--json", "none/a"], "none/a: the directory does not exist. Create it"),
     ],
@@ -225,7 +225,7 @@ def test_a_scheduler_that_does_not_answer_ends_with_three(capsys: Captured) -> N
     code = run(["bench", "openb", *LISTS, "--seeds", "1", "--dask", "tcp://127.0.0.1:1"])
 
     assert code == 3
-    assert "the Dask scheduler at tcp://127.0.0.1:1 does not answer" in capsys.readouterr().err
+    assert "the Dask scheduler at tcp://127.0.0.1:1 is not responding" in capsys.readouterr().err
 
 
 def begun() -> subprocess.Popen[str]:

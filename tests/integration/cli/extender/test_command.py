@@ -66,7 +66,7 @@ def document(**fields: Any) -> str:
             {"access": {"mode": "restricted", "webhookClientCertificate": True}},
             "set tls.clientCAFile",
         ),
-        ({"bindAddress": "here"}, '"here" is no address'),
+        ({"bindAddress": "here"}, '"here" is not a valid listen address'),
         ({"forceOverwriteDefaultScheduler": "yes"}, "forceOverwriteDefaultScheduler: "),
     ],
 )

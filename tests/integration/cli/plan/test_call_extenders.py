@@ -181,5 +181,5 @@ def test_a_proxy_that_is_none_is_named(tmp_path: Path) -> None:
     )
 
     assert done.returncode == 2
-    assert b"proxy that the environment names cannot be used" in done.stderr
+    assert b"Invalid proxy in the environment" in done.stderr
     assert b"Traceback" not in done.stderr

@@ -129,8 +129,8 @@ def test_what_may_not_be_read_is_told_and_nodes_are_needed(
     ("arguments", "sentence"),
     [
         (["--anonymise", "--keep-arguments", "x"], "exclude each other"),
-        ([str(EXAMPLE), "-o", "nowhere/at/all.json"], "nowhere/at/all.json: it cannot be written"),
-        (["nowhere.json"], "there is no such file"),
+        ([str(EXAMPLE), "-o", "nowhere/at/all.json"], "nowhere/at/all.json: cannot be written"),
+        (["nowhere.json"], "no such file or directory"),
         (["-n", "t"], "No such option"),
     ],
 )

@@ -76,7 +76,7 @@ def test_a_body_that_is_announced_as_too_large_is_not_waited_for() -> None:
         ):
             writer.write(head("POST", "/", length=1 << 40))
 
-            assert (await read_response(reader)).body == b"TooLarge"
+            assert (await read_response(reader)).body == b"BodyTooLargeError"
             assert await reader.read() == b""
 
     run(work())
@@ -91,7 +91,7 @@ def test_a_body_that_turns_out_too_large_is_cut_off() -> None:
             writer.write(head("POST", "/", extra="Transfer-Encoding: chunked\r\n"))
             writer.write(b"b\r\n01234567890\r\n")
 
-            assert (await read_response(reader)).body == b"TooLarge"
+            assert (await read_response(reader)).body == b"BodyTooLargeError"
             assert await reader.read() == b""
 
     run(work())
@@ -105,7 +105,7 @@ def test_a_body_that_does_not_come_is_given_up() -> None:
         ):
             writer.write(head("POST", "/", length=10) + b"12")
 
-            assert (await read_response(reader)).body == b"TooSlow"
+            assert (await read_response(reader)).body == b"BodyTimeoutError"
 
     run(work())
 
@@ -117,7 +117,7 @@ def test_bodies_share_the_room_that_there_is_and_give_it_back() -> None:
             connected(listener) as (reader, writer),
         ):
             writer.write(head("POST", "/", length=10) + b"0123456")
-            while (await call(listener, "POST", "/", b"0123456789")).body != b"Overloaded":
+            while (await call(listener, "POST", "/", b"0123456789")).body != b"BodyBudgetError":
                 pass
             writer.write(b"789")
 

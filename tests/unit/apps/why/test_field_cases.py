@@ -60,7 +60,7 @@ def test_fc_008_a_byte_suffix_is_refused_with_what_to_write() -> None:
 
     assert not answer.fits
     assert "nvidia.com/gpumem: 16Gi" in answer.chain
-    assert "write 16384" in answer.chain
+    assert "use 16384" in answer.chain
 
 
 def test_fc_009_the_list_of_types_to_avoid_counts_beside_the_one_to_use() -> None:

@@ -166,11 +166,11 @@ def test_where_every_node_was_asked_for_none_is_left_out() -> None:
 
 
 def test_the_smallest_change_comes_first() -> None:
-    text = lines(answer(changes=(change("request x: 1 instead of 2"), change("tolerate y"))))
+    text = lines(answer(changes=(change("ask x: 1 instead of 2"), change("tolerate y"))))
 
     assert text[5:8] == [
         "CHANGE    WHAT WOULD HELP        WHERE IT FITS THEN",
-        "smallest  request x: 1 instead of 2  n-1",
+        "smallest  ask x: 1 instead of 2  n-1",
         "or        tolerate y             n-1",
     ]
 

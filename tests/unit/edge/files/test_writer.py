@@ -62,7 +62,7 @@ def test_a_file_without_its_folder_is_unwritable(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "why"), [("none/a", "Create it, or choose another path"), ("", "Name a file")]
+    ("name", "why"), [("none/a", "Create it, or choose another path"), ("", "Specify a file")]
 )
 def test_what_is_bound_to_fail_is_told_before(name: str, why: str, tmp_path: Path) -> None:
     with pytest.raises(FileUnwritableError, match=why):

@@ -130,15 +130,15 @@ def test_a_deletion_may_say_how_much_time_there_is() -> None:
     [
         (refusal(400, "BadRequest"), InvalidObjectError, "Pod t/p: so it is. Check its admission"),
         (refusal(401, "Unauthorized"), UnauthorizedError, "Authentication to the API server failed: so it is. Log in again"),
-        (refusal(403, "Forbidden"), ForbiddenError, "refuses Pod t/p: so it is"),
+        (refusal(403, "Forbidden"), ForbiddenError, "denied access to Pod t/p: so it is"),
         (refusal(404, "NotFound"), NotFoundError, "Cannot find Pod t/p: so it is. Check that"),
         (refusal(409, "Conflict"), ConflictError, "Pod t/p was modified: so it is. Read it again"),
-        (refusal(409, "AlreadyExists"), AlreadyExistsError, "Pod t/p exists already: so it is"),
+        (refusal(409, "AlreadyExists"), AlreadyExistsError, "Pod t/p already exists: so it is"),
         (refusal(410, "Gone"), GoneError, "Pod t/p no longer exists"),
         (refusal(418), MalformedApiResponseError, "Unexpected status code 418 for Pod t/p: so it is"),
         (refusal(422, "Invalid"), InvalidObjectError, "Pod t/p: so it is"),
         (refusal(429, "TooManyRequests"), ThrottledError, "throttling requests: so it is"),
-        (refusal(429, "TooManyRequests", cause="DisruptionBudget"), EvictionBlockedError, "Pod t/p may not be evicted"),
+        (refusal(429, "TooManyRequests", cause="DisruptionBudget"), EvictionBlockedError, "Pod t/p cannot be evicted"),
         (refusal(500, "InternalError"), ApiServerError, "Pod t/p with code 500: so it is"),
         (refusal(503), ApiServerError, "with code 503"),
         (ApiReply(cuts=True), ClusterUnreachableError, "cut"),
@@ -182,7 +182,9 @@ def test_when_to_come_back_may_be_told_in_the_body() -> None:
 def test_an_answer_that_is_no_object_is_malformed(body: bytes) -> None:
     sending = Sending(ApiReply(body=body))
 
-    with pytest.raises(MalformedApiResponseError, match="What came for Pod t/p is no object"):
+    with pytest.raises(
+        MalformedApiResponseError, match="The response for Pod t/p is not a Kubernetes object"
+    ):
         sending.ask(lambda cluster: cluster.patch(POD, MetadataPatch(labels={"a": "b"})))
 
 
@@ -207,5 +209,5 @@ def test_one_object_is_decoded_or_left_as_it_is() -> None:
 def test_a_lease_without_version_replaces_nothing() -> None:
     sending = Sending()
 
-    with pytest.raises(AssertionError, match="overwritten"):
+    with pytest.raises(AssertionError, match="requires a resource version"):
         sending.ask(lambda cluster: cluster.replace_lease(Lease(namespace="t", name="l")))

@@ -302,7 +302,7 @@ def test_a_watch_that_the_server_ends_at_once_is_a_failure() -> None:
         (interrupted,) = await pods.until(Interrupted)
 
         assert isinstance(interrupted, Interrupted)
-        assert "ended the watch of /api/v1/pods at once" in str(interrupted.fault)
+        assert "closed the watch of /api/v1/pods immediately" in str(interrupted.fault)
 
     played(pods, play)
 

@@ -106,7 +106,7 @@ def test_a_command_without_a_folder_is_looked_for_where_commands_are(tmp_path: P
             "",
             "No current context is set; specify one with --context. The file has no contexts.",
         ),
-        ('{"contexts": [{"name": "prod"}]}', "", "There are: prod."),
+        ('{"contexts": [{"name": "prod"}]}', "", "Available contexts: prod."),
         ('{"contexts": [{"name": "prod"}]}', "prd", "Did you mean prod?"),
         ('{"contexts": [{"name": "prod"}]}', "prod", "which has no server in any kubeconfig"),
         ('{"contexts": ["prod"]}', "prod", "contexts has an entry that is not a mapping"),

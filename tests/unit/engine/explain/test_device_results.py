@@ -131,7 +131,7 @@ def test_part_of_a_device_is_told_in_percent() -> None:
         whole
         == "the only device lacks memory: largest free is 75%, a whole device requested" + HELD
     )
-    assert part == "the only device lacks memory: largest free is 75%, 80% asked" + HELD
+    assert part == "the only device lacks memory: largest free is 75%, 80% requested" + HELD
 
 
 def test_of_a_device_in_use_its_size_is_told_too() -> None:

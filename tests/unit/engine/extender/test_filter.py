@@ -103,7 +103,7 @@ def test_an_ask_that_makes_no_sense_is_refused_everywhere_with_the_containers_na
     answer = cluster.filter(pod("odd", others={"nvidia.com/gpu": 1, GPUMEM: "1500m"}))
 
     assert list(answer.refusals) == ["n1"]
-    assert "container main asks nvidia.com/gpumem" in answer.refusals["n1"]
+    assert "container main requests nvidia.com/gpumem" in answer.refusals["n1"]
     assert not cluster.live.ledger.holdings
 
 

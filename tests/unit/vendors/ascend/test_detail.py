@@ -34,7 +34,7 @@ def detail(wanted: Pod, node: DeviceView) -> str:
         (
             pod(container(count=2)),
             view(chip()),
-            "2 cards requested, 1 on the node: Ascend910B3, Ascend910B3 asked",
+            "2 cards requested, 1 on the node: Ascend910B3, Ascend910B3 requested",
         ),
         (
             pod(container("main", C, count=2)),

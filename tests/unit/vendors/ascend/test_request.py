@@ -57,7 +57,7 @@ def test_a_quantity_that_makes_no_sense_is_refused(limits: Limits, resource: str
     refusal = FAMILY.ask(pod(container("odd", **limits), annotations=SOFT))
 
     assert isinstance(refusal, Rejection)
-    assert f"container odd asks {resource}: " in refusal.text
+    assert f"container odd requests {resource}: " in refusal.text
     assert refusal.is_unresolvable
 
 

@@ -154,7 +154,7 @@ def test_fc_008_a_quantity_that_makes_no_sense_is_refused(
     refusal = FAMILY.ask(pod(container("suffix", **limits)))
 
     assert isinstance(refusal, Rejection)
-    assert f"container suffix asks {resource}: " in refusal.text
+    assert f"container suffix requests {resource}: " in refusal.text
     assert refusal.is_unresolvable
 
 

@@ -136,7 +136,7 @@ def test_admission_holds_what_is_stated_against_the_quota(wanted: Pod, *, is_den
     assert (found is not None) is is_denied
     if found is not None:
         assert found.text == "exceeding resource quota"
-        assert found.detail.endswith("asked, 1000 of 2000 used")
+        assert found.detail.endswith("requested, 1000 of 2000 used")
 
 
 def test_t70_an_init_container_that_has_ended_counts_no_longer() -> None:

@@ -160,7 +160,6 @@ def resolvable_rows(verdicts: FilterResults) -> Rows:
 
 
 def truncate_event(text: str) -> str:
-    """Truncate a message to the size limit of an event."""
     encoded = text.encode()
     if len(encoded) <= EVENT_BYTES:
         return text
@@ -198,7 +197,6 @@ def _feasible_nominated_row(nominated: int | None, verdicts: FilterResults) -> i
 
 
 def _group_by_rejection(verdicts: FilterResults) -> list[Rows]:
-    """Group the rejected rows by identical filter result."""
     rows = np.flatnonzero(verdicts.rule != PASSES)
     if not len(rows):
         return []

@@ -48,7 +48,6 @@ def allocation_terms(
 
 
 def node_name_term(node: str) -> NodeSelectorTerm:
-    """Return the term that selects one node by its name."""
     named = NodeSelectorRequirement(key=NAME_FIELD, operator="In", values=(node,))
     return NodeSelectorTerm(fields=(named,))
 

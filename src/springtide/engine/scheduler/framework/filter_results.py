@@ -79,7 +79,6 @@ def _is_worth_gathering(results: FilterResults) -> bool:
 
 
 def mask_results(verdicts: FilterResults, mask: Bool) -> FilterResults:
-    """Return the results selected by a mask."""
     return FilterResults(
         rule=verdicts.rule[mask],
         detail=verdicts.detail[mask],

@@ -45,8 +45,6 @@ DomainMasks = list[tuple[Codes, Bool]]
 
 
 class InterPodAffinity:
-    """The InterPodAffinity plugin of kube-scheduler."""
-
     name = "InterPodAffinity"
     reads = PluginScope.CLUSTER
 

@@ -117,8 +117,6 @@ SKIPPED = PreFilterSkip()
 
 
 class FilterPlugin(Protocol):
-    """One filter plugin."""
-
     @property
     def name(self) -> str:
         """Return the upstream plugin name."""

@@ -19,8 +19,6 @@ UNDECLARED: Final = "node(s) didn't match Pod's required features"
 
 
 class NodeDeclaredFeatures:
-    """The NodeDeclaredFeatures plugin of kube-scheduler."""
-
     name = "NodeDeclaredFeatures"
     reads = PluginScope.NODE
 

@@ -15,8 +15,6 @@ NOWHERE = -1
 
 
 class NodeName:
-    """The NodeName plugin of kube-scheduler."""
-
     name = "NodeName"
     reads = PluginScope.NODE
 

@@ -19,8 +19,6 @@ from springtide.model.pod import HostPort
 
 
 class NodePorts:
-    """The NodePorts plugin of kube-scheduler."""
-
     name = "NodePorts"
     reads = PluginScope.USAGE
 

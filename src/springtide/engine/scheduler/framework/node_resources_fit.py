@@ -37,8 +37,6 @@ _PODS_ROW: Final = 0
 
 
 class NodeResourcesFit:
-    """The NodeResourcesFit plugin of kube-scheduler."""
-
     name = "NodeResourcesFit"
     reads = PluginScope.USAGE
 

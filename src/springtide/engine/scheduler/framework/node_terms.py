@@ -44,7 +44,6 @@ class Conjunction(msgspec.Struct, frozen=True, kw_only=True):
         return bool(self.fields) or any(key == HOSTNAME_LABEL for key, _ in self.labels)
 
     def also(self, other: "Conjunction") -> "Conjunction":
-        """Return the conjunction of both."""
         return Conjunction(labels=self.labels + other.labels, fields=self.fields + other.fields)
 
 

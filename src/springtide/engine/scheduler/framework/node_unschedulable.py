@@ -17,8 +17,6 @@ UNSCHEDULABLE: Final = Taint(key="node.kubernetes.io/unschedulable", effect=NO_S
 
 
 class NodeUnschedulable:
-    """The NodeUnschedulable plugin of kube-scheduler."""
-
     name = "NodeUnschedulable"
     reads = PluginScope.NODE
 

@@ -33,8 +33,6 @@ class NominatedPod(msgspec.Struct, frozen=True):
 
 
 class NominatedPods:
-    """Nominated pods by row."""
-
     def __init__(self, nominees: Iterable[NominatedPod] = ()) -> None:
         self._by_row: dict[int, list[NominatedPod]] = {}
         for each in nominees:

@@ -30,8 +30,6 @@ ImageSets = Interner[tuple[NodeImage, ...]]
 
 
 class ImageLocality:
-    """The ImageLocality plugin of kube-scheduler."""
-
     name = "ImageLocality"
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:

@@ -26,8 +26,6 @@ from springtide.model.preferences import Preferences
 
 
 class InterPodAffinityScore:
-    """The scores of the InterPodAffinity plugin of kube-scheduler."""
-
     name = "InterPodAffinity"
 
     def __init__(self, *, required_weight: int, ignores_others: bool) -> None:

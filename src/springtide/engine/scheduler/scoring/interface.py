@@ -32,8 +32,6 @@ ScoreResult: TypeAlias = RowScores | ScoreSkip | PluginFailure
 
 
 class ScorePlugin(Protocol):
-    """One score plugin."""
-
     @property
     def name(self) -> str:
         """Return the upstream plugin name."""

@@ -28,8 +28,6 @@ ResourceScorer: TypeAlias = Callable[[Sequence[ScoredResource], int], Int64]
 
 
 class NodeResourcesFitScore:
-    """The scores of the NodeResourcesFit plugin of kube-scheduler."""
-
     name = "NodeResourcesFit"
 
     def __init__(self, strategy: ScoringStrategy) -> None:

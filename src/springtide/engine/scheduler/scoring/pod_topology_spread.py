@@ -14,9 +14,7 @@ from springtide.base.selectors import MalformedSelectorError, Selector
 from springtide.engine.scheduler.framework.interface import PluginFailure, RowSelection
 from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.engine.scheduler.framework.pod_topology_spread import (
-    PodTopologySpread as HardSpread,
-)
-from springtide.engine.scheduler.framework.pod_topology_spread import (
+    PodTopologySpread,
     count_matching,
     spread_selector,
 )
@@ -49,7 +47,7 @@ class PodTopologySpreadScore:
     def __init__(self, defaults: tuple[SpreadConstraint, ...], *, is_lenient: bool) -> None:
         self._defaults = tuple(each for each in defaults if not each.is_hard)
         self._is_lenient = is_lenient
-        self._included = HardSpread().included
+        self._included = PodTopologySpread().included
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         pod = ask.framework

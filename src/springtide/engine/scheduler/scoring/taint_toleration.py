@@ -41,7 +41,6 @@ class _IntolerableCounts:
         self._counts: Int64 = np.zeros(0, np.int64)
 
     def of(self, codes: Int32) -> Int64:
-        """Return the count for each code."""
         known = len(self._counts)
         if known < len(self._taintsets):
             fresh = [self._count(taints) for taints in self._taintsets.values[known:]]

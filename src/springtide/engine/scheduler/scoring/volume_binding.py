@@ -17,8 +17,7 @@ from springtide.engine.scheduler.framework.delayed_binding import (
 )
 from springtide.engine.scheduler.framework.interface import PreFilterSuccess, RowSelection
 from springtide.engine.scheduler.framework.label_columns import columns_of
-from springtide.engine.scheduler.framework.volume_binding import VolumeBinding as Rule
-from springtide.engine.scheduler.framework.volume_binding import VolumeBindingCheck
+from springtide.engine.scheduler.framework.volume_binding import VolumeBinding, VolumeBindingCheck
 from springtide.engine.scheduler.framework.volume_topology import selected_by
 from springtide.engine.scheduler.scoring.interface import ScoreResult, unnormalized
 from springtide.engine.scheduler.scoring.piecewise_linear import PiecewiseLinear, round_half_up
@@ -37,12 +36,12 @@ class VolumeBindingScore:
     def __init__(self, shape: Sequence[ShapePoint], storage: StorageObjects | None = None) -> None:
         self._line = PiecewiseLinear(shape)
         self._storage = storage or StorageObjects()
-        self._rule = Rule(storage)
+        self._filter = VolumeBinding(storage)
 
     def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Score requested against available storage, by storage class."""
         zeros: Int64 = np.zeros(len(selected.rows), np.int64)
-        prepared = self._rule.prepare(ask.framework, ledger)
+        prepared = self._filter.prepare(ask.framework, ledger)
         if not isinstance(prepared, PreFilterSuccess) or not isinstance(
             prepared.check, VolumeBindingCheck
         ):

@@ -251,7 +251,7 @@ def test_the_profile_that_a_node_names_comes_before_the_one_that_selects_it() ->
 
     assert fitting(answer) == ["registered"]
     assert reasons(answer)["named"] == "1/1 CardInsufficientMemory"
-    assert reasons(answer)["missing"].startswith("device profile missing: c is named")
+    assert reasons(answer)["missing"].startswith("device profile missing: c is referenced")
 
 
 def test_profiles_that_select_one_node_and_differ_decide_nothing() -> None:
