@@ -64,7 +64,9 @@ class DeviceScheduler:
         policies: PolicyTable | None = None,
     ) -> None:
         """Start empty. `policies` are available in addition to the families' built-in ones."""
-        assert settings.writes_at_bind or not settings.leaves_choice, "nothing is reserved before"
+        assert settings.writes_at_bind or not settings.leaves_choice, (
+            "leaves_choice requires writes_at_bind"
+        )
         self.families = families
         self.settings = settings
         self.is_leading = True
@@ -111,12 +113,10 @@ class DeviceScheduler:
         return (*self._asking(node.name, wanted), *self._went_on(progress))
 
     def node_gone(self, name: str, *, now_s: float) -> Commands:
-        """Handle a node deletion."""
         self.stock.forget(name)
         return self._went_on(self._queues.lock_seen(name, now_s=now_s))
 
     def pod_seen(self, pod: Pod, *, now_s: float) -> Commands:
-        """Handle a pod add or update."""
         found = self.tracking.see(pod, now_s=now_s)
         if pod.is_finished:
             return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
@@ -134,12 +134,10 @@ class DeviceScheduler:
         return self._ended(uid, now_s=now_s)
 
     def quota_seen(self, quota: NamespaceQuota) -> None:
-        """Handle a ResourceQuota add or update."""
         if self._limiting.see(quota):
             self.restrict(self._limiting.limits())
 
     def quota_gone(self, namespace: str, name: str) -> None:
-        """Handle a ResourceQuota deletion."""
         if self._limiting.forget(namespace, name):
             self.restrict(self._limiting.limits())
 
@@ -173,9 +171,9 @@ class DeviceScheduler:
         held = self.holders.get(pod.uid)
         if held is not None and not pod.node_name and pod.uid not in self.tracking.reservations:
             # The caller's view is stale. Do not release the devices of a bound pod.
-            return FilterDecision(error=f"pod {pod.key} is bound to node {held.node} already")
+            return FilterDecision(error=f"pod {pod.key} is already bound to node {held.node}")
         if self._queues.is_in_flight(pod.uid):
-            return FilterDecision(error=f"pod {pod.key} is being bound already")
+            return FilterDecision(error=f"pod {pod.key} is already being bound")
         self.tracking.release(pod, now_s=now_s)
         cancelled = self._went_on(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
         self._know(pod)
@@ -222,7 +220,7 @@ class DeviceScheduler:
         if pod is None or (uid in self.holders and uid not in self.tracking.reservations):
             return self._unknown(uid, name, node)
         if uid in self._queues:
-            return (AnswerBind(uid=uid, error=f"pod {pod.key} is being bound already"),)
+            return (AnswerBind(uid=uid, error=f"pod {pod.key} is already being bound"),)
         if node not in self.stock:
             event = events.binding_failed(pod, f"failed to get node {node}")
             return self._refused(pod, f'node "{node}" not found', event)
@@ -311,7 +309,7 @@ class DeviceScheduler:
         if unsupported := self._unsupported.scheduling_error(pod):
             return unsupported
         if self._queues.is_full(node):
-            return f"too many pods wait for node {node} to be unlocked: node lock contention"
+            return f"too many pods are waiting for node {node} to be unlocked: node lock contention"
         if has_devices and not self.settings.leaves_choice:
             return self._objecting.unreserved(pod, node)
         error = self._objecting.foreign(pod, self.settings.scheduler_name)

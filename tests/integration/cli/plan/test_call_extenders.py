@@ -86,7 +86,7 @@ def test_an_extender_decides_which_nodes_take_pods(tmp_path: Path, capsys: Captu
     printed = capsys.readouterr()
     assert code == 0
     assert "2 pods already fit the nodes that are there. Adding 2 nodes to b" in printed.out
-    assert f"no licence left: says extender {server.url}" in printed.out
+    assert f"no licence left: from extender {server.url}" in printed.out
     assert printed.err == ""
 
 
@@ -181,5 +181,5 @@ def test_a_proxy_that_is_none_is_named(tmp_path: Path) -> None:
     )
 
     assert done.returncode == 2
-    assert b"proxy that the environment names cannot be used" in done.stderr
+    assert b"Invalid proxy in the environment" in done.stderr
     assert b"Traceback" not in done.stderr

@@ -300,7 +300,7 @@ def test_a_watch_that_the_server_ends_at_once_is_a_failure() -> None:
         (interrupted,) = await pods.until(Interrupted)
 
         assert isinstance(interrupted, Interrupted)
-        assert "ended the watch of /api/v1/pods at once" in str(interrupted.fault)
+        assert "closed the watch of /api/v1/pods immediately" in str(interrupted.fault)
 
     played(pods, play)
 
@@ -576,7 +576,7 @@ def test_a_watch_that_is_cut_inside_an_object_goes_on_before_it() -> None:
         told = [await pods.next(), await pods.next()]
 
         assert isinstance(told[0], Interrupted)
-        assert "cut inside an object" in str(told[0].fault)
+        assert "in the middle of an object" in str(told[0].fault)
         assert [each.query["resourceVersion"] for each in pods.watches] == ["100", "100"]
 
     played(pods, play)
