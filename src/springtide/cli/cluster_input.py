@@ -40,8 +40,8 @@ def notes(harvest: kube.ClusterDump) -> tuple[str, ...]:
     if harvest.denied:
         names = ", ".join(dict.fromkeys(each.name for each in harvest.denied))
         found.append(
-            f"Not read, because the right to list them in the whole cluster is missing: {names}. "
-            "Have it granted to have them looked at."
+            f"Not read, because listing them cluster-wide is forbidden: {names}. Grant the list "
+            "permission to include them."
         )
     if harvest.unserved:
         names = ", ".join(each.name for each in harvest.unserved)

@@ -25,7 +25,7 @@ HELP: Final = f"""Run plan on a packaged example. Needs no cluster and no files.
 \b
 {_LIST}
 
-Exit codes: 0 the example ran, 2 wrong usage.
+Exit codes: 0 the example ran, 2 invalid usage.
 """
 
 

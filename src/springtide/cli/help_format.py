@@ -1,11 +1,48 @@
-"""Help formatting. As a kubectl plugin, examples start with `kubectl springtide`."""
+"""Help formatting: option sections, and the program name when run as a kubectl plugin."""
 
 import re
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 import click
 
 PROGRAM: Final = "springtide"
+_SHARED_SECTIONS: Final = {
+    "Input": "--filename --groups --group-by-label",
+    "Placement": "--node-policy --device-policy --device-model --strict-hami",
+    "Cluster": "--kubeconfig --context --namespace --all-namespaces --request-timeout",
+    "Output": "--output --warnings --no-headers --v",
+}
+
+
+class SectionedCommand(click.Command):
+    """A command whose help lists options under headings. Pass it as `cls` to `click.command`.
+
+    `sections` maps a heading to space-separated flags, where a trailing `*` matches any suffix.
+    It extends and overrides the sections of the shared options. Unlisted options come first.
+    """
+
+    def __init__(
+        self, *args: Any, sections: Mapping[str, str] | None = None, **kwargs: Any
+    ) -> None:
+        super().__init__(*args, **kwargs)
+        self._sections = [*(sections or {}).items(), *_SHARED_SECTIONS.items()]
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        rows: dict[str, list[tuple[str, str]]] = {"Options": []}
+        for option in self.get_params(ctx):
+            if isinstance(option, click.Option) and (row := option.get_help_record(ctx)):
+                rows.setdefault(self._heading(option), []).append(row)
+        for heading, section in rows.items():
+            with formatter.section(heading):
+                formatter.write_dl(section)
+
+    def _heading(self, option: click.Option) -> str:
+        for heading, flags in self._sections:
+            pattern = "|".join(flags.split()).replace("*", ".*")
+            if any(re.fullmatch(pattern, name) for name in option.opts):
+                return f"{heading} options"
+        return "Options"
 
 
 class ProgramNameFormatter(click.HelpFormatter):

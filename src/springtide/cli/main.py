@@ -41,12 +41,12 @@ _TRACEBACK: Final = "SPRINGTIDE_TRACEBACK"
 @click.group(
     cls=SuggestingGroup,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
-    epilog="Exit codes: 0 yes, 1 no, 2 wrong usage or input, 3 cluster or server unreachable, "
-    "4 denied, 70 internal error, 130 interrupted.",
+    epilog="Exit codes: 0 success, 1 negative or incomplete result, 2 invalid usage or input, 3 "
+    "cluster or server unreachable, 4 access denied, 70 internal error, 130 interrupted.",
 )
 @click.version_option(__version__, message="springtide %(version)s")
 def springtide() -> None:
-    """Elastic scheduling for accelerator clusters: what makes pending pods schedulable, and why."""
+    """Elastic scheduling for GPU and NPU clusters on Kubernetes."""
 
 
 @springtide.command("version")
@@ -150,7 +150,9 @@ def _on_broken_pipe() -> int:
 
 def _on_disk_full(error: OSError) -> int:
     _discard_output(sys.stdout)
-    write_error(f"Error: standard output cannot be written: {error.strerror}. Make room.")
+    write_error(
+        f"Error: standard output cannot be written: {error.strerror}. Free some disk space."
+    )
     return USAGE
 
 

@@ -58,7 +58,7 @@ def resolve_inputs(
     named: tuple[str, ...],
     cluster: ClusterOptions,
     *,
-    how: str = "name a file or folder",
+    how: str = "pass a file or directory",
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
     """Return the paths to read, and the cluster if it is selected.
 
@@ -75,8 +75,8 @@ def _sources(ctx: click.Context, named: tuple[str, ...], *, how: str) -> tuple[s
         return named
     if sys.stdin is None or sys.stdin.isatty():
         ctx.fail(
-            f"There is nothing to read: {how}, or pipe in what "
-            "'kubectl get nodes,pods,daemonsets -A -o json' prints, or read the live cluster with -A."
+            f"No input: {how}, pipe in 'kubectl get nodes,pods,daemonsets -A -o json', or read the "
+            "live cluster with -A."
         )
     return (STDIN,)
 
@@ -108,7 +108,9 @@ class DurationParam(click.ParamType[float]):
         except MalformedDurationError:
             seconds = -1.0
         if seconds < 0:
-            self.fail(f"{text!r} is no duration; write it like 30s, 2m or 1h.", param, ctx)
+            self.fail(
+                f"{text!r} is not a valid duration; use a value such as 30s, 2m or 1h.", param, ctx
+            )
         return seconds
 
 
@@ -118,7 +120,7 @@ def cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     @wraps(command)
     def with_cluster(*arguments: Any, namespace: str, **rest: Any) -> ResultT:
         if namespace and rest["cluster"].has_all_namespaces:
-            raise click.UsageError("--namespace and --all-namespaces exclude each other: give one.")
+            raise click.UsageError("--namespace and --all-namespaces are mutually exclusive.")
         rest["cluster"] = rest["cluster"]._replace(namespace=namespace)
         return command(*arguments, **rest)
 
@@ -150,35 +152,35 @@ _NAMESPACE: Final = click.option(
     "--namespace",
     default="",
     metavar="NAME",
-    help="Answer only for pods of this namespace; everything else is still looked at. Without "
-    "any input, the live cluster of the current context is read.",
+    help="Evaluate only pods in this namespace; running pods elsewhere still use capacity. "
+    "Without other input, reads the current context's cluster.",
 )
 _CLUSTER: Final = (
     click.option(
         "--kubeconfig",
         default="",
         metavar="FILE",
-        help="Read the live cluster that this kubeconfig names, beside the files that are given.",
+        help="Read the live cluster of this kubeconfig, in addition to any files.",
     ),
     click.option(
         "--context",
         default="",
         metavar="NAME",
-        help="Read the live cluster of this context, beside the files that are given.",
+        help="Read the live cluster of this kubeconfig context, in addition to any files.",
     ),
     click.option(
         "-A",
         "--all-namespaces",
         is_flag=True,
-        help="Look at all namespaces, as without this. Without any input, the live cluster of "
-        "the current context is read.",
+        help="Include all namespaces (the default). Without other input, reads the current "
+        "context's cluster.",
     ),
     click.option(
         "--request-timeout",
         type=DurationParam(),
         default=REQUEST_TIMEOUT,
         show_default=True,
-        help="How long one request to the cluster may take; 0 is no limit.",
+        help="Timeout of each API server request; 0 disables it.",
     ),
 )
 
@@ -200,7 +202,7 @@ class SuggestingGroup(click.Group):
         # Never fail during shell completion.
         if is_unknown and not args[0].startswith("-") and not ctx.resilient_parsing:
             known = self.list_commands(ctx)
-            ctx.fail(f"There is no command {args[0]!r}.{did_you_mean(args[0], known)}")
+            ctx.fail(f"Unknown command {args[0]!r}.{did_you_mean(args[0], known)}")
         return super().resolve_command(ctx, args)
 
 
@@ -282,8 +284,8 @@ class LimitParam(click.ParamType[tuple[str, int]]):
         except MalformedQuantityError:
             limit = -1
         if not named.strip() or limit < 0:
-            shape = f"Write {self._metavar}, as in {self._example}."
-            self.fail(f"{value!r} is no limit. {shape}", param, ctx)
+            shape = f"Use {self._metavar}, such as {self._example}."
+            self.fail(f"{value!r} is not a valid limit. {shape}", param, ctx)
         return named.strip(), limit
 
 
@@ -294,7 +296,7 @@ def did_you_mean(word: str, known: Sequence[str]) -> str:
 
 
 def _unknown(word: str, known: Sequence[str]) -> str:
-    return f"{word!r} is none of {', '.join(known)}.{did_you_mean(word, known)}"
+    return f"{word!r} is not one of {', '.join(known)}.{did_you_mean(word, known)}"
 
 
 filename_option: Final = click.option(
@@ -303,7 +305,7 @@ filename_option: Final = click.option(
     "filenames",
     multiple=True,
     type=click.Path(allow_dash=True),
-    help="Read this file or folder, or standard input for '-'. May be repeated.",
+    help="File or directory to read, or '-' for standard input. May be repeated.",
 )
 group_by_label_option: Final = click.option(
     "--group-by-label",
@@ -315,7 +317,7 @@ groups_option: Final = click.option(
     "--groups",
     multiple=True,
     type=click.Path(),
-    help="Read node groups from this file, beside what else is read. May be repeated.",
+    help="NodeGroups file to read in addition to the other input. May be repeated.",
 )
 
 
@@ -334,14 +336,14 @@ _NODE_POLICY: Final = click.option(
     type=SuggestingChoice(NODE_POLICIES),
     default="binpack",
     show_default=True,
-    help="How the device scheduler picks nodes for pods that do not say it.",
+    help="Node selection policy for device pods without a policy annotation.",
 )
 _DEVICE_POLICY: Final = click.option(
     "--device-policy",
     type=SuggestingChoice(DEVICE_POLICIES),
     default="spread",
     show_default=True,
-    help="How it picks devices on a node for pods that do not say it.",
+    help="Device selection policy for pods without a policy annotation.",
 )
 _DEVICE_MODEL: Final = click.option(
     "--device-model",
@@ -354,11 +356,9 @@ _DEVICE_MODEL: Final = click.option(
 _STRICT_HAMI: Final = click.option(
     "--strict-hami",
     is_flag=True,
-    help="Choose nodes and devices with the peculiarities of HAMi's scheduler, too.",
+    help="Reproduce HAMi's placement exactly, including its quirks.",
 )
 _WARNINGS: Final = click.option(
-    "--warnings", is_flag=True, help="Print every problem of the input in full."
+    "--warnings", is_flag=True, help="Print every problem found in the input."
 )
-_NO_HEADERS: Final = click.option(
-    "--no-headers", is_flag=True, help="Leave out the headings of the tables."
-)
+_NO_HEADERS: Final = click.option("--no-headers", is_flag=True, help="Omit table headers.")

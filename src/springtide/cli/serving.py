@@ -22,7 +22,9 @@ def read_config_document(config: str) -> tuple[Origin, object]:
     source = files.read((config,), sys.stdin.buffer)[0]
     found = yaml.load_documents(source.data, source.name)
     if len(found) != 1:
-        raise CommandError(f"{config} holds {len(found)} documents; write exactly one.", USAGE)
+        raise CommandError(
+            f"{config} contains {len(found)} documents; expected exactly one.", USAGE
+        )
     return Origin(source=source.name, document=found[0]), found[0].value
 
 

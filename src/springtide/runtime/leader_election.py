@@ -102,7 +102,7 @@ class SoleLeader:
     async def run(self) -> Never:
         self._on_change(is_leading=True)
         await asyncio.Event().wait()
-        raise AssertionError("nobody sets this event")
+        raise AssertionError("this event is never set")
 
     async def release(self) -> None:
         self._on_change(is_leading=False)
@@ -178,7 +178,7 @@ class _Candidate:
             group.create_task(self._drive(group))
             if self.office.watchdog is not None:
                 group.create_task(self.office.watchdog.run())
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("watches run until cancelled")
 
     def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
         """Advance the state machine and return its commands."""
@@ -252,7 +252,7 @@ class _Candidate:
             async with asyncio.timeout(command.within_s):
                 self.tell(await self.perform(command))
         except (ClusterError, TimeoutError) as error:
-            self._log("lease_unknown", is_fault=True, message=str(error) or "no answer in time")
+            self._log("lease_unknown", is_fault=True, message=str(error) or "the request timed out")
             self.tell(LeaseRequestFailed(self.now_s()))
 
 

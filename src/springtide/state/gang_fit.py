@@ -38,12 +38,12 @@ class GangFitCache:
 
 
 def describe_gang(gang: GangPlaces) -> str:
-    places = f"{gang.running} of at least {gang.minimum} pods have places on these nodes"
+    places = f"{gang.running} of at least {gang.minimum} pods fit the existing nodes"
     if not gang.short_by:
-        return f"Of its gang {gang.name}, {places}."
+        return f"In its gang {gang.name}, {places}."
     return (
-        f"Its gang {gang.name} is short by {gang.short_by}: {places}, and none is started before all "
-        "of these are there."
+        f"Its gang {gang.name} is short by {gang.short_by}: {places}, and none starts until the "
+        "minimum fits."
     )
 
 

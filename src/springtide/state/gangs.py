@@ -176,16 +176,23 @@ def _malformed_size(pod: Pod, link: GangLink) -> InputProblem:
         source="",
         object=f"Pod/{pod.key}",
         field=f'metadata.annotations["{name}"]',
-        message=f"{link.minimum!r} is no number of pods. Give 1 or more; until then the other pods of "
-        f"{pod.namespace}/{link.name} say how many must start together, or else all of them must.",
+        message=f"expected a positive integer, got {link.minimum!r}. The minimum of "
+        f"{pod.namespace}/{link.name} is taken from its other pods, or else all of its pods "
+        "are required.",
     )
 
 
 def _missing_group(key: Key, pods: Sequence[Pod], *, is_annotated: bool) -> InputProblem:
     api, namespace, name = key
     also = len(pods) - 1
-    others = "" if not also else " So does another pod." if also == 1 else f" So do {also} others."
-    how = "as its annotations say" if is_annotated else "by itself"
+    others = (
+        ""
+        if not also
+        else " This also affects 1 other pod."
+        if also == 1
+        else f" This also affects {also} other pods."
+    )
+    how = "according to its annotations" if is_annotated else "individually"
     remedy = (
         ""
         if is_annotated
@@ -197,7 +204,7 @@ def _missing_group(key: Key, pods: Sequence[Pod], *, is_annotated: bool) -> Inpu
         object=f"Pod/{pods[0].key}",
         field="",
         message=f"it belongs to the {kind} {namespace}/{name} of {api}, which is not in the input, "
-        f"and is planned for {how}.{others} Add the object{remedy}.",
+        f"so it is planned {how}.{others} Add the object{remedy}.",
     )
 
 
@@ -207,6 +214,6 @@ def _unsupported_fields(group: PodGroup) -> InputProblem:
         source="",
         object=f"{group.kind}/{group.namespace}/{group.name}",
         field=group.unread[0],
-        message=f"A plan does not look at {what}: the pods may be sent to nodes that are farther "
-        "apart than they may be. Check where they go.",
+        message=f"The plan does not evaluate {what}, so it may place the pods farther apart than "
+        "allowed. Check their placement.",
     )

@@ -49,8 +49,5 @@ def _in_namespace(pods: Iterable[tuple[Pod, str]], namespace: str) -> tuple[tupl
 
 
 def _note(count: int, namespace: str) -> str:
-    are, they = ("1 pending pod", "it") if count == 1 else (f"{count} pending pods", "they")
-    return (
-        f"{are} of other namespaces than {namespace} {'is' if count == 1 else 'are'} not planned "
-        f"for, as if {they} were not there."
-    )
+    pods = "1 pending pod" if count == 1 else f"{count} pending pods"
+    return f"{pods} outside namespace {namespace} {'is' if count == 1 else 'are'} ignored."

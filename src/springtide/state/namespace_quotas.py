@@ -113,22 +113,24 @@ def _problem(quota: NamespaceQuota, resource: str, message: str) -> InputProblem
 
 def _not_integer(quota: NamespaceQuota, resource: str, quantity: Quantity) -> InputProblem:
     return _problem(
-        quota, resource, f"{quantity} is no whole number, so it limits nothing. Write one."
+        quota,
+        resource,
+        f"{quantity} is not an integer, so the limit has no effect. Use an integer.",
     )
 
 
 def _too_large(quota: NamespaceQuota, resource: str, quantity: Quantity) -> InputProblem:
     message = (
-        f"{quantity} is more than any namespace can hold, so it limits nothing. Write a plain number: "
-        "memory counts in MiB, and cores in parts of a device, 100 of which are the whole."
+        f"{quantity} is too large to have any effect. Use a number without a suffix: memory is in "
+        "MiB, and cores are in percent of a device."
     )
     return _problem(quota, resource, message)
 
 
 def _conflicting(quota: NamespaceQuota, resource: str, other: str) -> InputProblem:
     message = (
-        f"quota {other} of this namespace limits it differently, and HAMi goes by the last that it "
-        "sees: this one here. Limit it in one object."
+        f"quota {other} in this namespace sets a different limit, and HAMi uses the last one, "
+        "which is this one. Set the limit in one quota only."
     )
     return _problem(quota, resource, message)
 
@@ -140,6 +142,6 @@ def exceeded_quota_notes(quotas: QuotaTracker) -> Iterator[str]:
             used = quotas.used(namespace, resource)
             if used > limit:
                 yield (
-                    f"Namespace {namespace} holds {used} {resource}, more than its quota of {limit}, "
-                    "and gets no further devices of that kind until it holds less."
+                    f"Namespace {namespace} uses {used} {resource}, more than its quota of "
+                    f"{limit}, and gets no more such devices until its usage drops."
                 )

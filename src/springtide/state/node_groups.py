@@ -58,7 +58,8 @@ def _malformed(node: Node, family: str, rejection: Rejection) -> InputProblem:
         source="",
         object=f"Node/{node.name}",
         field="metadata.annotations",
-        message=f"{rejection.text}. The node takes no {family} pods until its registration is valid.",
+        message=f"{rejection.text}. The node accepts no {family} pods until its registration is "
+        "valid.",
     )
 
 
@@ -79,7 +80,7 @@ def usable_profiles(
                 source="",
                 object=f"DeviceProfile/{profile.name}",
                 field="spec.devices[].vendor",
-                message=f"{error} The profile is left out.",
+                message=f"{error} The profile is ignored.",
             )
         )
     return tuple(found)
@@ -160,6 +161,6 @@ def _claimed_twice(node: Node, first: str, second: str) -> InputProblem:
         source="",
         object=f"NodeGroup/{second}",
         field="nodeSelector",
-        message=f"node {node.name} belongs to {first} already and is not counted again: "
-        "let the selectors or provider id patterns of the two groups not overlap",
+        message=f"node {node.name} already belongs to {first} and is not counted again; remove the "
+        "overlap between the groups' selectors or provider ID patterns",
     )

@@ -65,7 +65,7 @@ def _with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod
                     source="",
                     object=f"Pod/{pod.key}",
                     field="metadata.uid",
-                    message=f"another pod has the uid {pod.uid} too; both are planned for",
+                    message=f"another pod also has the UID {pod.uid}; both are included",
                 )
             )
         own = pod if pod.uid not in seen else replace(pod, uid=f"{pod.uid} of {pod.key}")
@@ -89,8 +89,8 @@ def _lacks_storage_objects(storage: StorageObjects, problems: list[InputProblem]
                 source="",
                 object="PersistentVolumeClaim",
                 field="",
-                message=f"The input has claims, but no {' and no '.join(missing)} object. "
-                "Claims are not looked at; add these objects to have them judged.",
+                message=f"The input has volume claims, but no {' and no '.join(missing)} object. Add "
+                "these objects to evaluate the claims.",
             )
         )
     return bool(missing)
@@ -141,7 +141,7 @@ def partition_pods(
             apart.append((pod, reason))
         elif place := _nomination(pod, rows):
             placed.append((pod, place))
-            apart.append((pod, f"waits for node {place}, to which the scheduler has nominated it"))
+            apart.append((pod, f"is nominated to node {place}"))
         else:
             waiting.append(pod)
     return placed, waiting, apart
@@ -173,9 +173,9 @@ def _waits_for(pod: Pod) -> str:
     if pod.is_terminating:
         return "is being deleted"
     if pre_enqueue(pod.spec) is not None:
-        return f"waits for scheduling gates: {' '.join(pod.spec.scheduling_gates)}"
+        return f"is blocked by scheduling gates: {' '.join(pod.spec.scheduling_gates)}"
     if pod.is_daemon:
-        return "is a DaemonSet's pod, which new nodes do not help"
+        return "is a DaemonSet pod, which new nodes do not help"
     return ""
 
 
@@ -205,7 +205,7 @@ def _unreadable(pod: Pod, family: str, place: str, rejection: Rejection) -> Inpu
         source="",
         object=f"Pod/{pod.key}",
         field="metadata.annotations",
-        message=f"{rejection.text}. Node {place} takes no {family} pods while this pod runs.",
+        message=f"{rejection.text}. Node {place} accepts no {family} pods while this pod runs.",
     )
 
 
@@ -229,7 +229,7 @@ def can_evaluate_device_claims(
                 object="ResourceClaim",
                 field="",
                 message=f"Pods claim devices, but the input has no {' and no '.join(missing)} "
-                "object. Claims of devices are not looked at; add these objects to have them judged.",
+                "object. Add these objects to evaluate the claims.",
             )
         )
     return not missing
@@ -254,7 +254,7 @@ def without_device_claims(pods: Iterable[Pod]) -> list[Pod]:
 def waits_for_claims(pod: Pod, objects: DraObjects) -> str:
     """Describe the missing claim that blocks the pod, or return an empty string."""
     error = resolve_claims(pod, objects).fault
-    return f"waits for its claims: {error}" if error else ""
+    return f"is waiting for its claims: {error}" if error else ""
 
 
 def _missing_dra_kinds(pods: Sequence[Pod], objects: DraObjects) -> Iterable[str]:

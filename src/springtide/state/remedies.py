@@ -33,10 +33,10 @@ def quota_remedy(short: Sequence[QuotaShortage]) -> str:
     lacks = " and ".join(
         f"{each.asked} {each.resource}, and {each.used} of {each.limit} are used" for each in short
     )
-    limits = " and ".join(f"{each.name} be at least {each.enough}" for each in short)
+    limits = " and ".join(f"{each.name} to at least {each.enough}" for each in short)
     return (
-        f"The quota of namespace {short[0].namespace} is in the way, not a lack of nodes: such a pod "
-        f"takes {lacks}. Let {limits}, or let the pod ask for less."
+        f"Blocked by the quota of namespace {short[0].namespace}, not by capacity: the pod needs "
+        f"{lacks}. Raise {limits}, or reduce the pod's request."
     )
 
 
@@ -98,13 +98,13 @@ def _missing(
 
 def _remedy(names: list[str], managed: frozenset[str]) -> str:
     what, it = " and ".join(names), "it" if len(names) == 1 else "them"
-    why = f"The scheduler's configuration is in the way, not a lack of nodes: no node has {what}, and "
+    why = f"Blocked by the scheduler configuration, not by capacity: no node has {what}, and "
     if managed.issuperset(names):
         return (
-            f"{why}the scheduler looks for {it} all the same. "
-            f"Set ignoredByScheduler: true for {it} in managedResources of the extender."
+            f"{why}the scheduler does not ignore {it}. Set ignoredByScheduler: true for {it} in "
+            "managedResources of the extender."
         )
     return (
-        f"{why}no extender manages {it} in the scheduler's place. "
-        f"Add {it} to managedResources of the extender, with ignoredByScheduler: true."
+        f"{why}no extender manages {it}. Add {it} to managedResources of the extender, with "
+        "ignoredByScheduler: true."
     )

@@ -22,4 +22,4 @@ NULL_REPORTER: Final = Reporter()
 def describe_input(found: DecodedInput) -> str:
     """Return the progress message for an input."""
     pods = len(found.pods) + len(found.manifests)
-    return f"Looking at {len(found.nodes):,} nodes and {pods:,} pods"
+    return f"Evaluating {len(found.nodes):,} nodes and {pods:,} pods"

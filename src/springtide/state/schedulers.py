@@ -22,8 +22,8 @@ from springtide.model.storage import StorageObjects
 from springtide.wire.configurations import SCHEDULER_KIND, LoadedSchedulerConfig
 
 UNSELECTED: Final = (
-    "The scheduler spreads pods by default that a service or their controller selects, but the input "
-    "has no Service, ReplicaSet, StatefulSet or Deployment; add them to have these pods spread."
+    "The scheduler has default topology spread constraints, but the input has no Service, "
+    "ReplicaSet, StatefulSet or Deployment to select pods; add them to apply the constraints."
 )
 
 
@@ -138,8 +138,8 @@ def scheduler_notes(
 
 
 def _note(name: str, count: int) -> str:
-    who, whom = ("1 pod names", "it is") if count == 1 else (f"{count} pods name", "they are")
+    who, whom = ("1 pod uses", "it is") if count == 1 else (f"{count} pods use", "they are")
     return (
         f'{who} the scheduler "{name}", which has no profile in the scheduler configuration; '
-        f"{whom} judged by the default rules."
+        f"{whom} evaluated with the default plugins."
     )

@@ -39,8 +39,8 @@ EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 BINDING_MODES: Final = ("Immediate", WAIT_FOR_FIRST_CONSUMER)
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
-API_REJECTS: Final = "No API server takes this; correct it."
-NO_NODE_MATCHES: Final = "No node meets it; correct it."
+API_REJECTS: Final = "The API server would reject this; correct it."
+NO_NODE_MATCHES: Final = "It matches no node; correct it."
 
 FieldProblem = tuple[str, str]
 """A field path and a message."""
@@ -64,7 +64,7 @@ def missing_node_notes(found: DecodedInput) -> tuple[str, ...]:
     if not count:
         return ()
     what = "1 pod runs on a node that is" if count == 1 else f"{count} pods run on nodes that are"
-    return (f"{what} not in the input. Give the Node objects as well.",)
+    return (f"{what} not in the input. Add the Node objects.",)
 
 
 def _objects(found: DecodedInput) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
@@ -91,7 +91,11 @@ def _check_pods(pods: Iterable[Pod]) -> Iterator[tuple[str, Iterator[FieldProble
 def _with_prefix(
     path: str, errors: Iterable[FieldProblem], *, others: int = 0
 ) -> Iterator[FieldProblem]:
-    also = f" So do {others} other pods." if others > 1 else " So does another pod." * others
+    also = (
+        f" This also affects {others} other pods."
+        if others > 1
+        else " This also affects 1 other pod." * others
+    )
     return ((f"{path}.{field}", f"{message}{also}") for field, message in errors)
 
 
@@ -112,7 +116,7 @@ def _check_container(container: Container, path: str) -> Iterator[FieldProblem]:
     for name, amount in container.requests:
         if amount.nano < 0:
             field = f'{path}.resources.requests["{name}"]'
-            yield field, f"{amount.canonical()} is below zero. {API_REJECTS}"
+            yield field, f"{amount.canonical()} is negative. {API_REJECTS}"
 
 
 def _check_tolerations(spec: PodSpec) -> Iterator[FieldProblem]:
@@ -122,7 +126,7 @@ def _check_tolerations(spec: PodSpec) -> Iterator[FieldProblem]:
             ("effect", each.effect, EFFECTS),
         ):
             if value and value not in allowed:
-                what = f"{value!r} is none of {', '.join(allowed)}"
+                what = f"{value!r} is not one of {', '.join(allowed)}"
                 yield f"tolerations[{index}].{field}", f"{what}. {API_REJECTS}"
 
 
@@ -194,7 +198,7 @@ def _check_storage(storage: StorageObjects) -> Iterator[tuple[str, Iterator[Fiel
 def _check_binding_mode(mode: str | None) -> Iterator[FieldProblem]:
     if mode not in BINDING_MODES:
         what = "it is missing" if mode is None else f"{mode!r} is not allowed"
-        yield "volumeBindingMode", f"{what}; give {' or '.join(BINDING_MODES)}."
+        yield "volumeBindingMode", f"{what}; use {' or '.join(BINDING_MODES)}."
 
 
 def _check_selector(selector: LabelSelector | None, path: str) -> Iterator[FieldProblem]:
@@ -246,7 +250,7 @@ def validate_device_selectors(
                     source=found.sources.get(name, ""),
                     object=name,
                     field=f"{path}.selectors[{index}].cel.expression",
-                    message=f"{error}. No API server takes this; correct it.",
+                    message=f"{error}. The API server would reject this; correct it.",
                 )
 
 

@@ -30,11 +30,11 @@ class RunConditions(msgspec.Struct, frozen=True, kw_only=True):
     def obstacle(self) -> str | None:
         """Return why the published means do not apply, or None if they do."""
         if self.gpus != GPUS:
-            return f"it is published for a cluster of {GPUS:,} GPUs, these nodes have {self.gpus:,}"
+            return f"the published results use {GPUS:,} GPUs, but these nodes have {self.gpus:,}"
         if self.tune != TUNE:
-            return f"it is published for --tune {TUNE:g}"
+            return f"the published results use --tune {TUNE:g}"
         if len(self.seeds) < len(SEEDS):
-            return f"it is published for {len(SEEDS)} seeds, and fewer spread too much"
+            return f"the published results use {len(SEEDS)} seeds; fewer vary too much"
         return None
 
 
@@ -59,8 +59,10 @@ def check_invariants(answers: Iterable[BenchJobResult]) -> Iterator[CheckReport]
         ]
         arrivals = sum(each.report.pods for each in done)
         runs = "1 run" if len(done) == 1 else f"{len(done):,} runs"
-        fine = f"{runs}, {arrivals:,} arrivals: nothing out of bounds, all sums right"
-        text = f"{len(broken):,} of {runs} break one, first {broken[0]}" if broken else fine
+        fine = f"{runs}, {arrivals:,} arrivals: no overcommit, all totals match"
+        text = (
+            f"{len(broken):,} of {runs} violate an invariant; first {broken[0]}" if broken else fine
+        )
         yield check_result(name, text, holds=not broken)
 
 
@@ -101,7 +103,7 @@ def check_baseline(spreads: Iterable[SpreadReport]) -> Iterator[CheckReport]:
         name = f"{PRODUCTION_POLICY} against {BASELINE_POLICY} on {trace}"
         if PRODUCTION_POLICY not in found or BASELINE_POLICY not in found:
             yield skipped_check(
-                name, f"both have to run: --policy {PRODUCTION_POLICY},{BASELINE_POLICY}"
+                name, f"requires both policies: --policy {PRODUCTION_POLICY},{BASELINE_POLICY}"
             )
             continue
         (actual, at), (bar, _) = (

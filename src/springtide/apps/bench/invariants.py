@@ -28,7 +28,7 @@ def first_violation(
 def _violations(workload: TraceWorkload, run: TraceRun, pods_a_gpu: int) -> Iterator[str]:
     pods = [workload.pods[index] for index in workload.arrivals.tolist()]
     if len(pods) != run.arrived:
-        yield f"{len(pods):,} pods came, {run.arrived:,} were placed or failed"
+        yield f"{len(pods):,} pods arrived, but {run.arrived:,} were placed or failed"
         return
     free = _FreeCapacity(workload, pods_a_gpu)
     arrived_milli = used_milli = 0
@@ -42,7 +42,7 @@ def _violations(workload: TraceWorkload, run: TraceRun, pods_a_gpu: int) -> Iter
         if text:
             yield f"arrival {number:,}, pod {pod.name}: {text}"
         if (run.arrived_milli[number], run.used_milli[number]) != (arrived_milli, used_milli):
-            yield f"arrival {number:,}: the GPU milli that arrived or are used are miscounted"
+            yield f"arrival {number:,}: the requested or used milli-GPUs are miscounted"
     yield from _check_fragmentation(run)
     yield from _check_totals(run, free, used_milli)
 
@@ -54,19 +54,22 @@ def _check_fragmentation(run: TraceRun) -> Iterator[str]:
     is_wrong = (run.frag_milli < -slack) | (run.frag_milli > idle_milli + slack)
     for number in np.flatnonzero(is_wrong).tolist():
         frag, idle = run.frag_milli[number], idle_milli[number]
-        yield f"arrival {number:,}: of {idle:,} idle milli {frag:,.1f} are a fragment"
+        yield f"arrival {number:,}: {frag:,.1f} milli-GPUs are fragmented, but {idle:,} are idle"
 
 
 def _check_totals(run: TraceRun, free: "_FreeCapacity", used_milli: int) -> Iterator[str]:
     idle_milli = run.capacity.gpu_milli - used_milli
     if abs(sum(run.labels.values()) - idle_milli) > ROUNDING * run.capacity.gpu_milli:
-        yield f"the labels add up to {sum(run.labels.values()):,.1f}, {idle_milli:,} milli are idle"
+        yield (
+            f"the labels add up to {sum(run.labels.values()):,.1f}, but {idle_milli:,} "
+            "milli-GPUs are idle"
+        )
     if sum(run.failed_by_class.values()) != run.failed:
-        yield f"{run.failed:,} pods failed, the classes add up to another number"
+        yield f"{run.failed:,} pods failed, but the per-class counts differ"
     if (run.cpu_used_milli, run.memory_used_mib) != free.used():
         yield "the CPU or memory in use is miscounted"
     if run.gpus_touched != free.touched():
-        yield f"{free.touched():,} GPUs hold something, {run.gpus_touched:,} are told"
+        yield f"{free.touched():,} GPUs are in use, but {run.gpus_touched:,} are reported"
 
 
 class _FreeCapacity:
@@ -88,20 +91,20 @@ class _FreeCapacity:
     def taken(self, pod: TracePod, row: int, devices: tuple[int, ...]) -> str:
         """Apply a placement; return the violation, or an empty string."""
         if len(set(devices)) != pod.gpus:
-            return f"it asks for {pod.gpus} GPUs and has {list(devices)}"
+            return f"it requests {pod.gpus} GPUs but has {list(devices)}"
         if any(not self.has[row, device] for device in devices):
-            return f"it has GPUs {list(devices)}, of which the node lacks some"
+            return f"it has GPUs {list(devices)}, some of which the node lacks"
         if pod.gpus and pod.models and self.models[row] not in pod.models:
-            return f"it takes no {self.models[row]}"
+            return f"it does not accept model {self.models[row]}"
         self.cpu_milli[row] -= pod.cpu_milli
         self.memory_mib[row] -= pod.memory_mib
         self.slots[row] -= 1
         self.gpu_milli[row, list(devices)] -= pod.gpu_milli
         self.gpu_slots[row, list(devices)] -= 1
         if min(self.cpu_milli[row], self.memory_mib[row], self.slots[row]) < 0:
-            return "its node holds more CPU, memory or pods than it has"
+            return "its node is overcommitted on CPU, memory or pods"
         least = min(self.gpu_milli[row].min(initial=0), self.gpu_slots[row].min(initial=0))
-        return "" if least >= 0 else "its GPU holds more than a whole one, or too many pods"
+        return "" if least >= 0 else "its GPU is overcommitted or has too many pods"
 
     def refused(self, pod: TracePod) -> str:
         """Return a violation if the rejected pod fits a node, or an empty string."""
@@ -113,7 +116,7 @@ class _FreeCapacity:
             if pod.models:
                 fits &= np.isin(self.models, pod.models)
         rows = np.flatnonzero(fits)
-        return f"it was refused, and fits the node of rank {rows[0]}" if len(rows) else ""
+        return f"it was rejected but fits the node of rank {rows[0]}" if len(rows) else ""
 
     def used(self) -> tuple[int, int]:
         """Return how much CPU and memory is in use."""

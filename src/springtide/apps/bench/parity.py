@@ -37,7 +37,7 @@ def _compare_placements(
     name: str, cells: Sequence[str], recorded: Sequence[TracePlacement | None]
 ) -> CheckReport:
     if len(cells) != len(recorded):
-        text = f"{len(cells):,} pods came, {len(recorded):,} placements are recorded"
+        text = f"{len(cells):,} pods arrived, but {len(recorded):,} placements are recorded"
         return check_result(name, text, holds=False)
     expected = [
         FAILED if each is None else format_placement(each.node, each.gpus) for each in recorded
@@ -48,8 +48,8 @@ def _compare_placements(
         return check_result(name, text, holds=True)
     first = unequal[0]
     text = (
-        f"{len(unequal):,} of {len(cells):,} differ, first arrival {first:,}: "
-        f"{cells[first]} for {expected[first]}"
+        f"{len(unequal):,} of {len(cells):,} differ, first arrival {first:,}: {cells[first]}, "
+        f"expected {expected[first]}"
     )
     return check_result(name, text, holds=False)
 
@@ -60,7 +60,10 @@ def check_numbers(runs: Iterable[RunReport]) -> Iterator[CheckReport]:
         printed = PRINTED.get((run.trace, run.policy))
         if printed is not None:
             unequal = list(_mismatches(run, printed))
-            right = f"allocation at {_listed(PRINTED_AT)}%, fragment and failed pods are as printed"
+            right = (
+                f"allocation at {_listed(PRINTED_AT)}%, fragmentation and failed pods match the "
+                "published figures"
+            )
             yield check_result(
                 f"numbers of {run.policy} on {run.trace}",
                 "; ".join(unequal) or right,
@@ -72,11 +75,14 @@ def _mismatches(run: RunReport, printed: PublishedReplay) -> Iterator[str]:
     for at, expected in zip(PRINTED_AT, printed.alloc_pct, strict=True):
         found = run.alloc_pct[str(at)]
         if found is None or not _is_as_printed(found, expected):
-            yield f"{found} at {at}% for {expected:.2f}"
+            yield f"{found} at {at}%, expected {expected:.2f}"
     if not _is_as_printed(run.frag_pct_of_capacity, printed.frag_pct_of_capacity):
-        yield f"fragment {run.frag_pct_of_capacity:.4f}% for {printed.frag_pct_of_capacity:.2f}%"
+        yield (
+            f"fragmentation {run.frag_pct_of_capacity:.4f}%, expected "
+            f"{printed.frag_pct_of_capacity:.2f}%"
+        )
     if run.failed != printed.failed:
-        yield f"{run.failed:,} failed for {printed.failed:,}"
+        yield f"{run.failed:,} failed, expected {printed.failed:,}"
 
 
 def _is_as_printed(found: float, printed: float) -> bool:

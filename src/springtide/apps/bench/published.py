@@ -41,8 +41,8 @@ class ReferenceThroughput(msgspec.Struct, frozen=True, kw_only=True):
 
 
 REFERENCE_CAVEAT: Final = (
-    "The reference is a whole scheduler on an in-memory API server, so a bare engine is flattered by "
-    "the ratio; its rates were measured on two cores of another machine."
+    "The reference is a full scheduler with an in-memory API server, so the ratio favours a bare "
+    "engine; it was measured on two cores of another machine."
 )
 REFERENCES: Final = {
     "fgd": ReferenceThroughput(as_shipped=6.6, report_off=58.1),

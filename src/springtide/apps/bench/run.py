@@ -94,9 +94,7 @@ def _jobs(request: BenchRequest) -> list[BenchJob]:
     orders = _orders(request)
     count = len(request.traces) * len(request.policies) * len(orders)
     if count > JOBS_MAX:
-        raise TooManyRunsError(
-            f"These are {count:,} runs, and {JOBS_MAX:,} is the most. Give fewer seeds."
-        )
+        raise TooManyRunsError(f"{count:,} runs exceed the limit of {JOBS_MAX:,}. Use fewer seeds.")
     return [
         BenchJob(
             trace=trace.name,
@@ -173,7 +171,7 @@ def _parity(request: BenchRequest, answers: Sequence[BenchJobResult]) -> Iterato
     for trace in request.traces:
         if trace.placements is None:
             yield checks.skipped_check(
-                f"placements on {trace.name}", "none are recorded beside the order"
+                f"placements on {trace.name}", "none are recorded for this arrival order"
             )
         else:
             source = trace.placements
@@ -218,7 +216,7 @@ def _describe_best(spreads: Sequence[SpreadReport]) -> Iterator[str]:
         text = f"{best.policy} allocates {best.gpu_pct.mean:.2f}% of the GPUs of {trace}"
         if rest:
             lead = best.gpu_pct.mean - rest[0].gpu_pct.mean
-            text += f", {lead:.2f} points more than {rest[0].policy}, the next"
+            text += f", {lead:.2f} points more than the runner-up, {rest[0].policy}"
         yield f"{text}."
 
 

@@ -175,7 +175,7 @@ class ApiWriter:
         self.dropped += 1
         bind = getattr(command, "bind", "")
         if bind:
-            message = "too many changes are waiting for the API server; try again later"
+            message = "the API write queue is full; retry later"
             self.tell(bind, CommandFailed(fault=FailureKind.OTHER, message=message))
 
     async def _drive(self, key: str) -> None:
@@ -278,7 +278,7 @@ class ApiWriter:
         try:
             found = await self._in_time(reading)
         except InvalidObjectError as error:
-            raise NotFoundError(f"No pod can be named {command.name!r}.") from error
+            raise NotFoundError(f"{command.name!r} is not a valid pod name.") from error
         if command.uid not in {"", found.metadata.uid}:
             raise NotFoundError(f"Pod {command.namespace}/{command.name} has another UID.")
         return PodRead(
@@ -302,8 +302,8 @@ class ApiWriter:
                     return await work
             except TimeoutError as error:
                 raise ClusterTimeoutError(
-                    f"The API server gave no answer within {self._pace.request_s:g} s. "
-                    "Check that it is up and can be reached from here."
+                    f"The API server did not respond within {self._pace.request_s:g} s. Check that "
+                    "it is running and reachable."
                 ) from error
 
 
@@ -332,8 +332,8 @@ def _queue_key(command: Command) -> str:
 
 
 def _unexpected_outcome(bind: str, outcome: CommandResult) -> None:
-    raise AssertionError(f"nobody asked for the outcome of {bind}: {outcome}")
+    raise AssertionError(f"unexpected outcome for bind {bind}: {outcome}")
 
 
 def _unexpected_bind(result: AnswerBind) -> None:
-    raise AssertionError(f"nobody asked for a bind of {result.uid}")
+    raise AssertionError(f"unexpected bind result for {result.uid}")

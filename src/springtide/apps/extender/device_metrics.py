@@ -59,20 +59,20 @@ MIB: Final = 1 << 20
 _ZONE: Final = 'zone="vGPU"'
 
 _HELP: Final = {
-    "hami_gpu_memory_limit_bytes": "Memory of a device.",
-    "hami_gpu_core_limit_ratio": "Cores of a device.",
-    "hami_gpu_memory_allocated_bytes": "Memory of a device that pods hold.",
+    "hami_gpu_memory_limit_bytes": "Total device memory in bytes.",
+    "hami_gpu_core_limit_ratio": "Total device cores.",
+    "hami_gpu_memory_allocated_bytes": "Allocated device memory in bytes.",
     "hami_gpu_shared_count": "Containers that share a device.",
-    "hami_gpu_core_allocated_ratio": "Cores of a device that pods hold.",
-    "hami_node_gpu_overview": "Memory of a device that pods hold, beside what it has.",
-    "hami_node_gpu_memory_allocated_ratio": "Part of a device's memory that pods hold.",
-    "hami_node_gpu_mig_instance_info": "A MIG instance that exists on a device for a pod.",
-    "hami_resource_quota_used": "What the pods of a namespace hold of a resource.",
-    "hami_resource_quota_limit": "What the pods of a namespace may hold of a resource.",
-    "hami_vgpu_memory_allocated_bytes": "Memory of a device that a pod holds.",
-    "hami_vgpu_core_allocated_ratio": "Cores of a device that a pod holds.",
-    "hami_build_info": "The version.",
-    **{old: f"The former name of {name}." for name, (old, _) in LEGACY.items()},
+    "hami_gpu_core_allocated_ratio": "Allocated device cores.",
+    "hami_node_gpu_overview": "Allocated device memory in bytes, with the device's capacity as labels.",
+    "hami_node_gpu_memory_allocated_ratio": "Fraction of device memory that is allocated.",
+    "hami_node_gpu_mig_instance_info": "A MIG instance that was created for a pod.",
+    "hami_resource_quota_used": "Device resource usage of a namespace.",
+    "hami_resource_quota_limit": "Device resource quota of a namespace.",
+    "hami_vgpu_memory_allocated_bytes": "Device memory allocated to a pod, in bytes.",
+    "hami_vgpu_core_allocated_ratio": "Device cores allocated to a pod.",
+    "hami_build_info": "Build information.",
+    **{old: f"Legacy name of {name}." for name, (old, _) in LEGACY.items()},
 }
 
 

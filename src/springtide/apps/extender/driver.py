@@ -37,14 +37,12 @@ from springtide.wire.extender import (
 )
 
 NO_NODES: Final = "extender args missing both Nodes and NodeNames"
-NOT_READY: Final = (
-    "the scheduler is still reading the cluster; it answers once it knows every node and pod"
-)
-NOT_LEADER: Final = "this replica does not lead; the one that holds the lease answers"
+NOT_READY: Final = "the scheduler's node and pod caches have not synced yet"
+NOT_LEADER: Final = "this replica is not the leader"
 STOPPING: Final = "the scheduler is shutting down"
 FILTERING_FAILED: Final = "FilteringFailed"
 BIND_TIMED_OUT: Final = (
-    "the node was not free in time, or the API server is slow; the bind is tried again"
+    "timed out waiting for the node lock or the API server; the bind will be retried"
 )
 
 

@@ -25,10 +25,10 @@ ABOUT: Final = ApiInfo(
     title="springtide extender",
     version="v1",
     description=(
-        "The scheduler extender and admission webhook that `springtide extender` serves. /filter, /prioritize, /preempt "
-        "and /bind speak the protocol of kube-scheduler (extender/v1), whose fields are spelled as Go names them, "
-        "and /webhook that of the API server (admission.k8s.io). A call of theirs that cannot be understood "
-        "is answered with status 200 as well, and says what is wrong in its body."
+        "The scheduler extender and admission webhook of `springtide extender`. /filter, "
+        "/prioritize, /preempt and /bind use kube-scheduler's extender/v1 protocol, with Go field "
+        "names, and /webhook uses admission.k8s.io. /filter, /bind and /webhook report malformed "
+        "requests in the body of a 200 response."
     ),
 )
 _COMMON_ERRORS: Final = {**CLIENT_CERT_RESPONSES, **OVERLOAD_RESPONSES}
@@ -45,17 +45,17 @@ FILTER: Final = Endpoint(
     path="/filter",
     summary="Choose one node for a pod",
     description=(
-        "The devices are held, and written on the pod. A pod that asks for no devices keeps all its nodes."
+        "Reserves devices and annotates the pod. For a pod without device requests, all nodes pass."
     ),
     body=Content(holds=calls.ExtenderArgs),
     replies={200: Content(holds=ExtenderFilterResult), **_COMMON_ERRORS},
 )
 _REQUEST_ERRORS: Final = {
-    400: Content(media_type=TEXT, description="The call makes no sense."),
-    408: Content(media_type=TEXT, description="The body did not come in time."),
+    400: Content(media_type=TEXT, description="The request is malformed."),
+    408: Content(media_type=TEXT, description="Timed out reading the request body."),
     413: Content(media_type=TEXT, description="The body is too large."),
     415: Content(media_type=TEXT, description="The body is compressed."),
-    503: Content(media_type=TEXT, description="This replica does not answer now: ask again."),
+    503: Content(media_type=TEXT, description="This replica is unavailable; retry."),
 }
 
 PRIORITIZE: Final = Endpoint(
@@ -63,8 +63,8 @@ PRIORITIZE: Final = Endpoint(
     path="/prioritize",
     summary="Score nodes for a pod",
     description=(
-        "From 0 to 10, in the order in which /filter would prefer them. There is no field for a fault, so "
-        "that it is told by the status."
+        "Scores from 0 to 10, in /filter's order of preference. The response has no error field, "
+        "so errors use HTTP status codes."
     ),
     body=Content(holds=calls.ExtenderArgs),
     replies={200: Content(holds=list[HostPriority]), **CLIENT_CERT_RESPONSES, **_REQUEST_ERRORS},
@@ -90,14 +90,18 @@ BIND: Final = Endpoint(
 WEBHOOK: Final = Endpoint(
     method="POST",
     path="/webhook",
-    summary="Review a pod that is to be created",
+    summary="Admit and mutate a new pod",
     body=Content(holds=reviews.AdmissionReviewRequest),
     replies={200: Content(holds=reviews.AdmissionReviewResponse), **_COMMON_ERRORS},
 )
 
 
-_FAILING: Final = {503: Content(media_type=TEXT, description="Which check fails, and why.")}
-_VERBOSE: Final = (Parameter(name="verbose", description="Lists the checks.", is_flag=True),)
+_FAILING: Final = {
+    503: Content(media_type=TEXT, description="The failed checks and their reasons.")
+}
+_VERBOSE: Final = (
+    Parameter(name="verbose", description="List the individual checks.", is_flag=True),
+)
 
 
 def _get_endpoint(path: str, summary: str, content: Content, *, is_probe: bool = False) -> Endpoint:
@@ -113,41 +117,37 @@ def _get_endpoint(path: str, summary: str, content: Content, *, is_probe: bool =
 
 _PLAIN_TEXT: Final = Content(media_type=TEXT)
 
-HEALTHZ: Final = _get_endpoint(
-    "/healthz", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
-)
-LIVEZ: Final = _get_endpoint(
-    "/livez", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
-)
-READYZ: Final = _get_endpoint(
-    "/readyz", "Say whether it knows the cluster", _PLAIN_TEXT, is_probe=True
-)
-VERSION: Final = _get_endpoint("/version", "Say which version runs", Content(holds=Version))
+HEALTHZ: Final = _get_endpoint("/healthz", "Liveness probe", _PLAIN_TEXT, is_probe=True)
+LIVEZ: Final = _get_endpoint("/livez", "Liveness probe", _PLAIN_TEXT, is_probe=True)
+READYZ: Final = _get_endpoint("/readyz", "Readiness probe", _PLAIN_TEXT, is_probe=True)
+VERSION: Final = _get_endpoint("/version", "Get the version", Content(holds=Version))
 METRICS: Final = _get_endpoint(
-    "/metrics", "Show HAMi's metrics and ours", Content(media_type=CONTENT_TYPE)
+    "/metrics", "Get Prometheus metrics, including HAMi's", Content(media_type=CONTENT_TYPE)
 )
-OPENAPI: Final = _get_endpoint("/openapi.json", "Show this document", Content(holds=dict[str, Any]))
+OPENAPI: Final = _get_endpoint(
+    "/openapi.json", "Get this OpenAPI document", Content(holds=dict[str, Any])
+)
 
 WHY: Final = Endpoint(
     method="GET",
     path="/v1/why",
-    summary="Say why pods have no node, and what would help",
+    summary="Explain why pods are pending and what would help",
     replies={
         200: Content(holds=WhyReport),
-        400: Content(holds=WhyFault, description="The question makes no sense."),
+        400: Content(holds=WhyFault, description="The query is invalid."),
         401: Content(holds=WhyFault, description="The client is not authenticated."),
         403: Content(
             holds=WhyFault, description="The client is not authorized, or the endpoint is disabled."
         ),
         429: Content(holds=WhyFault, description="The client exceeded its rate limit."),
-        404: Content(holds=WhyFault, description="There is no such pod."),
-        503: Content(holds=WhyFault, description="There is no answer now: ask again."),
-        504: Content(holds=WhyFault, description="There was no answer in time."),
+        404: Content(holds=WhyFault, description="The pod was not found."),
+        503: Content(holds=WhyFault, description="The extender is busy or not ready; retry."),
+        504: Content(holds=WhyFault, description="The explanation timed out or failed."),
     },
     parameters=(
         Parameter(name="pod", description="NAMESPACE/NAME; may be repeated, up to 16 times."),
-        Parameter(name="namespace", description="That of names without one."),
-        Parameter(name="allNodes", description="Tells every node by itself.", is_flag=True),
+        Parameter(name="namespace", description="Default namespace for pod names."),
+        Parameter(name="allNodes", description="Report every node separately.", is_flag=True),
     ),
     is_public=True,
 )

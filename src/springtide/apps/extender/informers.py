@@ -162,7 +162,7 @@ class ExtenderInformers:
             if "budgets" in self.heard:
                 group.create_task(self._follow_budgets())
             group.create_task(self._tick())
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("watches run until cancelled")
 
     async def _follow_budgets(self) -> Never:
         budgets = self._scheduling.live.eviction_policy.budgets
@@ -199,7 +199,7 @@ class ExtenderInformers:
                         pass
                     case _:
                         assert_never(change)
-            except Exception as error:  # noqa: BLE001 - one object is no reason to stop
+            except Exception as error:  # noqa: BLE001 - one object must not stop the watch
                 log_exception(self._log, name, error, change=repr(change)[:256])
 
         await self._cluster.follow(kind, deliver)

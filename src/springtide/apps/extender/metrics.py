@@ -25,22 +25,22 @@ class ExtenderMetrics:
             return Counter(f"{PREFIX}_{name}", text, labels, registry=registry)
 
         self.decision_s = histogram(
-            "decision_seconds", "How long it takes to choose a node, without any I/O.", _FAST_S
+            "decision_seconds", "Time to choose a node, excluding I/O.", _FAST_S
         )
         self.filter_s = histogram(
-            "filter_seconds", "How long a filter call takes, with writing the pod.", _SLOW_S
+            "filter_seconds", "Filter latency, including the pod patch.", _SLOW_S
         )
         self.bind_s = histogram(
-            "bind_seconds", "How long a bind call takes, with waiting for the node.", _SLOW_S
+            "bind_seconds", "Bind latency, including the wait for the node lock.", _SLOW_S
         )
         self.patch_failures = counter(
-            "patch_failures", "Reservations that could not be written and were taken back."
+            "patch_failures", "Reservations rolled back because the pod patch failed."
         )
-        self._filters = counter("filters", "Filter calls by what they came to.", ("verdict",))
-        self._refusals = counter("refusals", "Nodes refused, by reason.", ("reason",))
-        self._binds = counter("binds", "Bind calls by what they came to.", ("outcome",))
-        self._reviews = counter("reviews", "Pods admitted or not.", ("outcome",))
-        self._faults = counter("request_faults", "Calls that could not be understood.", ("path",))
+        self._filters = counter("filters", "Filter calls by result.", ("verdict",))
+        self._refusals = counter("refusals", "Rejected nodes by reason.", ("reason",))
+        self._binds = counter("binds", "Bind calls by outcome.", ("outcome",))
+        self._reviews = counter("reviews", "Admission reviews by outcome.", ("outcome",))
+        self._faults = counter("request_faults", "Malformed requests.", ("path",))
 
     def filtered(self, verdict: str, reasons: Mapping[str, int]) -> None:
         """Count a filter call and the nodes that it rejected."""

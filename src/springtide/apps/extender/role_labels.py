@@ -71,7 +71,7 @@ class RoleLabeler:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cluster.follow(_REPLICAS, self._hear, scope=self._scope))
             group.create_task(self._again())
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("watches run until cancelled")
 
     async def _hear(self, change: InformerEvent[_Replica]) -> None:
         match change:

@@ -53,7 +53,8 @@ def parse_device_config(data: bytes, source: str) -> Mapping[str, object]:
     value = found[0].value if found else None
     if not isinstance(value, dict) or not value:
         raise InvalidSetupError(
-            f"{source}: all configurations are empty. Give the device configuration of HAMi's chart."
+            f"{source}: all configurations are empty. Use the device configuration from HAMi's "
+            "chart."
         )
     return value
 
@@ -95,11 +96,16 @@ def parse_policies(document: ExtenderDocument, *, origin: Origin) -> PlacementPo
         node=document.node_scheduler_policy, device=document.gpu_scheduler_policy
     )
     if configured.node not in NODE_POLICIES:
-        reason = f'"{configured.node}" is no policy for nodes; {suggest_name(configured.node, [*NODE_POLICIES])}'
+        reason = (
+            f'"{configured.node}" is not a valid node policy; '
+            f"{suggest_name(configured.node, [*NODE_POLICIES])}"
+        )
         raise origin.fault(("nodeSchedulerPolicy",), reason)
     for word in (each.strip() for each in configured.device.split(",")):
         if word not in DEVICE_POLICIES:
-            reason = f'"{word}" is no policy for devices; {suggest_name(word, [*DEVICE_POLICIES])}'
+            reason = (
+                f'"{word}" is not a valid device policy; {suggest_name(word, [*DEVICE_POLICIES])}'
+            )
             raise origin.fault(("gpuSchedulerPolicy",), reason)
     return configured
 
@@ -143,7 +149,7 @@ def leader_election_config(
         return None
     for name, text in (("name", election.name), ("namespace", election.namespace)):
         if not text:
-            reason = "leader election is on, but this part of the lease is not said; say it."
+            reason = "this field is required when leader election is enabled."
             raise origin.fault(("leaderElection", name), reason)
     is_beside = not election.own
     return LeaderElectionConfig(

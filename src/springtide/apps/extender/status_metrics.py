@@ -32,18 +32,20 @@ class ExtenderStatusCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         scheduling, performer = self._scheduling, self._performer
-        yield _gauge("leading", "Whether this replica decides.", scheduling.is_leading)
-        yield _gauge("ready", "Whether the cluster is known.", scheduling.ready.is_set())
-        yield _gauge("binds_waiting", "Binds that are under way.", scheduling.binds)
-        yield _gauge("commands_waiting", "Changes of the cluster to be made.", performer.waiting)
+        yield _gauge("leading", "Whether this replica is the leader.", scheduling.is_leading)
+        yield _gauge("ready", "Whether the caches have synced.", scheduling.ready.is_set())
+        yield _gauge("binds_waiting", "Binds in flight.", scheduling.binds)
+        yield _gauge("commands_waiting", "Queued and in-flight API operations.", performer.waiting)
+        yield _counter("commands_failed", "Failed API operations.", performer.failed)
         yield _counter(
-            "commands_failed", "Changes that the API server did not make.", performer.failed
+            "commands_dropped",
+            "API operations dropped because the queue was full.",
+            performer.dropped,
         )
-        yield _counter("commands_dropped", "Changes given up for want of room.", performer.dropped)
         yield from self._reservations()
         yield self._ages()
         yield self._skipped()
-        build = GaugeMetricFamily(f"{_BUILD}_info", "The version.", labels=["version"])
+        build = GaugeMetricFamily(f"{_BUILD}_info", "Build information.", labels=["version"])
         build.add_metric([__version__], 1)
         yield build
 
@@ -54,9 +56,13 @@ class ExtenderStatusCollector(Collector):
             each.uid not in pods and each.uid not in tracking.waiting for each in live.holders.all()
         )
         held = len(tracking.reservations)
-        yield _gauge("reservations_held", "Devices held for pods that are not bound.", held)
-        yield _gauge("reservations_leaked", "Devices held for pods that are not there.", lost)
-        yield _counter("reservations_expired", "Given up, as nobody bound them.", tracking.expired)
+        yield _gauge("reservations_held", "Device reservations of unbound pods.", held)
+        yield _gauge(
+            "reservations_leaked", "Device reservations of pods that no longer exist.", lost
+        )
+        yield _counter(
+            "reservations_expired", "Reservations that expired before a bind.", tracking.expired
+        )
         yield _gauge("nominations", "Preemptors waiting for devices.", len(live.nominations.by_uid))
         yield _counter("evictions", "Pods evicted to free devices.", live.preemption.evicted)
 
@@ -64,7 +70,7 @@ class ExtenderStatusCollector(Collector):
         now_s = self._clock.monotonic_s()
         ages = GaugeMetricFamily(
             f"{PREFIX}_cache_age_seconds",
-            "How long ago the API server was last heard of objects of a kind.",
+            "Time since the last watch event, by kind.",
             labels=["kind"],
         )
         for name, status in self._following.heard.items():
@@ -75,7 +81,7 @@ class ExtenderStatusCollector(Collector):
     def _skipped(self) -> Metric:
         skipped = CounterMetricFamily(
             f"{PREFIX}_objects_skipped",
-            "Versions of objects that could not be read.",
+            "Object versions that could not be decoded.",
             labels=["kind"],
         )
         for name, status in self._following.heard.items():

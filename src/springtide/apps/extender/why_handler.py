@@ -31,8 +31,8 @@ TIME_S_MAX: Final = 60.0
 WAITING_MAX: Final = 8
 PODS_MAX: Final = 16
 """Maximum pods per request."""
-POD_REQUIRED: Final = "Name the pod: /v1/why?pod=NAMESPACE/NAME."
-BUSY: Final = "Too many questions are waiting for an answer. Ask again in a while."
+POD_REQUIRED: Final = "The pod parameter is required: /v1/why?pod=NAMESPACE/NAME."
+BUSY: Final = "Too many requests are queued. Retry later."
 _WORKER_MODULE: Final = "springtide.apps.why.worker"
 _RESULT_DECODER: Final = msgspec.json.Decoder(WhyWorkerResult)
 
@@ -100,7 +100,7 @@ class WhyHandler:
             return _error_response(400, POD_REQUIRED)
         if len(pods) > PODS_MAX:
             return _error_response(
-                400, f"{len(pods)} pods are named; ask about up to {PODS_MAX} at once."
+                400, f"The request names {len(pods)} pods; the limit is {PODS_MAX}."
             )
         if self._scheduling.is_stopping:
             return _error_response(503, STOPPING)
@@ -129,7 +129,7 @@ class WhyHandler:
         except WorkerError as error:
             self._log("unexplained", is_fault=True, pods=pods, message=str(error))
             return _error_response(
-                504, f"{error} Ask again, or read the cluster with 'springtide why -A'."
+                504, f"{error} Retry, or read the cluster with 'springtide why -A'."
             )
         result = _RESULT_DECODER.decode(output)
         self._log("explained", pods=pods, unknown=result.unknown)

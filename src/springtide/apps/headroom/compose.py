@@ -105,7 +105,7 @@ def _explicit_summaries(asks: Iterable[AskReport]) -> list[str]:
 
 def _sentence(ask: AskReport) -> str:
     if ask.denied:
-        return f"There can be no pod with {ask.text}: {ask.denied}."
+        return f"Cannot evaluate a pod with {ask.text}: {ask.denied}."
     if not ask.more:
         return f"No pod with {ask.text} fits{_main_limit(ask)}."
     least = "At least " if ask.is_at_least else ""

@@ -28,7 +28,7 @@ class UnknownLabelError(SpringtideError):
     def __init__(self, label: str, known: Sequence[str]) -> None:
         longer = (name for name in known if name.endswith(f"/{label}"))
         close = next(longer, None) or closest_match(label, known)
-        hint = f" Did you mean {close}?" if close else " Name a label of the nodes."
+        hint = f" Did you mean {close}?" if close else " See kubectl get nodes --show-labels."
         super().__init__(f"--by {label}: no node has this label.{hint}")
 
 

@@ -63,7 +63,7 @@ def device_claim_notes(pods: Iterable[Pod]) -> tuple[str, ...]:
     if not count:
         return ()
     who = "1 pod claims devices" if count == 1 else f"{count} pods claim devices"
-    return (f"{who} (resourceClaims) and {'is' if count == 1 else 'are'} not asked about.",)
+    return (f"{who} (resourceClaims) and {'is' if count == 1 else 'are'} not evaluated.",)
 
 
 def _is_replicable(pod: Pod) -> bool:

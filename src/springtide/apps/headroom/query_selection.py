@@ -18,7 +18,7 @@ from springtide.state.registry import PlacementPolicies
 from springtide.state.snapshot import ClusterSnapshot
 
 QueryKind = Literal["given", "pods", "ladder"]
-CLAIMS: Final = "it claims devices (resourceClaims), and claims are not asked about"
+CLAIMS: Final = "it claims devices (resourceClaims), which headroom does not evaluate"
 DEFAULT_SCHEDULER: Final = "default-scheduler"
 
 

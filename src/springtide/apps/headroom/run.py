@@ -94,7 +94,7 @@ def _with_progress(
     queries: Sequence[HeadroomQuery], progress: ProgressReporter
 ) -> Iterator[HeadroomQuery]:
     for number, each in enumerate(queries, start=1):
-        progress.begin(f"Counting what fits: ask {number:,} of {len(queries):,}")
+        progress.begin(f"Evaluating pod shape {number:,} of {len(queries):,}")
         yield each
 
 

@@ -61,14 +61,16 @@ def parse_query(text: str, making: SyntheticPodContext) -> HeadroomQuery:
     for part in filter(None, (part.strip() for part in text.split(","))):
         word, sign, value = (piece.strip() for piece in part.partition("="))
         if not sign or not value:
-            raise InvalidAskError(f"--ask {text}: {part!r} is no NAME=AMOUNT, such as cpu=4.")
+            raise InvalidAskError(
+                f"--ask {text}: expected NAME=AMOUNT, such as cpu=4; got {part!r}."
+            )
         if word == TYPE:
             device_type = value
         else:
             amounts[_resource(word, text, making)] = _amount(value, part, text)
     if not amounts:
         raise InvalidAskError(
-            f"--ask {text!r} asks for nothing; write for example cpu=4,memory=16Gi."
+            f"--ask {text!r} requests no resources; use for example cpu=4,memory=16Gi."
         )
     title = text.replace(",", " ")
     rows = _plain_rows(device_type, making)
@@ -154,11 +156,11 @@ def _resource(word: str, text: str, making: SyntheticPodContext) -> str:
     if len(found) == 1:
         return found[0]
     if found:
-        raise InvalidAskError(f"--ask {text}: {word} may be {' or '.join(found)}; write which.")
+        raise InvalidAskError(f"--ask {text}: {word} is ambiguous; use {' or '.join(found)}.")
     choice = [CPU, MEMORY, EPHEMERAL_STORAGE, TYPE, *map(display_names.short_name, known)]
     close = closest_match(word, choice)
-    hint = f" Did you mean {close}?" if close else f" There are {', '.join(choice)}."
-    raise InvalidAskError(f"--ask {text}: there is no resource {word}.{hint}")
+    hint = f" Did you mean {close}?" if close else f" Known names: {', '.join(choice)}."
+    raise InvalidAskError(f"--ask {text}: unknown resource {word}.{hint}")
 
 
 def _amount(value: str, part: str, text: str) -> Quantity:
@@ -167,7 +169,7 @@ def _amount(value: str, part: str, text: str) -> Quantity:
     except MalformedQuantityError as error:
         raise InvalidAskError(f"--ask {text}: {part}: {error}") from error
     if amount.nano < 0:
-        raise InvalidAskError(f"--ask {text}: {part} is negative; write an amount.")
+        raise InvalidAskError(f"--ask {text}: {part} must not be negative.")
     return amount
 
 
@@ -184,5 +186,5 @@ def _type_annotations(value: str, text: str, making: SyntheticPodContext) -> dic
             return dict(spelling.annotations)
     known = sorted(name for types in making.types.values() for name in types)
     known += dict.fromkeys(each.type for each in making.plain.units)
-    there = f"there are {', '.join(known)}" if known else "the input has no devices"
-    raise InvalidAskError(f"--ask {text}: no device has a type with {value!r}; {there}.")
+    there = f"available types: {', '.join(known)}" if known else "the input has no devices"
+    raise InvalidAskError(f"--ask {text}: no device type contains {value!r}; {there}.")

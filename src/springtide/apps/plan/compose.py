@@ -93,11 +93,12 @@ def _denials(count: int) -> list[str]:
 
 def summary(plan: ScaleUpPlan, pending: int) -> str:
     if not pending:
-        return " ".join(["No pod is waiting for a node.", *_min_size_summary(plan.steps)])
+        return " ".join(["No pod is pending.", *_min_size_summary(plan.steps)])
     parts = [f"{are(pending, 'pod')} pending."]
     if plan.fitting:
         parts.append(
-            f"{pluralize(len(plan.fitting), 'pod')} already {fit(len(plan.fitting))} the nodes that are there."
+            f"{pluralize(len(plan.fitting), 'pod')} already {fit(len(plan.fitting))} existing "
+            "nodes."
         )
     added = _added_nodes(step for step in plan.steps if not step.is_raise or step.nodes)
     helped = sum(len(node.pods) for step in plan.steps for node in step.nodes)
@@ -118,7 +119,7 @@ def _min_size_summary(steps: Iterable[PlanStep]) -> list[str]:
     if not added:
         return []
     size = "its minimum size" if len(added) == 1 else "their minimum sizes"
-    return [f"Adding {_format_added(added)} is only for {size}."]
+    return [f"The plan adds {_format_added(added)} only to reach {size}."]
 
 
 def _added_nodes(steps: Iterable[PlanStep]) -> dict[str, int]:
@@ -149,8 +150,8 @@ def _blocker(item: StuckReport) -> str:
     if item.remedy.startswith(NO_EXTENDER):
         return "HAMi's scheduler"
     if not namespaces:
-        return "a change of the scheduler's configuration"
-    return f"a larger quota of namespace {namespaces.pop()}"
+        return "a scheduler configuration change"
+    return f"a larger quota in namespace {namespaces.pop()}"
 
 
 def _waiting_phrase(count: int, pending: int) -> str:
@@ -166,7 +167,7 @@ def _helped_phrase(helped: int, pending: int) -> str:
 
 
 def _no_help(left: int, pending: int, *, has_groups: bool) -> str:
-    what = "No node group helps" if has_groups else "There is no node group to grow"
+    what = "No node group helps" if has_groups else "There is no node group to scale up"
     if left == pending:
         return f"{what}: {'it fits' if left == 1 else 'they fit'} nowhere."
     return f"{what}: {left} of them {fit(left)} nowhere."
@@ -206,16 +207,16 @@ def _why(steps: Sequence[PlanStep], short: Rejection | None) -> str:
     spare = sum(step.size_after - step.size_before - len(step.nodes) for step in needed)
     if spare:
         why = f"{why}; {spare} more than the pods need, because {_surplus_reason(needed)}"
-    return why if short is None else f"{why}, but not all the way: {with_detail(short)}"
+    return why if short is None else f"{why}, but only partly: {with_detail(short)}"
 
 
 def _surplus_reason(steps: Sequence[PlanStep]) -> str:
     group = steps[0].group
     if group.is_zero_or_max:
-        return f"it has either no node or all {group.max_size}"
+        return f"it scales only to 0 or {group.max_size} nodes"
     if steps[-1].size_after == group.min_size:
-        return f"it has at least {group.min_size}"
-    return "pods found room on other new nodes"
+        return f"its minimum size is {group.min_size}"
+    return "pods fit on other new nodes"
 
 
 def _why_not(
@@ -250,9 +251,9 @@ def _why_not(
 def _expander_reason(name: str, steps: Iterable[PlanStep]) -> str:
     return next(
         (
-            f"would help just as well, but {step.group.name} is named first"
+            f"would help equally, but {step.group.name} is listed first"
             if why.startswith(EQUAL)
-            else f"would help, but less well than {step.group.name} ({why})"
+            else f"would help, but ranks below {step.group.name} ({why})"
             for step in steps
             for other, why in step.rejected
             if other == name

@@ -59,7 +59,7 @@ def summarize_blocked_gangs(answers: Sequence[GangResult]) -> list[str]:
         )
     pods = pluralize(sum(len(answer.gang.waiting) for answer in short), "pod")
     which, whose = ("The gang", "its") if len(short) == 1 else ("Of the gangs,", "their")
-    return [f"{which} {join_words(named)}, so that nothing is planned for {whose} {pods}."]
+    return [f"{which} {join_words(named)}, so nothing is planned for {whose} {pods}."]
 
 
 def limited_by(answers: Sequence[GangResult], name: str) -> str:
@@ -79,7 +79,7 @@ def limited_by(answers: Sequence[GangResult], name: str) -> str:
 def _why_met(answer: GangResult) -> str:
     waiting = len(answer.gang.waiting) + answer.gang.standing - answer.tally.running
     more = f"; {pluralize(waiting, 'further pod')} {fit(waiting)} nowhere" if waiting else ""
-    return f"has enough places{more}"
+    return f"reaches its minimum{more}"
 
 
 def _why_short(answer: GangResult, remedy: str) -> str:

@@ -77,7 +77,7 @@ def run(
         namespace=request.namespace,
         onlooker=onlooker,
     ) as state:
-        onlooker.progress.begin("Planning: the nodes that are there")
+        onlooker.progress.begin("Planning: existing nodes")
         prices = PriceModel(cluster_size=state.picture.ledger.count)
         result = plan(
             replace(_plan_input(state, request, clock), progress=onlooker.progress),
@@ -181,4 +181,4 @@ def _node_resources(snapshot: ClusterSnapshot) -> Iterator[ResourceCounts]:
 def _unused_limit_note(name: str, known: Sequence[str]) -> str:
     close = closest_match(name, known)
     hint = "" if close is None else f" Did you mean {close}?"
-    return f"The limit of {name} limits nothing: no node has it, and no new one would.{hint}"
+    return f"The limit on {name} has no effect: no existing or new node has this resource.{hint}"

@@ -77,7 +77,7 @@ class ProfileApiWriter:
             except NotFoundError:
                 return True
             except (ClusterError, TimeoutError) as error:
-                self._fail(command, str(error) or "no answer in time")
+                self._fail(command, str(error) or "the request timed out")
                 return False
             return True
 

@@ -44,7 +44,7 @@ from springtide.wire.origin import Origin
 
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 NAME_CHARS_MAX: Final = 253
-NAME_CLASH_HINT: Final = "Capture these nodes by themselves, with -l and --name."
+NAME_CLASH_HINT: Final = "Capture these nodes separately, with -l and --name."
 
 
 class CaptureError(SpringtideError):
@@ -113,7 +113,7 @@ def run(found: DecodedInput, request: CaptureRequest) -> CaptureResult:
 def _unregistered(each: _NodeSet) -> str:
     counted = "1 node" if len(each.nodes) == 1 else f"{len(each.nodes)} nodes"
     return (
-        f"{each.name}: of {counted} none is ready and has registered devices that can be read. Wait for "
+        f"{each.name}: no ready node with a valid device registration among {counted}. Wait for "
         "the device plugins, or select other nodes."
     )
 
@@ -131,13 +131,13 @@ def _sets(
     found: DecodedInput, request: CaptureRequest, registrations: Mapping[str, RegisteredDevices]
 ) -> tuple[list[_NodeSet], list[str]]:
     if request.selector and request.group:
-        raise CaptureError("-l and --group exclude each other: give one.")
+        raise CaptureError("-l and --group are mutually exclusive.")
     if request.selector:
         return [_set_by_selector(found.nodes, request)], []
     if request.group:
         return [_set_by_group(found, request)], []
     if request.name:
-        raise CaptureError("--name names one profile: say with -l or --group which nodes it is of.")
+        raise CaptureError("--name applies to a single profile, so it requires -l or --group.")
     return _sets_by_label(found.nodes, request.by, registrations)
 
 
@@ -145,7 +145,7 @@ def _set_by_selector(nodes: Sequence[Node], request: CaptureRequest) -> _NodeSet
     try:
         selector = parse_selector(request.selector)
     except MalformedSelectorError as error:
-        raise CaptureError(f"-l: {error.reason}; write it like pool=a.") from error
+        raise CaptureError(f"-l: {error.reason}; use a selector such as pool=a.") from error
     chosen = tuple(node for node in nodes if selector.matches(node.labels))
     if not chosen:
         raise CaptureError(
@@ -161,11 +161,11 @@ def _set_by_group(found: DecodedInput, request: CaptureRequest) -> _NodeSet:
     if group is None:
         known = [each.name for each in found.groups]
         close = closest_match(request.group, known)
-        hint = f"Did you mean {close}?" if close else "Name one with --groups FILE."
-        raise CaptureError(f'--group: no node group is called "{request.group}". {hint}')
+        hint = f"Did you mean {close}?" if close else "Define it with --groups FILE."
+        raise CaptureError(f'--group: unknown node group "{request.group}". {hint}')
     nodes = group_nodes(group, found.nodes)
     if not nodes:
-        raise CaptureError(f"The group {group.name} has no node to capture. Select others.")
+        raise CaptureError(f"The group {group.name} has no node to capture. Select another group.")
     name = request.name or _slug(group.name)
     return _NodeSet(name=name, selector=_selector_of(group, nodes, request.by), nodes=nodes)
 
@@ -177,8 +177,8 @@ def _selector_of(group: NodeGroup, nodes: Sequence[Node], by: str) -> Selector:
     values = {node.labels.get(by, "") for node in nodes}
     if len(values) != 1 or "" in values:
         raise CaptureError(
-            f"The nodes of the group {group.name} do not share one value of the label {by}, by which the "
-            "profile would select them. Name one that they share with --by."
+            f"The nodes of the group {group.name} do not share one value of the label {by}, which "
+            "the profile needs as its selector. Pass a shared label with --by."
         )
     return _by_label(by, values.pop())
 
@@ -199,10 +199,10 @@ def _sets_by_label(
             without.append(node.name)
     if not sets:
         raise CaptureError(
-            f"No node with registered devices has the label {by}. Name another one with --by, or "
+            f"No node with registered devices has the label {by}. Pass another label with --by, or "
             "select nodes with -l."
         )
-    notes = [f"{name} has no label {by} and is left out." for name in without]
+    notes = [f"{name} has no label {by} and is skipped." for name in without]
     return [
         _NodeSet(name=_slug(value), selector=_by_label(by, value), nodes=tuple(own_nodes))
         for value, own_nodes in sorted(sets.items())
@@ -235,7 +235,7 @@ def _common_devices(
         ]
         missing = [node for node, registrations in samples if family not in registrations]
         if present and missing and policy is Homogeneity.STRICT:
-            return f"devices of {family} on {present[0][0]}, none on {missing[0]}"
+            return f"{family} devices on {present[0][0]}, none on {missing[0]}"
         if not present or not _is_shared(len(present), len(samples), policy):
             continue
         inventories = [(node, each) for node, each in present if isinstance(each, Inventory)]
@@ -244,7 +244,9 @@ def _common_devices(
             return result.text.removeprefix("device profile heterogeneous: ")
         devices = (*devices, (family, result.devices))
     return (
-        unrepresentable_reason(devices) or devices or "no kind of device is on enough of the nodes"
+        unrepresentable_reason(devices)
+        or devices
+        or "no device family is present on enough of the nodes"
     )
 
 
@@ -264,7 +266,7 @@ def _document(each: _NodeSet, devices: FamilyDevices, request: CaptureRequest) -
         )
         read_device_profile(document, origin=Origin(source=each.name))
     except (UnrepresentableError, InvalidDocumentError) as error:
-        raise CaptureError(f"No profile can say this: {error}") from error
+        raise CaptureError(f"Cannot generate a valid profile: {error}") from error
     return document
 
 
@@ -276,7 +278,7 @@ def _notes(
     omitted = [node.name for node in each.nodes if node.name not in sampled]
     if omitted:
         yield (
-            f"{each.name}: not looked at, because not ready or without devices that can be read: "
+            f"{each.name}: skipped nodes that are not ready or have no valid registration: "
             f"{', '.join(omitted)}."
         )
     registrations = {node.name for node in each.nodes}
@@ -286,4 +288,4 @@ def _notes(
         if each.selector.matches(node.labels) and node.name not in registrations
     ]
     if others:
-        yield f"{each.name}: its selector describes other nodes, too: {', '.join(others)}."
+        yield f"{each.name}: its selector also matches other nodes: {', '.join(others)}."

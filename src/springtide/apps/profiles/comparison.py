@@ -138,8 +138,8 @@ def _summary(reports: Sequence[ProfileReport]) -> str:
     invalid = sum(each.verdict is Verdict.INVALID for each in reports)
     counted = f"{len(reports)} device {'profile' if len(reports) == 1 else 'profiles'}"
     findings = [
-        f"nodes differ from {differing}" if differing else "",
-        f"{invalid} cannot be used" if invalid else "",
+        f"{differing} with mismatched nodes" if differing else "",
+        f"{invalid} invalid" if invalid else "",
     ]
     parts = [each for each in findings if each]
     if not parts:

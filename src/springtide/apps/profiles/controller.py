@@ -65,13 +65,13 @@ class ProfileController:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cluster.follow(_PROFILE, self._hear))
             group.create_task(self._act())
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("watches run until cancelled")
 
     def node_seen(self, node: Node) -> None:
         """Handle a node update. Errors are logged, so they cannot stop the shared informer."""
         try:
             self.verification.roster.node_seen(node)
-        except Exception as error:  # noqa: BLE001 - one node is no reason to stop
+        except Exception as error:  # noqa: BLE001 - one node must not stop the watch
             log_exception(self._log, "profiles", error, node=node.name)
 
     def node_gone(self, name: str) -> None:
@@ -100,7 +100,7 @@ class ProfileController:
             await asyncio.sleep(TICK_S)
             try:
                 await self.turn()
-            except Exception as error:  # noqa: BLE001 - the next turn may be better
+            except Exception as error:  # noqa: BLE001 - retried on the next tick
                 log_exception(self._log, "profiles", error)
 
     async def turn(self) -> None:

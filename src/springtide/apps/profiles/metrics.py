@@ -20,7 +20,7 @@ class ProfileCollector(Collector):
         verification = self._controller.verification
         nodes = GaugeMetricFamily(
             f"{PREFIX}_nodes",
-            "Nodes by the profile that they go by, and how they stand to it.",
+            "Nodes by device profile and verification state.",
             labels=["profile", "standing"],
         )
         for (profile, standing), count in sorted(verification.standings().items()):
@@ -28,20 +28,20 @@ class ProfileCollector(Collector):
         yield nodes
         outcomes = CounterMetricFamily(
             f"{PREFIX}_outcomes",
-            "What came of nodes that registered, or did not.",
+            "Node verifications by outcome.",
             labels=["outcome"],
         )
         for outcome, count in verification.counted.items():
             outcomes.add_metric([outcome], count)
         yield outcomes
         differences = CounterMetricFamily(
-            f"{PREFIX}_differences", "Nodes that differ, by each field that does.", labels=["field"]
+            f"{PREFIX}_differences", "Mismatched nodes by differing field.", labels=["field"]
         )
         for field, count in verification.differing.items():
             differences.add_metric([field], count)
         yield differences
         yield CounterMetricFamily(
             f"{PREFIX}_commands_failed",
-            "Changes that the API server did not make.",
+            "Failed API operations.",
             value=float(self._controller.performer.failed),
         )

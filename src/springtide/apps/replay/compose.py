@@ -22,7 +22,7 @@ from springtide.engine.replay import FamilyFragmentation, OutcomeChange, compare
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.report import ApartPod, InputReport, not_evaluated, problem_reports
-from springtide.state.text import join_words, pluralize
+from springtide.state.text import are, join_words, pluralize
 
 DIGITS: Final = 4
 
@@ -163,11 +163,11 @@ def summary(
 
 
 def _subject(run: RunReport) -> str:
-    return "the record" if run.policy == RECORDED else run.policy
+    return "the recorded placement" if run.policy == RECORDED else run.policy
 
 
 def _where(run: RunReport) -> str:
-    return "in the record" if run.policy == RECORDED else f"under {run.policy}"
+    return "in the recorded placement" if run.policy == RECORDED else f"under {run.policy}"
 
 
 def _describe_changes(changes: ChangesReport, first: RunReport, second: RunReport) -> str:
@@ -192,4 +192,4 @@ def _describe_delta(change: int, noun: str) -> str:
     if not change:
         return f"as many {noun}s are"
     count, more = abs(change), "more" if change > 0 else "fewer"
-    return f"{pluralize(count, noun)} {more} {'is' if count == 1 else 'are'}"
+    return are(count, f"{more} {noun}")

@@ -32,11 +32,11 @@ _POLICY_ANNOTATIONS: Final = frozenset({keys.NODE_POLICY, keys.DEVICE_POLICY})
 __all__ = ["PodLifetime", "ReplayRequest", "run"]
 
 NOT_RECORDED: Final = (
-    "No pod that would be replayed is on a node of the input, so nothing is recorded to compare with. "
-    "Name two policies: --policy binpack/spread --against spread/binpack."
+    "No replayed pod is bound to a node in the input, so there is no recorded placement to compare "
+    "with. Pass two policies: --policy binpack/spread --against spread/binpack."
 )
 TWICE_RECORDED: Final = (
-    "What is recorded does not differ from itself. Name a policy for one of --policy and --against."
+    "--policy and --against cannot both be 'recorded'. Set one of them to a policy."
 )
 
 
@@ -172,15 +172,15 @@ def _policy_notes(pods: Sequence[Pod]) -> tuple[str, ...]:
     if not count:
         return ()
     who = f"{pluralize(count, 'pod')} {'names a policy' if count == 1 else 'name policies'}"
-    return (f"{who} in annotations, which count under every policy.",)
+    return (f"{who} in annotations, which override the replayed policies.",)
 
 
 def _no_device_notes(pods: Sequence[Pod], state: ClusterState) -> tuple[str, ...]:
     count = sum(not state.classifier.classify(pod).asks for pod in pods)
     if not count:
         return ()
-    who = f"{pluralize(count, 'pod')} {'asks' if count == 1 else 'ask'} for no devices"
-    what = "binpack and spread go by devices and give such pods the first node that fits"
+    who = f"{pluralize(count, 'pod')} {'requests' if count == 1 else 'request'} no devices"
+    what = "binpack and spread score only devices, so such pods get the first node that fits"
     return (f"{who}: {what}; --devices-only leaves them where they are.",)
 
 
@@ -188,5 +188,5 @@ def _gang_notes(pods: Sequence[Pod]) -> tuple[str, ...]:
     count = sum(bool(pod.gang_links) for pod in pods)
     if not count:
         return ()
-    who = f"{pluralize(count, 'pod')} of gangs {'is' if count == 1 else 'are'}"
-    return (f"{who} placed one by one, as if they were in none.",)
+    who = f"{pluralize(count, 'pod')} in gangs {'is' if count == 1 else 'are'}"
+    return (f"{who} placed individually, without gang scheduling.",)

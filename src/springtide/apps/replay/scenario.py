@@ -22,15 +22,15 @@ SkipReason = tuple[str, str]
 """Why pods are not replayed, in singular and plural."""
 
 FINISHED: Final = ("is finished", "are finished")
-NODE_BOUND: Final = ("is of a DaemonSet or static", "are of DaemonSets or static")
+NODE_BOUND: Final = ("is a DaemonSet or static pod", "are DaemonSet or static pods")
 CLAIMING: Final = ("claims devices (resourceClaims)", "claim devices (resourceClaims)")
-PLAIN: Final = ("asks for no devices", "ask for no devices")
+PLAIN: Final = ("requests no devices", "request no devices")
 # Empty, because the input summary already reports pods on unknown nodes.
 UNKNOWN_NODE: Final = ("", "")
 
 _OUTCOMES: Final = (
     ("stays on its node", "stay on their nodes"),
-    ("is left out", "are left out"),
+    ("is skipped", "are skipped"),
 )
 
 

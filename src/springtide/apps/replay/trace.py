@@ -14,12 +14,10 @@ from springtide.wire.documents import DecodedInput
 NAMESPACE: Final = "trace"
 
 NOTE: Final = (
-    "A GPU of the trace is a card of 1,000 MiB here, so that a MiB is a thousandth of it; created is "
-    "the second of the trace."
+    "Each GPU of the trace is modelled as a card of 1,000 MiB, so 1 MiB is one milli-GPU. Creation "
+    "times are seconds into the trace."
 )
-_NO_CREATION_TIME: Final = (
-    "pod {} has no creation_time; add the times or leave --with-departures out."
-)
+_NO_CREATION_TIME: Final = "pod {} has no creation_time; add it, or omit --with-departures."
 
 PodLifetime = tuple[float, float | None]
 """Creation and deletion time in seconds; the latter is None if it was never deleted."""

@@ -34,8 +34,10 @@ REVIEWS_BURST: Final = 40
 """TokenReviews are the only API requests that unauthenticated clients can trigger."""
 BEARER: Final = "bearer "
 
-NO_CERTIFICATE: Final = "Nobody knows who is calling. Show a client certificate of the authorities that the server trusts"
-EXPIRED: Final = "The client certificate has expired. Connect anew with one that is good."
+NO_CERTIFICATE: Final = (
+    "Authentication is required. Present a client certificate signed by a trusted CA"
+)
+EXPIRED: Final = "The client certificate has expired. Reconnect with a valid one."
 ALTERNATIVE: Final = ", or send a bearer token"
 
 
@@ -77,7 +79,7 @@ class TokenCache:
         if key not in self._asking:
             wait_s = self._rates.wait_s("", self._clock.monotonic_s())
             if wait_s:
-                why = "Too many unknown tokens are being reviewed. Try again."
+                why = "Too many unknown tokens are being reviewed. Retry later."
                 return AccessDenial(why=why, status=HTTPStatus.SERVICE_UNAVAILABLE, retry_s=wait_s)
         try:
             return await self._asked(key, token)
@@ -129,7 +131,10 @@ class AccessControl:
             return _denial_response(route, client)
         wait_s = self._rates.wait_s(client, self._clock.monotonic_s())
         if wait_s:
-            why = f"{client} calls too often: try again in {wait_s:.2f} s, or raise limits.callsPerSecond."
+            why = (
+                f"{client} exceeded its rate limit: retry in {wait_s:.2f} s, or raise "
+                "limits.callsPerSecond."
+            )
             return _denial_response(
                 route, AccessDenial(why=why, status=HTTPStatus.TOO_MANY_REQUESTS, retry_s=wait_s)
             )
@@ -148,7 +153,7 @@ class AccessControl:
                 return user
             if not user:
                 return AccessDenial(
-                    why="The token is not one that the API server knows.",
+                    why="The API server rejected the bearer token.",
                     status=HTTPStatus.UNAUTHORIZED,
                 )
             names = [user]
@@ -157,9 +162,7 @@ class AccessControl:
             return AccessDenial(why=f"{NO_CERTIFICATE}{how}.", status=HTTPStatus.UNAUTHORIZED)
         listed = next((each for each in names if each in self._access.identities), None)
         if listed is None:
-            why = (
-                f"{', '.join(names)} may not call; have one of these added to {self._access.field}."
-            )
+            why = f"{', '.join(names)} is not authorized; add the identity to {self._access.field}."
             return AccessDenial(why=why, status=HTTPStatus.FORBIDDEN)
         return listed
 

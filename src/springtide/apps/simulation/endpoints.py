@@ -27,9 +27,9 @@ ABOUT: Final = ApiInfo(
     title="springtide simulation",
     version="v1",
     description=(
-        "Hypothetical scheduling: what pods would get on nodes that do not exist yet. Nothing that is asked "
-        "here changes a cluster. /filter-simulation speaks the protocol of scheduler extenders "
-        "(extender/v1), whose fields are spelled as Go names them."
+        "Simulates device scheduling on nodes that do not exist yet. No request modifies a "
+        "cluster. /filter-simulation uses the scheduler extender protocol (extender/v1), with Go "
+        "field names."
     ),
 )
 
@@ -38,45 +38,45 @@ def _problem(description: str) -> Content:
     return Content(holds=Problem, media_type=PROBLEM_JSON, description=description)
 
 
-_INVALID: Final = {400: _problem("The call cannot be read.")}
+_INVALID: Final = {400: _problem("The request is malformed.")}
 _AUTH_ERRORS: Final = {
-    401: _problem("The caller does not show who it is."),
-    403: _problem("The caller is none of those that may call."),
-    503: _problem("It cannot be found out now whose the token is."),
+    401: _problem("The client is not authenticated."),
+    403: _problem("The client is not authorized."),
+    503: _problem("Token review is temporarily unavailable."),
 }
 _ACCESS: Final = {
     **_AUTH_ERRORS,
-    429: _problem("Too much is asked at once; Retry-After says when to try again."),
+    429: _problem("Too many requests; see Retry-After."),
 }
 _BODY: Final = {
-    408: _problem("The body did not come in time."),
-    413: _problem("A bound of a call or a session is reached."),
-    415: _problem("The body is encoded in a way that is not read."),
+    408: _problem("Timed out reading the request body."),
+    413: _problem("A request or session limit was exceeded."),
+    415: _problem("The content encoding is not supported."),
 }
-_TIMEOUT_ERRORS: Final = {504: _problem("The answer took longer than it may.")}
+_TIMEOUT_ERRORS: Final = {504: _problem("The request timed out.")}
 _SESSION: Final = {
-    404: _problem("The client has opened no such session."),
-    410: _problem("The session is gone: open a new one."),
+    404: _problem("The client has no session with this ID."),
+    410: _problem("The session has ended; open a new one."),
 }
 _MUTATION_ERRORS: Final = {
-    409: _problem("The session is at another revision, or the id of the operation is taken."),
-    422: _problem("The call says what cannot be."),
+    409: _problem("The session is at another revision, or the operation ID was already used."),
+    422: _problem("The request is inconsistent."),
 }
 
 TIMEOUT: Final = "x-request-timeout"
 _TIMEOUT: Final = Parameter(
     name="X-Request-Timeout",
     place="header",
-    description="How long the caller waits, such as 500ms or 3s; the server's own limit holds as well.",
+    description="Client timeout, such as 500ms or 3s. The server's own limit also applies.",
     pattern=r"^([0-9]+|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)?$",
 )
-_ID: Final = Parameter(name="id", place="path", description="The session, as its opening named it.")
+_ID: Final = Parameter(name="id", place="path", description="The session ID.")
 
 FILTER: Final = Endpoint(
     method="POST",
     path="/filter-simulation",
-    summary="Say which nodes would take a pod",
-    description="Nodes that fit go back byte for byte, the others with a reason.",
+    summary="Filter nodes for a pod",
+    description="Nodes that fit are returned unchanged; the others get a rejection reason.",
     body=Content(holds=SimulationArgs),
     replies={
         200: Content(holds=SimulationResult),
@@ -88,7 +88,8 @@ FILTER: Final = Endpoint(
     parameters=(
         Parameter(
             name="dynamicFields",
-            description="`keep` trusts registrations as they stand; `reset`, the default, does not.",
+            description="`keep` uses device registrations unchanged; `reset`, the default, treats them "
+            "as those of new nodes.",
             choices=tuple(DynamicFields),
         ),
         _TIMEOUT,
@@ -97,7 +98,7 @@ FILTER: Final = Endpoint(
 ESTIMATE: Final = Endpoint(
     method="POST",
     path="/v1/estimate",
-    summary="Say how many nodes of each template pods need",
+    summary="Estimate how many nodes of each template the pods need",
     body=Content(holds=requests.Estimate),
     replies={
         200: Content(holds=EstimateAnswer),
@@ -135,21 +136,25 @@ def _call(verb: str, summary: str, holds: Any, result: Any, *, changes: bool = T
 
 
 EVALUATE: Final = _call(
-    "evaluate", "Say which nodes take pods", requests.Evaluate, EvaluationAnswer, changes=False
+    "evaluate",
+    "Find the nodes that fit each pod",
+    requests.Evaluate,
+    EvaluationAnswer,
+    changes=False,
 )
 CHANGES: Final = {
     "place": _call("place", "Place pods on nodes", requests.Place, PlaceAnswer),
-    "remove": _call("remove", "Take placed pods away", requests.Remove, RemoveAnswer),
+    "remove": _call("remove", "Remove placed pods", requests.Remove, RemoveAnswer),
     "addNodes": _call("addNodes", "Add nodes", requests.AddNodes, SessionAnswer),
-    "removeNodes": _call("removeNodes", "Take nodes away", requests.RemoveNodes, RemoveAnswer),
-    "fork": _call("fork", "Begin what may be taken back", requests.Change, SessionAnswer),
-    "revert": _call("revert", "Take back what was done since the last fork", requests.Change, SessionAnswer),
-    "commit": _call("commit", "Keep what was done since the last fork", requests.Change, SessionAnswer),
+    "removeNodes": _call("removeNodes", "Remove nodes", requests.RemoveNodes, RemoveAnswer),
+    "fork": _call("fork", "Start changes that can be rolled back", requests.Change, SessionAnswer),
+    "revert": _call("revert", "Roll back the changes since the last fork", requests.Change, SessionAnswer),
+    "commit": _call("commit", "Keep the changes since the last fork", requests.Change, SessionAnswer),
 }  # fmt: skip
 GET: Final = Endpoint(
     method="GET",
     path="/v1/sessions/{id}",
-    summary="Show what is placed where",
+    summary="List the pods on each node",
     replies={
         200: Content(holds=SessionContent), **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION,
     },
@@ -158,13 +163,13 @@ GET: Final = Endpoint(
 CLOSE: Final = Endpoint(
     method="DELETE",
     path="/v1/sessions/{id}",
-    summary="End a session",
+    summary="Close a session",
     replies={204: None, **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION},
     parameters=(_ID, _TIMEOUT),
 )
 
-_FAILING: Final = Content(media_type=TEXT, description="Which check fails, and why.")
-_VERBOSE: Final = Parameter(name="verbose", description="Lists the checks.", is_flag=True)
+_FAILING: Final = Content(media_type=TEXT, description="The failed checks and their reasons.")
+_VERBOSE: Final = Parameter(name="verbose", description="List the individual checks.", is_flag=True)
 
 
 def _get_endpoint(
@@ -182,16 +187,16 @@ def _get_endpoint(
 
 _PLAIN_TEXT: Final = Content(media_type=TEXT)
 
-HEALTHZ: Final = _get_endpoint("/healthz", "Say whether the process answers", _PLAIN_TEXT, is_probe=True, is_public=True)  # fmt: skip
-LIVEZ: Final = _get_endpoint(
-    "/livez", "Say whether the process answers", _PLAIN_TEXT, is_probe=True
+HEALTHZ: Final = _get_endpoint("/healthz", "Liveness probe", _PLAIN_TEXT, is_probe=True, is_public=True)  # fmt: skip
+LIVEZ: Final = _get_endpoint("/livez", "Liveness probe", _PLAIN_TEXT, is_probe=True)
+READYZ: Final = _get_endpoint("/readyz", "Readiness probe", _PLAIN_TEXT, is_probe=True)
+VERSION: Final = _get_endpoint("/version", "Get the version", Content(holds=Version))
+METRICS: Final = _get_endpoint(
+    "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE)
 )
-READYZ: Final = _get_endpoint(
-    "/readyz", "Say whether it knows the profiles", _PLAIN_TEXT, is_probe=True
+OPENAPI: Final = _get_endpoint(
+    "/openapi.json", "Get this OpenAPI document", Content(holds=dict[str, Any])
 )
-VERSION: Final = _get_endpoint("/version", "Say which version runs", Content(holds=Version))
-METRICS: Final = _get_endpoint("/metrics", "Show the metrics", Content(media_type=CONTENT_TYPE))
-OPENAPI: Final = _get_endpoint("/openapi.json", "Show this document", Content(holds=dict[str, Any]))
 
 STATUS_ENDPOINTS: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
 ENDPOINTS: Final = (

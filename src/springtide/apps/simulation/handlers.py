@@ -90,7 +90,7 @@ class SimulationHandlers:
         value = request.query.get(DYNAMIC, [DynamicFields.RESET])[-1]
         if value not in [*DynamicFields]:
             known = ", ".join(DynamicFields)
-            why = f'{DYNAMIC} is "{value}"; there are {known}'
+            why = f'{DYNAMIC} is "{value}"; expected one of {known}'
             return Answer(
                 body=b"".join(filter_failure(ErrorClass.INVALID, why).pieces), outcome="Invalid"
             )

@@ -47,22 +47,22 @@ class SimulationMetrics:
             return Counter(f"{PREFIX}_{name}", text, labels, registry=registry)
 
         self._requests = counter(
-            "requests", "Requests by what they came to.", ("endpoint", "outcome")
+            "requests", "Requests by endpoint and outcome.", ("endpoint", "outcome")
         )
         self._took_s = Histogram(
             f"{PREFIX}_request_seconds",
-            "How long answers take, waiting included.",
+            "Request latency, including queueing.",
             ("endpoint",),
             buckets=_LATENCY_BUCKETS_S,
             registry=registry,
         )
-        self._pods = counter("pods_evaluated", "Pods that were asked about.")
-        self._nodes = counter("nodes_evaluated", "Nodes that pods were held against.")
+        self._pods = counter("pods_evaluated", "Pods evaluated.")
+        self._nodes = counter("nodes_evaluated", "Pod and node pairs evaluated.")
         self._replays = counter("replays", "Nodes whose pods were placed again.")
         self._memo = counter(
-            "memo_lookups", "Nodes of stateless calls that were met before or not.", ("result",)
+            "memo_lookups", "Node cache lookups of stateless calls, by result.", ("result",)
         )
-        self._reasons = counter("refusals", "Nodes refused, by class of the reason.", ("class",))
+        self._reasons = counter("refusals", "Rejected nodes by reason class.", ("class",))
 
     def refused(self, endpoint: str, outcome: str) -> None:
         """Count a request that was rejected before processing."""
@@ -100,22 +100,20 @@ class SimulationStatusCollector(Collector):
 
     def collect(self) -> Iterable[Metric]:
         counts = self._sessions.counts
-        yield GaugeMetricFamily(
-            f"{PREFIX}_sessions_open", "Sessions there are.", len(self._sessions)
-        )
+        yield GaugeMetricFamily(f"{PREFIX}_sessions_open", "Open sessions.", len(self._sessions))
         for name, text, value in (
             ("opened", "Sessions opened.", counts.opened),
-            ("expired", "Sessions whose lease ran out.", counts.expired),
-            ("closed", "Sessions that were ended by their clients.", counts.closed),
-            ("refused", "Sessions and nodes for which there was no room.", counts.refused),
+            ("expired", "Sessions whose lease expired.", counts.expired),
+            ("closed", "Sessions closed by their clients.", counts.closed),
+            ("refused", "Requests rejected by a session or node limit.", counts.refused),
         ):
             yield CounterMetricFamily(f"{PREFIX}_sessions_{name}", text, value)
         waiting = GaugeMetricFamily(
-            f"{PREFIX}_calls_under_way", "Calls that are worked on or wait.", labels=("lane",)
+            f"{PREFIX}_calls_under_way",
+            "Queued and running requests, by work queue.",
+            labels=("lane",),
         )
         for lane, count in self._waiting().items():
             waiting.add_metric([lane], count)
         yield waiting
-        yield GaugeMetricFamily(
-            f"{PREFIX}_profiles", "Device profiles that are used.", self._profiles()
-        )
+        yield GaugeMetricFamily(f"{PREFIX}_profiles", "Device profiles in use.", self._profiles())

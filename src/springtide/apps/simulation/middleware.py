@@ -172,7 +172,10 @@ class RequestMiddleware:
         except QueueFullError as error:
             return _with_retry_after(word(str(error), 429, tell))
         except TimeoutError:
-            why = f"the answer took longer than {timeout_s:g} s; ask about less, or wait longer."
+            why = (
+                f"the request timed out after {timeout_s:g} s; send a smaller request, or raise "
+                "the timeout."
+            )
             return word(why, 504, tell)
         tell(response.outcome, response.tally)
         return to_http_response(response)
@@ -186,10 +189,12 @@ class RequestMiddleware:
             wanted_s = float(text) if text.isdecimal() else parse_duration_ns(text) / SECOND_NS
         except MalformedDurationError as error:
             raise InvalidHeaderError(
-                f"X-Request-Timeout: {error}; write it like 500ms or 3s."
+                f"X-Request-Timeout: {error}; use a value such as 500ms or 3s."
             ) from error
         if wanted_s <= 0:
-            raise InvalidHeaderError(f"X-Request-Timeout: {text} is no time at all; write more.")
+            raise InvalidHeaderError(
+                f"X-Request-Timeout must be positive, for example 500ms; got {text}."
+            )
         return min(wanted_s, self._limits.request_s)
 
     def _tell(

@@ -46,7 +46,7 @@ class ProfileInformer:
     async def run(self, follow: WatchProfiles) -> Never:
         """Watch until cancelled."""
         await follow(_PROFILE, self._hear)
-        raise AssertionError("what is followed never ends")
+        raise AssertionError("watches run until cancelled")
 
     async def _hear(self, change: InformerEvent[StoredProfile]) -> None:
         match change:

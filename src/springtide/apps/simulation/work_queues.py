@@ -39,7 +39,7 @@ class WorkQueue:
         """
         if self.under_way > self._waiting_max and not is_own:
             raise QueueFullError(
-                f"{self._waiting_max} calls of this kind wait already. Try again, or ask another replica."
+                f"The queue is full ({self._waiting_max} requests). Retry, or use another replica."
             )
         loop = asyncio.get_running_loop()
         self.under_way += 1

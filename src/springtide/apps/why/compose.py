@@ -29,7 +29,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_fit import describe_gang as sentence_of
 from springtide.state.report import GangPlaces, GroupVerdict
 
-NO_CHANGE: Final = "None of the changes that were tried helps alone."
+NO_CHANGE: Final = "No single change was found that lets it fit."
 REASONS_MAX: Final = 3
 NODES_MAX: Final = 3
 _NOWHERE: Final = {
@@ -99,7 +99,7 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             yield self.remedy
         elif self.changes:
             smallest = self.changes[0]
-            yield f"Smallest change: {smallest.text}; then {smallest.node} takes it."
+            yield f"Smallest change: {smallest.text}; then it fits on {smallest.node}."
         elif not self.fits and self.nodes:
             yield NO_CHANGE
 
@@ -122,7 +122,7 @@ def describe_inactive(who: SelectedPod, stage: ClusterState, *, is_well: bool) -
             result = f"It is on node {who.node}{_describe_devices(who.pod, stage)}."
         case State.FINISHED:
             where = f" on node {who.node}" if who.node else ""
-            result = f"It has finished{where} ({who.pod.phase}), and holds nothing any more."
+            result = f"It has finished{where} ({who.pod.phase}) and uses no resources."
         case _:
             result = f"It {who.reason}."
     return PodWhy(

@@ -124,13 +124,13 @@ def _not_found_message(key: str, known: Mapping[str, SelectedPod]) -> str:
     near = elsewhere[0] if elsewhere else closest_match(key, list(known))
     if near is not None:
         return f"{text} Did you mean {near}?"
-    return f"{text} Name one as NAMESPACE/NAME; it has {_sample_names(known)}."
+    return f"{text} Use NAMESPACE/NAME; the input has {_sample_names(known)}."
 
 
 def _sample_names(known: Iterable[str], most: int = 3) -> str:
     names = list(known)
     if not names:
-        return "no pod at all"
+        return "no pods"
     more = f" and {len(names) - most} more" if len(names) > most else ""
     return f"{', '.join(names[:most])}{more}"
 

@@ -166,10 +166,10 @@ class _PodExplainer:
 def _contention_notes(entries: Iterable[PodWhy], *, others: int) -> Iterator[str]:
     """Note that other pending pods may take the capacity that a pod fits into."""
     if others > 0 and any(each.fits and each.state is State.WAITING for each in entries):
-        who = "1 other pod waits" if others == 1 else f"{others} other pods wait"
+        who = "1 other pod is" if others == 1 else f"{others} other pods are"
         yield (
-            "Every pod is looked at as if it were the first to be placed, but "
-            f"{who} too and may take its place; 'springtide plan' places them all."
+            f"Each pod is evaluated on its own, but {who} also pending and may take the capacity; "
+            "'springtide plan' places them all."
         )
 
 
@@ -179,7 +179,7 @@ def _invalid_request_remedy(pod_class: PodClass) -> str:
     if rejection is None:
         return ""
     detail = f" ({rejection.detail})" if rejection.detail else ""
-    return f"The pod itself is in the way: {rejection.text}{detail}. Correct it."
+    return f"The pod's request is invalid: {rejection.text}{detail}. Correct it."
 
 
 def _merge_equal(entries: Iterable[PodWhy]) -> tuple[PodWhy, ...]:

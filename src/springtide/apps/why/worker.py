@@ -23,8 +23,8 @@ from springtide.wire.documents import DecodedInput
 
 NICENESS: Final = 10
 NOTE: Final = (
-    "This is what the running extender knows: nodes, pods, quotas, and what it holds for pods. It does "
-    "not follow volumes, claims of devices, disruption budgets, namespaces and node group limits."
+    "This result uses the running extender's cache of nodes, pods, quotas and reservations. It "
+    "does not cover volumes, device claims, disruption budgets, namespaces or node group limits."
 )
 
 

@@ -52,7 +52,7 @@ class ChunkReader:
 
     def question(self) -> WhyWorkerRequest:
         """Read the request, which comes first."""
-        found = pickle.load(self._source)  # noqa: S301 - ours, as said
+        found = pickle.load(self._source)  # noqa: S301 - written by the parent process
         assert isinstance(found, WhyWorkerRequest), type(found)
         return found
 

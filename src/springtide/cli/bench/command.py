@@ -12,6 +12,7 @@ from springtide.cli.bench.options import (
     SeedRangeParam,
     SubsetParam,
 )
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import SuggestingChoice, SuggestingGroup
 from springtide.cli.output.verbosity import verbose_option
 
@@ -22,12 +23,11 @@ DEFAULT_TRACES: Final = ("default",)
 WORKERS_MAX: Final = 256
 REPEAT_MAX: Final = 100
 
-HELP: Final = """Replay a recorded GPU cluster under placement policies: how much of it they fill, how fast.
+HELP: Final = """Benchmark placement policies on a recorded GPU cluster: packing and speed.
 
-The pods of the trace come one by one, in an order drawn from a seed, until they ask for --tune times the
-GPUs of the cluster. Each is placed once and stays, or it fails. Means are over all seeds. The trace is
-Alibaba's of 2023; other lists of pods in its format are read with --pods. No server is talked to,
-but for --dask.
+Pods arrive one at a time, in a seeded order, until their total demand is --tune times the cluster's
+GPUs. Each pod is placed once or fails, and none departs. Results are means across seeds. The default
+is Alibaba's 2023 trace; --pods reads other pod lists in the same format. Only --dask uses the network.
 
 \b
   springtide bench openb
@@ -36,10 +36,10 @@ but for --dask.
   springtide bench openb --replay default_t13_s42 --check
   springtide bench openb --pods my_pods.csv --nodes my_nodes.csv -o json
 
-The trace comes with the source, not with an installed package: elsewhere name --nodes and --pods.
+The trace ships with the source checkout. With an installed package, pass --nodes and --pods.
 
-Exit codes: 0 measured, 1 a check failed, 2 wrong usage or input, 3 whoever does the runs died or cannot
-be reached, 130 interrupted.
+Exit codes: 0 success, 1 a check failed, 2 invalid usage or input, 3 a worker died or is unreachable,
+130 interrupted.
 """
 
 Output = Literal["table", "json"]
@@ -48,60 +48,71 @@ Output = Literal["table", "json"]
 @click.group(
     "bench",
     cls=SuggestingGroup,
-    short_help="Measure how well and how fast pods are placed.",
+    short_help="Benchmark packing quality and scheduling speed.",
 )
 def bench() -> None:
-    """Measure how well and how fast pods are placed, on recorded clusters."""
+    """Benchmark packing quality and scheduling speed on recorded clusters."""
 
 
-@bench.command("openb", help=HELP, short_help="Measure on the public GPU trace of Alibaba.")
+@bench.command(
+    "openb",
+    cls=SectionedCommand,
+    sections={
+        "Input": "--trace --pods --nodes",
+        "Arrival": "--tune --seeds --replay",
+        "Output": "--json --curve --placements --plot",
+        "Worker": "--workers --dask",
+    },
+    help=HELP,
+    short_help="Benchmark policies on Alibaba's public GPU trace.",
+)
 @click.option(
     "--policy",
     "policies",
     type=SubsetParam(POLICIES),
     default="all",
     show_default=True,
-    help=f"How nodes and GPUs are chosen: {', '.join(POLICIES)}, or all.",
+    help=f"Placement policies to compare: {', '.join(POLICIES)}, or all.",
 )
 @click.option(
     "--trace",
     "traces",
     type=SubsetParam(TRACES),
     show_default="default",
-    help=f"Which of the lists of pods that come with the source: {', '.join(TRACES)}, or all.",
+    help=f"Bundled pod lists to replay: {', '.join(TRACES)}, or all.",
 )
 @click.option(
     "--pods",
     multiple=True,
     type=click.Path(),
-    help="Read the pods from this file instead. May be repeated.",
+    help="CSV pod list to replay instead of a bundled one. May be repeated.",
 )
 @click.option(
     "--nodes",
     type=click.Path(),
-    show_default="the 1,213 GPU nodes that come with the source",
-    help="Read the nodes from this file.",
+    show_default="the 1,213 bundled GPU nodes",
+    help="CSV node list.",
 )
 @click.option(
     "--tune",
     type=click.FloatRange(min=0),
     metavar="R",
     show_default="1.3",
-    help="How many times the cluster's GPUs the pods ask for: clones come behind the list, or "
-    "pods leave it at random. 0 takes the list as it is.",
+    help="Ratio of total GPU demand to capacity, reached by cloning or dropping random pods. 0 "
+    "uses the pod list unchanged.",
 )
 @click.option(
     "--seeds",
     type=SeedRangeParam(),
     show_default="42-51",
-    help="Draw the order of pods, the clones and the rank of nodes from each of these seeds.",
+    help="Seeds for the arrival order, the cloned pods and the node ranking.",
 )
 @click.option(
     "--replay",
     type=click.Path(),
     metavar="PREFIX",
-    help="Take order and ranks from PREFIX_arrivals.csv and PREFIX_noderank.csv instead, as recorded "
-    "from the published simulator; default_t13_s42 comes with the source.",
+    help="Use the arrival order and node ranking in PREFIX_arrivals.csv and PREFIX_noderank.csv, "
+    "recorded from the published simulator. default_t13_s42 is bundled.",
 )
 @click.option(
     "--repeat",
@@ -109,13 +120,13 @@ def bench() -> None:
     metavar="K",
     default=1,
     show_default=True,
-    help="Do every run so many times and tell the fastest.",
+    help="Repeat each run and report the fastest.",
 )
 @click.option(
     "--check",
     "is_checked",
     is_flag=True,
-    help="Check the answer: invariants at every step, published means, recorded placements.",
+    help="Verify invariants, and compare with published means and recorded placements.",
 )
 @click.option(
     "-o",
@@ -123,38 +134,40 @@ def bench() -> None:
     type=SuggestingChoice(FORMATS),
     default="table",
     show_default=True,
-    help="How to print the answer.",
+    help="Output format.",
 )
-@click.option("--json", "json_file", type=click.Path(), help="Write it to this file too, as JSON.")
+@click.option(
+    "--json", "json_file", type=click.Path(), help="Also write the JSON report to this file."
+)
 @click.option(
     "--curve",
     type=click.Path(),
-    help="Write what is used and fragment after every arrival, as CSV.",
+    help="Write allocation and fragmentation after each arrival to this CSV file.",
 )
 @click.option(
     "--placements",
     type=click.Path(),
-    help="Write where every pod went, as CSV, a column a policy. Of one trace and one seed.",
+    help="Write each pod's placement to this CSV file, one column per policy. Requires a single "
+    "trace and seed.",
 )
 @click.option(
     "--plot",
     "plots",
     multiple=True,
     type=ImagePathParam(),
-    help="Draw allocation and fragmentation over arrival into this file, .svg or .png. May be "
-    "repeated.",
+    help="Plot allocation and fragmentation to this .svg or .png file. May be repeated.",
 )
 @click.option(
     "--workers",
     type=click.IntRange(1, WORKERS_MAX),
     metavar="N",
-    show_default="one a core",
-    help="How many processes do the runs.",
+    show_default="one per core",
+    help="Number of worker processes.",
 )
 @click.option(
     "--dask",
     metavar="ADDRESS",
-    help="Have the runs done by the workers of this Dask scheduler, as in tcp://host:8786.",
+    help="Run on the Dask cluster with this scheduler address, such as tcp://host:8786.",
 )
 @verbose_option
 @click.pass_context
@@ -179,7 +192,6 @@ def openb(
     dask: str | None,
     verbosity: int,
 ) -> int:
-    """Measure what the options name."""
     exclusive = (
         (bool(traces), "--trace", bool(pods), "--pods"),
         (seeds is not None, "--seeds", replay is not None, "--replay"),
@@ -188,11 +200,11 @@ def openb(
     )
     for is_one, one, is_other, other in exclusive:
         if is_one and is_other:
-            ctx.fail(f"{one} and {other} exclude each other: give one.")
+            ctx.fail(f"{one} and {other} are mutually exclusive.")
     orders = SEEDS if seeds is None else seeds
     is_single = replay is not None or len(orders) == 1
     if placements and not (is_single and len(pods or traces or DEFAULT_TRACES) == 1):
-        ctx.fail("--placements are of one trace and one order: name one, as in --seeds 42.")
+        ctx.fail("--placements requires a single trace and arrival order, for example --seeds 42.")
     # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # Imported late to keep --help fast.

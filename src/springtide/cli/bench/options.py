@@ -64,14 +64,14 @@ class SeedRangeParam(click.ParamType[range]):
             return value
         hit = _SEEDS.fullmatch(str(value).strip())
         if hit is None:
-            self.fail(f"{value!r} names no seeds; write 42 or 42-51.", param, ctx)
+            self.fail(f"{value!r} is not a seed or a range; use 42 or 42-51.", param, ctx)
         first, last = int(hit["first"]), int(hit["last"] or hit["first"])
         if last < first:
-            self.fail(f"{value!r} runs backwards; write {last}-{first}.", param, ctx)
+            self.fail(f"{value!r} is a descending range; use {last}-{first}.", param, ctx)
         if last > SEED_MAX:
-            self.fail(f"{value!r}: a seed is at most {SEED_MAX}.", param, ctx)
+            self.fail(f"{value!r}: a seed must not exceed {SEED_MAX}.", param, ctx)
         if last - first >= SEEDS_MAX:
-            self.fail(f"{value!r} are more than {SEEDS_MAX:,} seeds; do them in parts.", param, ctx)
+            self.fail(f"{value!r} has more than {SEEDS_MAX:,} seeds; split the range.", param, ctx)
         return range(first, last + 1)
 
 
@@ -89,7 +89,7 @@ class ImagePathParam(click.ParamType[str]):
         path = str(value)
         if not path.lower().endswith(IMAGE_SUFFIXES):
             known = " or ".join(IMAGE_SUFFIXES)
-            self.fail(f"{path!r} has no known format; let it end in {known}.", param, ctx)
+            self.fail(f"{path!r} has an unsupported format; use the suffix {known}.", param, ctx)
         return path
 
     def shell_complete(

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 INSTALL: Final = (
-    "Drawing needs the package matplotlib, which is not installed: pip install 'springtide[plots]'."
+    "Plotting requires matplotlib, which is not installed: pip install 'springtide[plots]'."
 )
 COLOURS: Final = (
     "#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000", "#882255",
@@ -56,14 +56,14 @@ class PlotUnavailableError(SpringtideError):
 
 def require_matplotlib() -> None:
     try:
-        import matplotlib as mpl  # noqa: F401, PLC0415 - takes long, and few have it
+        import matplotlib as mpl  # noqa: F401, PLC0415 - optional
     except ImportError as error:
         raise PlotUnavailableError(INSTALL) from error
 
 
 def render(bands: Sequence[PolicyBands], *, form: str) -> bytes:
     """Render the plot as `svg` or `png`, reproducibly."""
-    import matplotlib as mpl  # noqa: PLC0415 - as above
+    import matplotlib as mpl  # noqa: PLC0415 - optional
 
     file = io.BytesIO()
     with mpl.rc_context(STYLE):
@@ -75,7 +75,7 @@ def render(bands: Sequence[PolicyBands], *, form: str) -> bytes:
 
 def _figure(bands: Sequence[PolicyBands]) -> "Figure":
     # Avoid pyplot, which probes for a GUI backend.
-    from matplotlib.figure import Figure  # noqa: PLC0415 - as above
+    from matplotlib.figure import Figure  # noqa: PLC0415 - optional
 
     traces = list(dict.fromkeys(each.trace for each in bands))
     height_in = ROW_IN * len(traces) + LEGEND_IN
@@ -122,7 +122,7 @@ def _curve(axes: "Axes", band: Band, style: dict[str, Any], *, first: int = 0) -
 
 def _label_axes(axes: "Axes", title: str, unit: str) -> None:
     axes.set_title(escape_controls(title), parse_math=False)
-    axes.set_xlabel("asked for by the pods so far, % of all GPUs")
+    axes.set_xlabel("cumulative demand, % of all GPUs")
     axes.set_ylabel(unit)
     axes.grid(visible=True, alpha=0.3)
     axes.margins(x=0)

@@ -15,7 +15,7 @@ RATIOS: Final = "× REF."
 HEADERS: Final = (
     "POLICY",
     *(f"AT {at}%" for at in AT),
-    "AT THE END",
+    "FINAL",
     "FRAGMENT",
     "FAILED",
     "PODS/S",
@@ -25,14 +25,13 @@ HEADERS: Final = (
 NARROW: Final = 110
 DELAY_MIN: Final = 1.2
 """The ratio of wall time to CPU time above which contention is reported."""
-AT_LEGEND: Final = "AT 100%: GPUs that are allocated when the pods so far ask for 100% of all."
+AT_LEGEND: Final = "AT 100%: GPUs allocated when cumulative demand reaches 100% of capacity."
 FRAGMENT_LEGEND: Final = (
     "FRAGMENT: idle GPUs that typical pods cannot use, at the end. Both in % of all GPUs."
 )
-END_LEGEND: Final = "AT THE END: GPUs that are allocated."
+END_LEGEND: Final = "FINAL: GPUs allocated after the last arrival."
 REFERENCE: Final = (
-    f"{RATIOS}: pods a second as a multiple of the published simulator's, as it is shipped / without "
-    "its report a pod."
+    f"{RATIOS}: throughput relative to the published simulator, with / without its per-pod report."
 )
 COLOURS: Final = {"passed": "green", "failed": "red", "skipped": "yellow"}
 
@@ -83,11 +82,11 @@ def _trace(report: BenchReport, trace: str, style: BenchStyle) -> list[str]:
 
 def _caption(run: RunReport, *, pods: float, runs: int) -> str:
     if run.replay is not None:
-        order = f"in the order of {run.replay}"
+        order = f"arrival order {run.replay}"
     elif runs == 1:
-        order = f"in the order of seed {run.seed}"
+        order = f"seed {run.seed}"
     else:
-        order = f"in {runs} orders, mean±standard deviation"
+        order = f"{runs} seeds, mean±standard deviation"
     return f"{run.trace}: {pods:,.0f} pods on {run.nodes:,} nodes with {run.gpus:,} GPUs, {order}"
 
 
@@ -133,8 +132,8 @@ def _contention_note(report: BenchReport, style: BenchStyle) -> list[str]:
     if clock_s < DELAY_MIN * processor_s:
         return []
     told = (
-        f"The processor was busy with other work: decisions took {clock_s / processor_s:.1f} times as "
-        "long by the clock as in time of the processor, so PODS/S would be higher on a quiet machine."
+        f"The CPU was contended: wall time was {clock_s / processor_s:.1f} times CPU time, so "
+        "PODS/S would be higher on an idle machine."
     )
     return paragraph(told, width=style.width)
 
@@ -143,7 +142,7 @@ def _checks(checks: Sequence[CheckReport], style: BenchStyle) -> list[str]:
     if not checks:
         return []
     rows = [[check.state, check.name, check.text] for check in checks]
-    plain = table(["CHECK", "OF", "NUMBERS"], rows, width=style.width)
+    plain = table(["RESULT", "CHECK", "DETAILS"], rows, width=style.width)
     return [plain[0], *(_coloured(line) for line in plain[1:])]
 
 

@@ -89,8 +89,9 @@ def _bundled() -> Path:
     folder = Path(springtide.__file__).resolve().parents[2] / FOLDER
     if not folder.is_dir():
         raise TraceNotFoundError(
-            f"The public trace is not here: it comes with the source, in {FOLDER}, and not with an "
-            "installed package. Run springtide from a checkout, or name --nodes and --pods."
+            f"The public trace was not found: it ships in {FOLDER} of the source checkout, not "
+            "with the installed package. Run springtide from a checkout, or pass --nodes and "
+            "--pods."
         )
     return folder
 

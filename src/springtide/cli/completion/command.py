@@ -8,24 +8,23 @@ from springtide.cli.options import SuggestingChoice
 
 SHELLS: Final = ("bash", "zsh", "fish")
 
-HELP: Final = """Print what makes a shell complete the command lines of springtide.
+HELP: Final = """Print the completion script for a shell.
 
 \b
   source <(springtide completion bash)                  in ~/.bashrc, bash 4.4 or later
   source <(springtide completion zsh)                   in ~/.zshrc, after compinit
   springtide completion fish | source                   in ~/.config/fish/config.fish
 
-As a plugin of kubectl, springtide is completed by kubectl's own completion, without this.
+The kubectl plugin needs no script: kubectl's own completion covers it.
 
-Exit codes: 0 printed, 2 wrong usage.
+Exit codes: 0 success, 2 invalid usage.
 """
 
 
-@click.command("completion", help=HELP, short_help="Print the completion script of a shell.")
+@click.command("completion", help=HELP, short_help="Print a shell completion script.")
 @click.argument("shell", type=SuggestingChoice(SHELLS), metavar=f"{{{'|'.join(SHELLS)}}}")
 @click.pass_context
 def completion(ctx: click.Context, *, shell: str) -> None:
-    """Print the script."""
     # Imported late to keep start-up fast.
     from springtide.cli.completion import run  # noqa: PLC0415
 

@@ -7,25 +7,26 @@ from typing import Any, Final, TypeVar
 
 import click
 
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.output.verbosity import verbose_option
 
 ResultT = TypeVar("ResultT")
 
-HELP: Final = """Schedule devices of a live cluster: the extender and webhook, in the place of HAMi's scheduler.
+HELP: Final = """Run the scheduler extender and admission webhook, as a replacement for HAMi's scheduler.
 
-kube-scheduler calls /filter and /bind, the API server calls /webhook. Nodes, device plugins and pods stay
-as they are with HAMi. Takes HAMi's options as they are; --config names a file that says the same.
+kube-scheduler calls /filter and /bind, and the API server calls /webhook. HAMi's device plugins, pod
+specs and flags work unchanged. --config reads the same settings from a file.
 
 \b
   springtide extender --http_bind 127.0.0.1:8080 --device-config-file device-config.yaml
   springtide extender --config extender.yaml --kubeconfig ~/.kube/config
   springtide extender --simulation-only --config simulation.yaml
 
-Exit codes: 0 told to stop, 2 wrong usage or configuration, 3 the cluster cannot be reached.
+Exit codes: 0 stopped by SIGTERM or SIGINT, 2 invalid usage or configuration, 3 cluster unreachable.
 """
 UNLIMITED: Final = (
-    "Taken, and changes nothing: the API server's own flow control says how much is too much, and "
-    "limits.requests how many requests are under way."
+    "Ignored; accepted for compatibility with HAMi. API Priority and Fairness limits the request "
+    "rate, and limits.requests the concurrency."
 )
 TRUE: Final = ("1", "t", "T", "TRUE", "true", "True")
 FALSE: Final = ("0", "f", "F", "FALSE", "false", "False")
@@ -43,7 +44,7 @@ class GoBoolParam(click.ParamType[bool]):
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> bool:
         if str(value) not in (*TRUE, *FALSE):
-            self.fail(f"{value!r} is neither true nor false.", param, ctx)
+            self.fail(f"expected true or false, got {value!r}.", param, ctx)
         return str(value) in TRUE
 
 
@@ -52,9 +53,7 @@ def _text(name: str, text: str, *, metavar: str = "TEXT") -> Callable[..., Any]:
 
 
 def _repeatable(name: str, text: str, *, metavar: str = "TEXT") -> Callable[..., Any]:
-    return click.option(
-        name, multiple=True, metavar=metavar, help=f"{text} May be given several times."
-    )
+    return click.option(name, multiple=True, metavar=metavar, help=f"{text} May be repeated.")
 
 
 def _switch(name: str, text: str) -> Callable[..., Any]:
@@ -78,10 +77,14 @@ OURS: Final = (
         "config",
         default="",
         metavar="FILE",
-        help="An ExtenderConfiguration; options go before what it says.",
+        help="ExtenderConfiguration file. Flags override its fields.",
     ),
-    _text("--kubeconfig", "The cluster; without it, the one of this pod.", metavar="FILE"),
-    _text("--context", "The context of the kubeconfig.", metavar="NAME"),
+    _text(
+        "--kubeconfig",
+        "Path to a kubeconfig. Default: as for kubectl, then the pod's service account.",
+        metavar="FILE",
+    ),
+    _text("--context", "Kubeconfig context to use.", metavar="NAME"),
     _text(
         "--client-ca-file",
         "CA bundle for verifying client certificates (mTLS). Health probes are exempt.",
@@ -100,64 +103,90 @@ SIMULATION: Final = (
         "--simulation-only",
         is_flag=True,
         default=None,
-        help="Answer hypothetical questions alone: nothing is scheduled, nothing written.",
+        help="Run only the simulation service, which never modifies the cluster.",
     ),
     _text(
         "--simulation-bind-address",
-        "Where simulations are served; 0.0.0.0:9444 unless given.",
+        "Listen address of the simulation service. Default: 0.0.0.0:9444.",
         metavar="ADDRESS",
     ),
     _text(
-        "--simulation-cert-file", "Their certificate, read again when it changes.", metavar="FILE"
+        "--simulation-cert-file",
+        "TLS certificate of the simulation service, reloaded on change.",
+        metavar="FILE",
     ),
-    _text("--simulation-key-file", "Its key.", metavar="FILE"),
-    _text("--simulation-client-ca-file", "The authorities of their callers.", metavar="FILE"),
-    _repeatable("--simulation-identity", "Who may simulate: a common name, a SAN or a user."),
+    _text("--simulation-key-file", "Private key for --simulation-cert-file.", metavar="FILE"),
+    _text(
+        "--simulation-client-ca-file", "CA bundle for verifying simulation clients.", metavar="FILE"
+    ),
+    _repeatable(
+        "--simulation-identity",
+        "Allowed simulation client: a certificate's common name or SAN, or a token's user.",
+    ),
     _switch(
         "--simulation-live-nodes",
         "Evaluate existing nodes with their current allocations in /filter-simulation.",
     ),
-    _repeatable("--profile-file", "DeviceProfiles, in the place of the cluster's.", metavar="FILE"),
+    _repeatable(
+        "--profile-file",
+        "Read DeviceProfiles from this file instead of the cluster.",
+        metavar="FILE",
+    ),
     click.option(
         "--simulation-parent",
         type=int,
         default=None,
         hidden=True,
-        help="Ours: the process that this one serves beside, and ends with.",
+        help="Internal: exit when the process with this ID exits.",
     ),
 )
 HAMI: Final = (
-    _text("--http_bind", "Where to listen; 127.0.0.1:8080 unless given.", metavar="ADDRESS"),
-    _text("--cert_file", "The certificate; with --key_file, TLS is spoken.", metavar="FILE"),
-    _text("--key_file", "Its key. Both are read again when they change.", metavar="FILE"),
-    _text("--scheduler-name", "Written to pods that ask for devices.", metavar="NAME"),
-    _text("--node-scheduler-policy", "binpack or spread, for pods that do not say it."),
-    _text("--gpu-scheduler-policy", "How devices are chosen, for pods that do not say it."),
+    _text("--http_bind", "Listen address. Default: 127.0.0.1:8080.", metavar="ADDRESS"),
+    _text(
+        "--cert_file",
+        "TLS certificate, reloaded on change. Enables TLS together with --key_file.",
+        metavar="FILE",
+    ),
+    _text("--key_file", "Private key for --cert_file, reloaded on change.", metavar="FILE"),
+    _text(
+        "--scheduler-name", "schedulerName that the webhook sets on device pods.", metavar="NAME"
+    ),
+    _text("--node-scheduler-policy", "Default node policy: binpack or spread."),
+    _text(
+        "--gpu-scheduler-policy",
+        "Default device policy: binpack, spread, numa, mutex or topology-aware.",
+    ),
     _text(
         "--metrics-bind-address",
-        "Where metrics and probes are served without TLS; :9395 unless given, empty for nowhere.",
+        "Plain HTTP address for metrics and probes; empty disables it. Default: :9395.",
         metavar="ADDRESS",
     ),
-    _text("--node-label-selector", "Look only at nodes with these labels.", metavar="K=V[,K=V]..."),
-    _text("--node-lock-timeout", "When a node's lock is void; 5m unless given.", metavar="TIME"),
+    _text("--node-label-selector", "Manage only nodes with these labels.", metavar="K=V[,K=V]..."),
+    _text(
+        "--node-lock-timeout", "Time after which a node lock expires. Default: 5m.", metavar="TIME"
+    ),
     _text(
         "--node-lock-retry-timeout",
-        "How long a pod of a group waits for its node; 28s unless given.",
+        "How long a pod of a pod group waits for a node lock. Default: 28s.",
         metavar="TIME",
     ),
     _switch(
         "--force-overwrite-default-scheduler",
-        "Take pods of default-scheduler that ask for devices; so unless given.",
+        "Also rewrite schedulerName on device pods that name default-scheduler. Default: true.",
     ),
-    _switch("--leader-elect", "Decide only while the kube-scheduler of this pod leads."),
-    _text("--leader-elect-resource-name", "Its lease.", metavar="NAME"),
-    _text("--leader-elect-resource-namespace", "The namespace of its lease.", metavar="NAME"),
-    _text("--device-config-file", "HAMi's device configuration, as it is.", metavar="FILE"),
+    _switch("--leader-elect", "Schedule only while the kube-scheduler in this pod is the leader."),
+    _text("--leader-elect-resource-name", "Name of the leader election lease.", metavar="NAME"),
+    _text(
+        "--leader-elect-resource-namespace",
+        "Namespace of the leader election lease.",
+        metavar="NAME",
+    ),
+    _text("--device-config-file", "HAMi device configuration file.", metavar="FILE"),
     _switch("--enable-ascend", "Schedule Ascend devices. Default: true, unlike in HAMi."),
     _switch("--legacy-metrics", "Also serve device metrics under their names before HAMi 2.9."),
-    _text("--kube-timeout", "How long a request to the API server may take.", metavar="SECONDS"),
+    _text("--kube-timeout", "Timeout of each API server request.", metavar="SECONDS"),
     _text("--kube-qps", UNLIMITED, metavar="NUMBER"),
-    _text("--kube-burst", "Taken, and changes nothing, as --kube-qps.", metavar="NUMBER"),
+    _text("--kube-burst", "Ignored, like --kube-qps.", metavar="NUMBER"),
 )
 IGNORED_FLAGS: Final = (
     "--cambricon-mlu-name", "--cambricon-mlu-memory",
@@ -183,16 +212,28 @@ IGNORED_SWITCHES: Final = (
 def extender_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     accepted = [_ignored(name) for name in IGNORED_FLAGS]
     switches = [_ignored(name, is_switch=True) for name in IGNORED_SWITCHES]
-    for option in reversed((*OURS, *SIMULATION, *HAMI, *accepted, *switches)):
+    for option in reversed((*OURS, *HAMI, *SIMULATION, *accepted, *switches)):
         command = option(command)
     return command
 
 
-@click.command("extender", help=HELP, short_help="Schedule devices of a live cluster.")
+@click.command(
+    "extender",
+    cls=SectionedCommand,
+    sections={
+        "Server": "--http_bind --cert_file --key_file --client-ca-file --access-mode",
+        "Scheduling": "--scheduler-name --node-* --gpu-* --force-* --device-* --enable-ascend",
+        "Leader election": "--leader-elect*",
+        "Monitoring": "--metrics-bind-address --legacy-metrics --v",
+        "Simulation": "--simulation-* --profile-file",
+        "Cluster": "--kube-*",
+    },
+    help=HELP,
+    short_help="Run the scheduler extender and admission webhook.",
+)
 @extender_options
 @verbose_option
 def extender(*, config: str, verbosity: int, **options: Any) -> None:
-    """Serve as the options say, until told to stop."""
     # Imported late to keep --help fast.
     from springtide.cli.extender import run  # noqa: PLC0415
 

@@ -181,9 +181,7 @@ def _labels(text: str) -> dict[str, str]:
     for pair in filter(None, (each.strip() for each in text.split(","))):
         key, equals, value = pair.partition("=")
         if not equals or not key:
-            raise CommandError(
-                f'--node-label-selector: "{pair}" is no label; write it as k=v.', USAGE
-            )
+            raise CommandError(f'--node-label-selector: expected key=value, got "{pair}".', USAGE)
         labels[key] = value
     return labels
 
@@ -237,7 +235,7 @@ def _certificates(tls: TlsEntry) -> ServerCertificates | None:
         return load_certificates(tls.cert_file, tls.key_file, tls.client_ca_file)
     if tls.client_ca_file:
         raise CommandError(
-            "clientCAFile needs TLS; give --cert_file and --key_file as well, or leave it out.",
+            "clientCAFile requires TLS; set --cert_file and --key_file, or remove it.",
             USAGE,
         )
     return None

@@ -136,7 +136,7 @@ def _validate_profiles(
     if context.left_out:
         names = ", ".join(each.name for each in context.left_out)
         raise CommandError(
-            f"The device profiles {names} name a vendor that the device configuration does not know. "
+            f"The device profiles {names} use a vendor that is not in the device configuration. "
             "Correct spec.devices[].vendor, or configure the vendor.",
             USAGE,
         )
@@ -216,7 +216,7 @@ async def run_subprocess(
 async def _watch_parent(parent: int | None, stop: asyncio.Event) -> None:
     if parent is None:
         return
-    while os.getppid() == parent:  # noqa: ASYNC110 - nobody tells of it
+    while os.getppid() == parent:  # noqa: ASYNC110 - there is no event for it
         await asyncio.sleep(PARENT_CHECK_S)
     stop.set()
 
@@ -241,8 +241,8 @@ def _profiles(entry: SimulationEntry) -> tuple[DeviceProfile, ...]:
         raise CommandError(str(error), USAGE) from error
     if entry.profile_files and not found.profiles:
         raise CommandError(
-            f"{', '.join(entry.profile_files)}: there is no DeviceProfile; give one, or leave "
-            "profileFiles out.",
+            f"{', '.join(entry.profile_files)}: no DeviceProfile was found; add one, or remove "
+            "profileFiles.",
             USAGE,
         )
     return found.profiles

@@ -24,7 +24,7 @@ input are ignored.
   springtide groups -A > groups.yaml
   springtide plan -A --groups groups.yaml
 
-Exit codes: 0 groups were found, 1 none was found, 2 wrong usage or input, 3 the cluster is
+Exit codes: 0 groups were found, 1 none was found, 2 invalid usage or input, 3 the cluster is
 unreachable, 4 access to nodes or pods is denied.
 """
 
@@ -54,7 +54,6 @@ def groups(
     cluster: ClusterOptions,
     verbosity: int,
 ) -> None:
-    """Discover and print the node groups of the input."""
     from springtide.cli.groups.run import print_groups  # noqa: PLC0415 - not needed for help
 
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)

@@ -6,6 +6,7 @@ from typing import Final, Literal, cast
 import click
 
 from springtide.cli.exit_codes import INCOMPLETE
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ChoiceListParam,
     ClusterOptions,
@@ -23,27 +24,32 @@ FORMATS: Final = ("table", "wide", "json", "yaml", "csv", "name")
 ABOUT: Final = ("given", "pods", "ladder")
 TABLE_FORMATS: Final = ("table", "wide")
 
-HELP: Final = """Say for each kind of pod how many more fit now, where, and what ends it.
+HELP: Final = """Show how many more pods of each shape fit now, where, and what limits them.
 
-Answers for the asks of pods that run or wait, the most frequent first, and for a standard ladder: parts
-of a device's memory and whole devices of every type. What fits at once is also the largest gang that
-can start. Reads what 'springtide plan' reads, a live cluster too with --kubeconfig, --context or -A.
-Nothing is changed anywhere.
+Evaluates the most common shapes of running and pending pods, and a ladder of standard sizes: fractions
+and multiples of each device type. The count is also the largest gang that can start. Accepts the same
+input as 'springtide plan', including a live cluster with --kubeconfig, --context or -A. Read-only.
 
 \b
-  springtide headroom FOLDER
-  springtide headroom FOLDER --ask gpu=1,gpumem=16384,cpu=4,memory=16Gi
+  springtide headroom DIRECTORY
+  springtide headroom DIRECTORY --ask gpu=1,gpumem=16384,cpu=4,memory=16Gi
   springtide headroom -A
   kubectl get nodes,pods -A -o json | springtide headroom --chart
 
-Exit codes: 0 answered, 1 the result is incomplete, 2 wrong usage or input, 3 the cluster cannot be
-reached, 4 its nodes or pods may not be read.
+Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster unreachable,
+4 access to nodes or pods denied.
 """
 
 Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
 
 
-@click.command("headroom", help=HELP, short_help="Say how many more pods of each kind fit now.")
+@click.command(
+    "headroom",
+    cls=SectionedCommand,
+    sections={"Output": "--by --chart --svg"},
+    help=HELP,
+    short_help="Show how many more pods of each shape fit now.",
+)
 @click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
 @filename_option
 @group_by_label_option
@@ -51,44 +57,44 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
     "--groups",
     multiple=True,
     type=click.Path(),
-    help="Read node groups from this file: they are the pools. May be repeated.",
+    help="NodeGroups file whose groups are used as pools. May be repeated.",
 )
 @click.option(
     "--ask",
     "asks",
     multiple=True,
     metavar="NAME=AMOUNT,...",
-    help="Answer for pods that ask so much: resources by long or short names, and type=WORD for a device "
-    "type. May be repeated.",
+    help="Evaluate a pod with these resource requests. Names may omit their domain, and type=WORD "
+    "selects a device type. May be repeated.",
 )
 @click.option(
     "--manifest",
     "manifests",
     multiple=True,
     type=click.Path(),
-    help="Answer for the pods of this file (Pod, Deployment, Job, ...), which are not counted. May be "
-    "repeated.",
+    help="Evaluate the pods in this file (Pod, Deployment, Job, ...) without counting them as "
+    "usage. May be repeated.",
 )
 @click.option(
     "--about",
     type=ChoiceListParam(ABOUT),
-    show_default="given if there are any, else pods,ladder",
-    help=f"Which asks to answer for: {', '.join(ABOUT)}.",
+    show_default="given with --ask or --manifest, else pods,ladder",
+    help=f"Sources of the pod shapes to evaluate: {', '.join(ABOUT)}.",
 )
 @click.option(
     "--max-asks",
     type=click.IntRange(min=0),
     default=10,
     show_default=True,
-    help="Answer for at most so many asks of pods.",
+    help="Maximum number of shapes taken from existing pods.",
 )
 @click.option(
     "--by",
     metavar="LABEL",
     default="",
     show_default="node groups, else node.kubernetes.io/instance-type, else devices",
-    help="Tell nodes together that have the same value of this label; 'group' and 'devices' tell them "
-    "together by node group and by device type.",
+    help="Group nodes into pools by this label, by node group ('group') or by device type "
+    "('devices').",
 )
 @click.option(
     "-o",
@@ -96,11 +102,11 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
     type=SuggestingChoice(FORMATS),
     default="table",
     show_default=True,
-    help="How to print the answer; 'name' prints only the asks of which more fit.",
+    help="Output format; 'name' prints only the shapes that fit.",
 )
-@click.option("--chart", is_flag=True, help="Draw what each pool's devices hold, as bars of text.")
+@click.option("--chart", is_flag=True, help="Show each pool's device usage as a bar chart.")
 @click.option(
-    "--svg", type=click.Path(dir_okay=False), help="Write the same drawing to this file, as SVG."
+    "--svg", type=click.Path(dir_okay=False), help="Write the device usage chart to this SVG file."
 )
 @policy_options
 @whole_cluster_options
@@ -131,9 +137,8 @@ def headroom(
     no_headers: bool,
     verbosity: int,
 ) -> None:
-    """Answer for the input that the options name."""
     if chart and output not in TABLE_FORMATS:
-        ctx.fail(f"--chart draws for people and does not go with -o {output}; write --svg FILE.")
+        ctx.fail(f"--chart cannot be combined with -o {output}; use --svg FILE.")
     # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # Imported late to keep --help fast.

@@ -50,7 +50,7 @@ def render(report: HeadroomReport) -> str:
         f'<desc id="about">{_escape(report.summary)}</desc>',
         f"<style>{STYLE}</style>",
         f'<rect class="ground" width="{WIDTH}" height="{height}"/>',
-        _text(24, 32, "Occupancy of devices", "title"),
+        _text(24, 32, "Device usage", "title"),
         _text(24, 54, report.summary, "axis"),
     ]
     if not blocks:

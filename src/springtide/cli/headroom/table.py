@@ -77,16 +77,16 @@ def _gangs(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
             each.name,
             str(each.minimum),
             str(each.running),
-            f"is short by {each.short_by}" if each.short_by else "has its places",
+            f"short by {each.short_by}" if each.short_by else "schedulable",
         )
         for each in shown
     ]
     more = len(report.gangs) - len(shown)
     if not rows:
         return []
-    headers = ["GANG THAT WAITS", "AT LEAST", "FIT NOW", "SO IT"]
+    headers = ["PENDING GANG", "MINIMUM", "FIT NOW", "STATUS"]
     lines = _table(headers, rows, style, colour="cyan")
-    return [*lines, f"{more} more gangs; -o wide tells all of them."] if more else lines
+    return [*lines, f"{more} more gangs; -o wide lists them."] if more else lines
 
 
 def _pools(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
@@ -134,7 +134,7 @@ def _percentage(used: int, total: int, of: str) -> str:
     return f"{used * 100 // total}%" + (f" of {of}" if of else "")
 
 
-_TITLES: Final = {"Given": "ASK", "Pods": "PODS LIKE", "Ladder": "A POD WITH"}
+_TITLES: Final = {"Given": "REQUESTS", "Pods": "WORKLOAD", "Ladder": "POD SIZE"}
 
 
 def _queries(report: HeadroomReport, source: Source, style: HeadroomStyle) -> list[str]:
@@ -143,12 +143,12 @@ def _queries(report: HeadroomReport, source: Source, style: HeadroomStyle) -> li
     counts_pods = is_of_pods and not style.is_narrow
     columns = [
         (_TITLES[source], [_title(ask) for ask in asks]),
-        *([("THERE", [_pod_counts(ask) for ask in asks])] if counts_pods else ()),
-        *([("ASK", [ask.text for ask in asks])] if is_of_pods else ()),
+        *([("PODS", [_pod_counts(ask) for ask in asks])] if counts_pods else ()),
+        *([("REQUESTS", [ask.text for ask in asks])] if is_of_pods else ()),
         ("MORE", [_more(ask) for ask in asks]),
-        ("ON ONE NODE", [_on_one_node(ask, style) for ask in asks]),
-        *([("WHERE", [_where(ask, style) for ask in asks])] if has_pools else ()),
-        ("WHAT ENDS IT", [_limits(ask, style) for ask in asks]),
+        ("MAX/NODE", [_on_one_node(ask, style) for ask in asks]),
+        *([("POOLS", [_where(ask, style) for ask in asks])] if has_pools else ()),
+        ("LIMITED BY", [_limits(ask, style) for ask in asks]),
     ]
     headers = [header for header, _ in columns]
     rows = list(zip(*(cells for _, cells in columns), strict=True))
@@ -163,7 +163,7 @@ def _title(ask: AskReport) -> str:
 
 
 def _pod_counts(ask: AskReport) -> str:
-    counts = ((ask.running, "run"), (ask.waiting, "wait"))
+    counts = ((ask.running, "running"), (ask.waiting, "pending"))
     return ", ".join(f"{count} {word}" for count, word in counts if count)
 
 
@@ -210,7 +210,7 @@ def _ladder(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
         (device, *(more.get((device, portion), "") for portion in portions))
         for device in dict.fromkeys(ask.device for ask in steps)
     ]
-    headers = ["MORE PODS WITH", *(f"{each} OF ONE" if "/" in each else each for each in portions)]
+    headers = ["MORE PODS WITH", *(f"{each} DEVICE" if "/" in each else each for each in portions)]
     whole = "1"
     headers = [f"{whole} WHOLE" if each == whole else each for each in headers]
     return _table(headers, rows, style, colour="green")
@@ -221,8 +221,8 @@ def _omitted(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
         return []
     shown = sum(ask.source == "Pods" for ask in report.asks)
     text = (
-        f"{report.asks_left_out} further asks of pods are left out; "
-        f"--max-asks {shown + report.asks_left_out} shows them."
+        f"{report.asks_left_out} more pod shapes are omitted; --max-asks "
+        f"{shown + report.asks_left_out} shows them."
     )
     return paragraph(text, width=style.width)
 
@@ -230,7 +230,7 @@ def _omitted(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
 def _footer(report: HeadroomReport, times: HeadroomTimings, style: HeadroomStyle) -> list[str]:
     spent = plan_table.CommandTimings(reading_s=times.reading_s, planning_s=times.answering_s)
     plain = plan_table.TableStyle(has_warnings=style.has_warnings, width=style.width)
-    return plan_table.footer(report.input.objects, report.problems, spent, plain, did="Answered")
+    return plan_table.footer(report.input.objects, report.problems, spent, plain, did="Evaluated")
 
 
 def _table(

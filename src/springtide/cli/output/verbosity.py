@@ -32,7 +32,7 @@ class VerbosityParam(click.ParamType[int]):
     ) -> int:
         text = str(value).removeprefix("=")
         if not text.isdecimal() or int(text) > LEVEL_MAX:
-            self.fail(f"{text!r} is no level of verbosity. Write a number from 0 to 9.", param, ctx)
+            self.fail(f"{text!r} is not a valid verbosity; use a number from 0 to 9.", param, ctx)
         return int(text)
 
 
@@ -45,8 +45,8 @@ def verbose_option(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
         type=VerbosityParam(),
         default=0,
         show_default=True,
-        help="Say on standard error what happens: from 2 on decisions, from 4 on what led to them, "
-        "from 6 on requests to servers, from 8 on their bodies without values that may be secret.",
+        help="Log level on standard error: 2 decisions, 4 their reasons, 6 HTTP requests, 8 "
+        "redacted request and response bodies.",
     )(command)
 
 

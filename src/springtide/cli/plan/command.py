@@ -6,6 +6,7 @@ from typing import Final, Literal
 import click
 from click.core import ParameterSource
 
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ChoiceListParam,
     ClusterOptions,
@@ -28,28 +29,36 @@ SATISFIED: Final = 0
 UNSATISFIED: Final = 1
 EXTENDER_FAILED: Final = 3
 
-HELP: Final = """Say which node groups to grow, by how many nodes, so that pending pods can run.
+HELP: Final = """Plan which node groups to scale up, and by how many nodes, so that pending pods can run.
 
-Reads files, folders and standard input ('-', also when something is piped in and no PATH is given):
-Kubernetes objects as kubectl prints them, NodeGroups, DeviceProfiles. With --kubeconfig or --context it
-reads a live cluster too; with -n or -A it does so if there is no other input. Nothing is changed anywhere.
-No other server is talked to, except scheduler extenders if --call-extenders is given.
+Reads Kubernetes objects, NodeGroups and DeviceProfiles from files, directories or standard input ('-', or
+a pipe without PATH). --kubeconfig and --context add a live cluster; -n and -A read it if there is no
+other input. Read-only. Scheduler extenders are contacted only with --call-extenders.
 
 \b
-  springtide plan FOLDER
+  springtide plan DIRECTORY
   springtide plan -A --groups groups.yaml
   kubectl get nodes,pods,daemonsets -A -o json | springtide plan
 
 Exit codes: 0 every pending pod can run after the plan, 1 some cannot or the result is incomplete,
-2 wrong usage or input,
-3 the cluster cannot be reached, or a scheduler extender that has to agree gave no answer,
-4 nodes or pods of the cluster may not be read.
+2 invalid usage or input, 3 cluster unreachable or a required extender failed, 4 access to nodes or
+pods denied.
 """
 
 Output = Literal["table", "wide", "json", "yaml", "name"]
 
 
-@click.command("plan", help=HELP, short_help="Say which node groups make pending pods schedulable.")
+@click.command(
+    "plan",
+    cls=SectionedCommand,
+    sections={
+        "Scale-up": "--expander --seed --enforce-* --balance-* --balancing-*",
+        "Limit": "--max-*",
+        "Extender": "--call-extenders --extender-*",
+    },
+    help=HELP,
+    short_help="Plan the scale-up that pending pods need.",
+)
 @click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
 @filename_option
 @group_by_label_option
@@ -60,17 +69,17 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     type=SuggestingChoice(FORMATS),
     default="table",
     show_default=True,
-    help="How to print the answer; 'name' prints only the groups to grow.",
+    help="Output format; 'name' prints only the groups to scale up.",
 )
 @click.option(
     "--expander",
     type=ChoiceListParam(EXPANDERS),
     default="least-waste",
     show_default=True,
-    help=f"How to choose among groups that help, one criterion after the other: {', '.join(EXPANDERS)}.",
+    help=f"Strategies for choosing a node group, applied in order: {', '.join(EXPANDERS)}.",
 )
 @click.option(
-    "--seed", type=int, default=0, show_default=True, help="What the random expander starts from."
+    "--seed", type=int, default=0, show_default=True, help="Seed for the random expander."
 )
 @click.option(
     "--max-nodes-total",
@@ -78,7 +87,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     default=0,
     show_default="no limit",
     metavar="N",
-    help="Never plan for more nodes than this in the whole cluster.",
+    help="Maximum number of nodes in the cluster.",
 )
 @click.option(
     "--max-nodes-per-step",
@@ -86,7 +95,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     default=1000,
     show_default=True,
     metavar="N",
-    help="Add at most so many nodes to a group in one step; 0 is no limit.",
+    help="Maximum number of nodes added to a group per step; 0 is unlimited.",
 )
 @click.option(
     "--max-cores-total",
@@ -94,7 +103,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     default=0,
     show_default="no limit",
     metavar="N",
-    help="Never plan for more cores than this in the whole cluster.",
+    help="Maximum number of CPU cores in the cluster.",
 )
 @click.option(
     "--max-memory-total",
@@ -102,44 +111,45 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     default=0,
     show_default="no limit",
     metavar="GIB",
-    help="Never plan for more GiB of memory than this in the whole cluster.",
+    help="Maximum memory in the cluster, in GiB.",
 )
 @click.option(
     "--max-devices-total",
     "devices_total",
     type=LimitParam("NAME:N", "NVIDIA:16"),
     multiple=True,
-    help="Never plan for more devices of this family (NVIDIA) or type. May be repeated.",
+    help="Maximum number of devices of a family (NVIDIA) or type in the cluster. May be repeated.",
 )
 @click.option(
     "--max-resource-total",
     "resources_total",
     type=LimitParam("NAME:QUANTITY", "ephemeral-storage:20Ti"),
     multiple=True,
-    help="Never plan for more of this resource, counting the capacity of nodes. May be repeated.",
+    help="Maximum total node capacity of a resource. May be repeated.",
 )
 @click.option(
     "--enforce-node-group-min-size",
     is_flag=True,
-    help="Raise groups that have fewer nodes than their minSize, whether pods need them or not.",
+    help="Scale groups up to their minSize even if no pod needs the nodes.",
 )
 @click.option(
     "--balance-similar-groups",
     is_flag=True,
-    help="Spread new nodes over groups that are alike, so that their sizes come closer.",
+    help="Balance new nodes across similar node groups.",
 )
 @click.option(
     "--balancing-ignore-label",
     "balancing_ignored_labels",
     multiple=True,
     metavar="LABEL",
-    help="A label in which groups may differ and still be alike. May be repeated.",
+    help="Label to ignore when comparing node groups for balancing. May be repeated.",
 )
 @policy_options
 @click.option(
     "--call-extenders",
     is_flag=True,
-    help="Ask the filters of the scheduler configuration's extenders; without it they are taken to agree.",
+    help="Call the extenders in the scheduler configuration. By default they are assumed to "
+    "accept every node.",
 )
 @click.option(
     "--extender-budget",
@@ -147,7 +157,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     default=60.0,
     show_default=True,
     metavar="SECONDS",
-    help="Spend at most so long on calls of extenders in all; 0 is no limit.",
+    help="Total time limit for extender calls; 0 is unlimited.",
 )
 @click.option(
     "--extender-max-calls",
@@ -155,12 +165,12 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     default=10_000,
     show_default=True,
     metavar="N",
-    help="Make at most so many calls of extenders in all; 0 is no limit.",
+    help="Maximum number of extender calls; 0 is unlimited.",
 )
 @click.option(
     "--extender-strict-tls",
     is_flag=True,
-    help="Refuse extenders with enableHTTPS and no CA, whose certificates nobody checks.",
+    help="Reject extenders with enableHTTPS but no CA, whose certificates would not be verified.",
 )
 @cluster_options
 @display_options
@@ -198,7 +208,6 @@ def plan(
     verbosity: int,
     cluster: ClusterOptions,
 ) -> None:
-    """Plan for the input that the options name."""
     if not call_extenders:
         _require_call_extenders(ctx, "extender_budget", "extender_max_calls", "extender_strict_tls")
     # BLAS is unused, and its thread pool is slow to start.
@@ -249,6 +258,4 @@ def _require_call_extenders(ctx: click.Context, *parameters: str) -> None:
     for name in parameters:
         if ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             option = f"--{name.replace('_', '-')}"
-            ctx.fail(
-                f"{option} is about calls of extenders: add --call-extenders, or leave it out."
-            )
+            ctx.fail(f"{option} requires --call-extenders.")

@@ -127,9 +127,9 @@ def _request(question: PlanArgs) -> PlanRequest:
 
 def _extender_error(extender: ExtenderReport) -> str:
     return (
-        f"The scheduler extender {extender.extender} gave no usable answer ({extender.error}), so "
-        "pods that need its word count as fitting nowhere. Start it or correct its address, or plan "
-        "without --call-extenders to take it to agree."
+        f"The scheduler extender {extender.extender} failed ({extender.error}), so the pods that "
+        "it manages count as unschedulable. Start it or correct its address, or omit "
+        "--call-extenders to assume that it accepts every node."
     )
 
 

@@ -116,7 +116,7 @@ def _gangs(report: PlanReport, style: TableStyle) -> list[str]:
         (gang.gang, str(gang.running), str(gang.minimum), gang.why)
         for gang in sorted(report.gangs, key=lambda gang: gang.is_met)
     ]
-    return rows_table(("GANG", "WOULD RUN", "AT LEAST", "WHY"), rows, style)
+    return rows_table(("GANG", "WOULD RUN", "MINIMUM", "WHY"), rows, style)
 
 
 def _stuck(report: PlanReport, style: TableStyle) -> Iterator[list[str]]:
@@ -129,7 +129,7 @@ def _stuck(report: PlanReport, style: TableStyle) -> Iterator[list[str]]:
     omitted = report.stuck[len(shown) :]
     if omitted:
         pods = sum(len(item.pods) for item in omitted)
-        text = f"{pods} more pods in {len(omitted)} further kinds fit nowhere; -o wide lists them."
+        text = f"{pods} more pods in {len(omitted)} classes fit nowhere; -o wide lists them."
         yield paragraph(text, width=style.width)
 
 
@@ -150,7 +150,7 @@ def _stuck_text(item: StuckReport, style: TableStyle) -> str:
 def _stuck_verdicts(item: StuckReport, report: PlanReport, style: TableStyle) -> list[str]:
     lines = []
     if report.input.nodes:
-        text = f"The nodes that are there: {item.message}"
+        text = f"Existing nodes: {item.message}"
         for each in (text, *item.causes[: style.rows_max]):
             lines += paragraph(each, width=style.width, indent=INDENT)
     if style.is_wide:
@@ -179,7 +179,7 @@ def _skipped(report: PlanReport, style: TableStyle) -> list[str]:
     for item in report.apart:
         reasons.setdefault(item.reason, []).append(item.pod)
     rows = [(_pods(pods, style), reason) for reason, pods in reasons.items()]
-    return rows_table(("LEFT OUT", "BECAUSE IT"), rows, style)
+    return rows_table(("SKIPPED", "REASON"), rows, style)
 
 
 def remarks(items: Sequence[NotEvaluated], notes: Sequence[str], style: TableStyle) -> list[str]:
@@ -201,19 +201,19 @@ def _remarks(report: PlanReport, style: TableStyle) -> list[str]:
 def _not_evaluated(item: NotEvaluated) -> str:
     pods = "1 pod" if item.pods == 1 else f"{item.pods} pods"
     effect = (
-        "the scheduler may refuse a node that is counted on here"
+        "the scheduler may reject a node that this result relies on"
         if item.is_required
-        else "it would only order the nodes that fit"
+        else "it only affects node scores"
     )
     field = item.field.removesuffix(".preferred")
     wish = "" if item.is_required else "preferences in "
-    rule = item.rule or "the rule that reads it"
+    rule = item.rule or "the corresponding plugin"
     why = (
         f"The input lacks claims that {rule} needs"
         if item.field in {CLAIMS, "resourceClaims"}
         else f"This version does not apply {rule}"
     )
-    return f"Not looked at: {wish}{field} of {pods}. {why}; {effect}."
+    return f"Not evaluated: {wish}{field} of {pods}. {why}; {effect}."
 
 
 def _footer(report: PlanReport, times: CommandTimings, style: TableStyle) -> list[str]:
@@ -239,7 +239,7 @@ def _problem_count(problems: Sequence[ProblemReport], style: TableStyle) -> str:
         return ""
     first = f"1 problem: {problems[0].object}".removesuffix(": ")
     what = first if len(problems) == 1 else f"{len(problems)} problems"
-    return f" ({what})" if style.has_warnings else f" ({what}; --warnings says more)"
+    return f" ({what})" if style.has_warnings else f" ({what}; see --warnings)"
 
 
 def _pods(names: Sequence[str], style: TableStyle) -> str:

@@ -6,6 +6,7 @@ from typing import Any, Final, Literal, TypeVar
 
 import click
 
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ClusterOptions,
     SuggestingChoice,
@@ -26,44 +27,43 @@ HOMOGENEITIES: Final = ("Strict", "Minimum", "Majority")
 MISMATCH_ACTIONS: Final = ("Quarantine", "Report", "Adopt")
 AGREES, DIFFERS = 0, 1
 
-CAPTURE: Final = """Write device profiles from nodes that are there, to have more of their kind expected.
+CAPTURE: Final = """Generate DeviceProfiles from existing nodes, to predict the devices of new ones.
 
-The nodes are those of a selector (-l) or of a node group (--group); without either, all that have
-registered devices, in one profile for each value of a label (--by). What they agree on is promised of new
-nodes; ids, health and use are left out. Reads what 'springtide plan' reads, a live cluster too with
---kubeconfig, --context or -A. Nothing is changed anywhere.
+Select nodes with -l or --group. By default, all nodes with registered devices are captured, in one
+profile per value of the --by label. A profile holds what its nodes have in common, without device IDs,
+health or usage. Accepts the same input as 'springtide plan', including a live cluster with --kubeconfig,
+--context or -A. Read-only.
 
 \b
   springtide profile capture -A > profiles.yaml
   springtide profile capture -A -l pool=a100 --name a100-8x | kubectl apply -f -
   springtide profile capture dump.json --groups groups.yaml --group a100 --homogeneity Minimum
 
-Exit codes: 0 captured, 1 some nodes do not agree or have registered nothing (the reason is said, the other
-profiles are written), 2 wrong usage or input, 3 the cluster cannot be reached, 4 its nodes may not be read.
+Exit codes: 0 success, 1 some nodes disagree or have no registered devices (the other profiles are still
+printed), 2 invalid usage or input, 3 cluster unreachable, 4 access to nodes denied.
 """
-CHECK: Final = """Check device profiles, and hold them against the nodes that they describe.
+CHECK: Final = """Validate DeviceProfiles and compare them with the nodes that they select.
 
-An invalid document ends the command, with its file, line, field and the remedy. Every node that a profile
-describes is compared with it, device by device. Reads what 'springtide plan' reads, a live cluster too with
---kubeconfig, --context or -A. Nothing is changed anywhere.
+An invalid document is reported with its file, line, field and remedy. Nodes are compared device by
+device. Accepts the same input as 'springtide plan', including a live cluster with --kubeconfig,
+--context or -A. Read-only.
 
 \b
   springtide profile check profiles.yaml -f dump.json
   springtide profile check profiles.yaml -A
 
-Exit codes: 0 no node differs from its profile (nodes that have not registered devices yet do not), 1 some
-do or a stored profile cannot be used, 2 wrong usage or input, 3 the cluster cannot be reached, 4 its nodes
-may not be read.
+Exit codes: 0 no node differs from its profile (unregistered nodes are not counted), 1 some differ or a
+stored profile is invalid, 2 invalid usage or input, 3 cluster unreachable, 4 access to nodes denied.
 """
-LIST: Final = """List device profiles: what they promise, of how many nodes, and whether that is so.
+LIST: Final = """List DeviceProfiles with their devices, node counts and status.
 
-Reads what 'springtide plan' reads, a live cluster too with --kubeconfig, --context or -A.
+Accepts the same input as 'springtide plan', including a live cluster with --kubeconfig, --context or -A.
 
 \b
   springtide profile list -A
   springtide profile list profiles.yaml -o wide
 
-Exit codes: 0 listed, 2 wrong usage or input, 3 the cluster cannot be reached, 4 its nodes may not be read.
+Exit codes: 0 success, 2 invalid usage or input, 3 cluster unreachable, 4 access to nodes denied.
 """
 
 Output = Literal["table", "wide", "json", "yaml", "name"]
@@ -71,7 +71,7 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
 
 @click.group("profile", cls=SuggestingGroup, short_help="Capture, check and list device profiles.")
 def profile() -> None:
-    """Capture, check and list device profiles: what new nodes are expected to carry."""
+    """Capture, check and list DeviceProfiles, which describe the devices of new nodes."""
 
 
 def _input_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
@@ -86,14 +86,16 @@ def _output_option(name_means: str) -> Callable[..., Any]:
         type=SuggestingChoice(FORMATS),
         default="table",
         show_default=True,
-        help=f"How to print the answer; 'name' prints only the {name_means}.",
+        help=f"Output format; 'name' prints only the {name_means}.",
     )
 
 
-@profile.command("capture", help=CAPTURE, short_help="Write device profiles from nodes.")
+@profile.command(
+    "capture", cls=SectionedCommand, help=CAPTURE, short_help="Generate device profiles from nodes."
+)
 @_input_options
 @click.option(
-    "-l", "--selector", default="", help="Capture the nodes with these labels, as kubectl reads -l."
+    "-l", "--selector", default="", help="Label selector of the nodes to capture, as in kubectl."
 )
 @click.option("--group", default="", metavar="NAME", help="Capture the nodes of this node group.")
 @click.option(
@@ -101,29 +103,29 @@ def _output_option(name_means: str) -> Callable[..., Any]:
     default="node.kubernetes.io/instance-type",
     show_default=True,
     metavar="LABEL",
-    help="The label that tells kinds of nodes apart, where neither -l nor the group says it.",
+    help="Label that distinguishes node types, unless -l or the group provides a selector.",
 )
 @click.option(
     "--name",
     default="",
-    show_default="the group's, or the label's value",
+    show_default="the group name or label value",
     metavar="NAME",
-    help="What to call the profile.",
+    help="Name of the profile.",
 )
 @click.option(
     "--homogeneity",
     type=SuggestingChoice(HOMOGENEITIES),
     default="Strict",
     show_default=True,
-    help="What the nodes must agree on: everything, or promise the weakest device in each "
-    "position, or what more than half of them have.",
+    help="How to combine nodes: require identical devices (Strict), use the weakest device in "
+    "each position (Minimum), or use what most nodes have (Majority).",
 )
 @click.option(
     "--on-mismatch",
     type=SuggestingChoice(MISMATCH_ACTIONS),
     default="Quarantine",
     show_default=True,
-    help="What is to become of a node that turns out to be less.",
+    help="Action for a node that registers less than its profile.",
 )
 @click.option(
     "-o",
@@ -131,7 +133,7 @@ def _output_option(name_means: str) -> Callable[..., Any]:
     type=SuggestingChoice(DOCUMENT_FORMATS),
     default="yaml",
     show_default=True,
-    help="How to write the profiles.",
+    help="Output format.",
 )
 @whole_cluster_options
 @verbose_option
@@ -148,7 +150,6 @@ def capture(
     verbosity: int,
     **wanted: str,
 ) -> None:
-    """Capture what the options name."""
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
     # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
@@ -158,9 +159,14 @@ def capture(
     ctx.exit(AGREES if is_whole else DIFFERS)
 
 
-@profile.command("check", help=CHECK, short_help="Hold device profiles against their nodes.")
+@profile.command(
+    "check",
+    cls=SectionedCommand,
+    help=CHECK,
+    short_help="Compare device profiles with their nodes.",
+)
 @_input_options
-@_output_option("profiles from which nodes differ")
+@_output_option("failing profiles")
 @whole_cluster_options
 @display_options
 @verbose_option
@@ -175,7 +181,6 @@ def check(
     cluster: ClusterOptions,
     **view: Any,
 ) -> None:
-    """Check what the options name."""
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
     # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
@@ -185,7 +190,9 @@ def check(
     ctx.exit(AGREES if report.agrees else DIFFERS)
 
 
-@profile.command("list", help=LIST, short_help="List device profiles and how they stand.")
+@profile.command(
+    "list", cls=SectionedCommand, help=LIST, short_help="List device profiles and their status."
+)
 @_input_options
 @_output_option("names")
 @whole_cluster_options
@@ -202,7 +209,6 @@ def listed(
     cluster: ClusterOptions,
     **view: Any,
 ) -> None:
-    """List what the options name."""
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
     # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415

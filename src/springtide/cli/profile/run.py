@@ -76,7 +76,8 @@ def check(source: ProfileInput, view: ProfileOutput) -> ProfilesReport:
     report, times = _report_with_warnings(source, view)
     if not report.profiles:
         raise CommandError(
-            "There is no device profile in the input. Name a file with one, or the cluster.", USAGE
+            "There is no device profile in the input. Pass a profile file, or read a cluster.",
+            USAGE,
         )
     _print(report, times, view, is_check=True)
     return report

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, Literal
 
 import click
 
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     DEVICE_POLICIES,
     NODE_POLICIES,
@@ -32,26 +33,25 @@ SPREAD: Final = "spread/binpack"
 SAME: Final = 0
 DIFFERS: Final = 1
 
-HELP: Final = """Place a cluster's pods anew under two policies, and say what differs.
+HELP: Final = """Reschedule a cluster's pods under two policies and compare the placements.
 
-Every pod of the input that a scheduler places comes to the empty nodes, in the order in which the pods
-were created, and goes where the policy puts it; one that no node takes is refused. A policy is
-how nodes and how devices are picked, as in binpack/spread; 'recorded' is where the pods are in the
-input. Reads what 'springtide plan' reads, a live cluster too with --kubeconfig, --context or -A, or with
---trace and --pods a trace of a cluster as CSV. Nothing is changed anywhere.
+Pods arrive on empty nodes in creation order, and each is placed by the policy or rejected. A policy is a
+node policy and a device policy, such as binpack/spread; 'recorded' is the placement in the input. Accepts
+the same input as 'springtide plan', including a live cluster with --kubeconfig, --context or -A, or a CSV
+trace with --trace and --pods. Read-only.
 
 \b
-  springtide replay FOLDER
-  springtide replay FOLDER --policy fragmentation/fragmentation --against binpack/spread
+  springtide replay DIRECTORY
+  springtide replay DIRECTORY --policy fragmentation/fragmentation --against binpack/spread
   springtide replay --trace nodes.csv --pods pods.csv --against spread/binpack
   kubectl get nodes,pods -A -o json | springtide replay -o wide
 
-Exit codes: 0 no pod differs, 1 some do, 2 wrong usage or input, 3 the cluster cannot be reached, 4 its
-nodes or pods may not be read.
+Exit codes: 0 no pod differs, 1 some differ, 2 invalid usage or input, 3 cluster unreachable, 4 access to
+nodes or pods denied.
 """
 
 POLICY_HINT: Final = (
-    f"Write NODES/DEVICES with {', '.join(NODE_POLICIES)} for nodes and {', '.join(DEVICE_POLICIES)} "
+    f"Use NODES/DEVICES with {', '.join(NODE_POLICIES)} for nodes and {', '.join(DEVICE_POLICIES)} "
     f"for devices, or {RECORDED}."
 )
 
@@ -70,7 +70,7 @@ class PolicyPairParam(click.ParamType[str]):
         if value not in POLICIES:
             # A single word is equally close to every pair that contains it.
             close = did_you_mean(str(value), POLICIES if "/" in str(value) else (RECORDED,))
-            self.fail(f"{value!r} is no policy.{close or f' {POLICY_HINT}'}", param, ctx)
+            self.fail(f"{value!r} is not a valid policy.{close or f' {POLICY_HINT}'}", param, ctx)
         return str(value)
 
     def shell_complete(
@@ -84,47 +84,53 @@ class PolicyPairParam(click.ParamType[str]):
 Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
 
 
-@click.command("replay", help=HELP, short_help="Say what another policy would have done.")
+@click.command(
+    "replay",
+    cls=SectionedCommand,
+    sections={"Input": "--trace --pods", "Output": "--limit"},
+    help=HELP,
+    short_help="Compare pod placements under two policies.",
+)
 @click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
 @filename_option
 @click.option(
     "--trace",
     type=click.Path(dir_okay=False),
-    help="Read the nodes of a trace from this CSV file, with its pods in --pods.",
+    help="CSV node list of a trace. Requires --pods.",
 )
 @click.option(
-    "--pods", type=click.Path(dir_okay=False), help="Read the pods of the trace from this CSV file."
+    "--pods", type=click.Path(dir_okay=False), help="CSV pod list of a trace. Requires --trace."
 )
 @click.option(
     "--with-departures",
     is_flag=True,
-    help="Let the pods of the trace go when they were deleted; without it, all of them stay.",
+    help="Remove a trace's pods at their deletion times. By default no pod departs.",
 )
 @click.option(
     "--policy",
     type=PolicyPairParam(),
     default="binpack/spread",
     show_default=True,
-    help="The policy to start from: how nodes are picked and how devices on a node, or 'recorded'.",
+    help="Baseline node and device policy, or 'recorded'.",
 )
 @click.option(
     "--against",
     type=PolicyPairParam(),
     default=None,
     show_default=f"{RECORDED}, or {SPREAD} for a trace",
-    help="The policy to compare it with, or 'recorded'.",
+    help="Policy to compare with the baseline, or 'recorded'.",
 )
 @click.option(
     "--devices-only",
     is_flag=True,
-    help="Replay only pods that ask for devices; all others stay where they are.",
+    help="Replay only pods that request devices; the others stay on their nodes.",
 )
 @click.option(
     "--limit",
     type=click.IntRange(min=0),
     default=None,
-    show_default="20, or with -o wide all",
-    help="List at most so many pods that differ.",
+    show_default="20, or all with -o wide",
+    help="Maximum number of differing pods to list.",
 )
 @click.option(
     "-o",
@@ -132,7 +138,7 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
     type=SuggestingChoice(FORMATS),
     default="table",
     show_default=True,
-    help="How to print the answer; 'csv' and 'name' print only the pods that differ.",
+    help="Output format; 'csv' and 'name' print only the pods that differ.",
 )
 @whole_cluster_options
 @display_options
@@ -156,12 +162,11 @@ def replay(
     no_headers: bool,
     verbosity: int,
 ) -> int:
-    """Answer for the input that the options name, and return the exit code."""
     named = (*paths, *filenames)
     is_live = bool(cluster.kubeconfig or cluster.context or cluster.has_all_namespaces)
     files = _trace(ctx, trace, pods, is_other=bool(named) or is_live)
     if with_departures and files is None:
-        ctx.fail("--with-departures needs --trace: only a trace says when pods went.")
+        ctx.fail("--with-departures requires --trace: only a trace has deletion times.")
     # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # Imported late to keep --help fast.
@@ -197,7 +202,7 @@ def _trace(
         return None
     if nodes is None or pods is None:
         given, lacking = ("--trace", "--pods") if pods is None else ("--pods", "--trace")
-        ctx.fail(f"{given} needs {lacking}: nodes and pods of a trace are in a file each.")
+        ctx.fail(f"{given} requires {lacking}: a trace has one file for nodes and one for pods.")
     if is_other:
-        ctx.fail("--trace and other input exclude each other: give one.")
+        ctx.fail("--trace and other input are mutually exclusive.")
     return nodes, pods

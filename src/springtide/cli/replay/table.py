@@ -77,10 +77,10 @@ def _runs(report: ReplayReport, style: ReplayStyle) -> list[str]:
     if not report.pods:
         return []
     runs = report.runs
-    headers = ["REPLAYED UNDER", *_headers(runs, style)]
+    headers = ["POLICY", *_headers(runs, style)]
     rows: list[Row] = [
         _row("pods placed", runs, lambda run: str(run.placed)),
-        _row("pods refused", runs, lambda run: str(run.refused)),
+        _row("pods rejected", runs, lambda run: str(run.refused)),
         *_reasons(runs, style),
         _row("nodes in use", runs, lambda run: str(run.nodes_in_use)),
     ]
@@ -143,7 +143,7 @@ def _cores(family: FamilyReport) -> str:
 
 def _fragmentation(family: FamilyReport) -> str:
     if not family.free_mib:
-        return "none is free"
+        return "no free memory"
     return f"{gib(family.unusable_mib)} of {gib(family.free_mib)} GiB"
 
 
@@ -154,7 +154,7 @@ def _percentage(part: int, whole: int, of: str) -> str:
 
 def _emptied(report: ReplayReport, style: ReplayStyle) -> list[str]:
     rows = [(run.policy, _nodes(run.emptied, style)) for run in report.runs if run.emptied]
-    headers = ("ONLY UNDER", "THESE NODES HAVE NONE OF THE PODS")
+    headers = ("POLICY", "NODES LEFT EMPTY")
     if not rows:
         return []
     return table(
@@ -175,7 +175,7 @@ def _differences(report: ReplayReport, style: ReplayStyle) -> list[str]:
     lines: list[str] = []
     if shown:
         lines = table(
-            ["POD THAT DIFFERS", *_headers(runs, style)],
+            ["DIFFERING POD", *_headers(runs, style)],
             [_difference(each, len(runs), style) for each in shown],
             width=style.width,
             first_colour="cyan",
@@ -197,7 +197,7 @@ def _decision(decision: DecisionReport, style: ReplayStyle) -> str:
     rejections = decision.refusals[: style.most(REJECTIONS_MAX)]
     if not rejections[0].nodes:
         return rejections[0].reason
-    return f"refused: {', '.join(map(_rejection, rejections))}"
+    return f"rejected: {', '.join(map(_rejection, rejections))}"
 
 
 def _rejection(limit: LimitReport) -> str:
@@ -211,7 +211,7 @@ def _skipped(report: ReplayReport, style: ReplayStyle) -> list[str]:
     rows = [(_nodes(pods, style), reason) for reason, pods in reasons.items()]
     if not rows:
         return []
-    headers = ("LEFT OUT", "BECAUSE IT")
+    headers = ("SKIPPED", "REASON")
     return table(
         headers, rows, width=style.width, first_colour="cyan", has_headers=style.has_headers
     )

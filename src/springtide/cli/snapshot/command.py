@@ -13,23 +13,22 @@ from springtide.cli.options import (
 )
 from springtide.cli.output.verbosity import verbose_option
 
-HELP: Final = """Save what decides about scheduling in a cluster to one file, to plan with it or to hand it on.
+HELP: Final = """Save a cluster's scheduling state to one file, for offline planning or bug reports.
 
 Reads a live cluster with --kubeconfig, --context or -A, or the same files as 'springtide plan'. Secrets
-are never read; values of environment variables, arguments and last applied manifests are left out. With
---anonymise everything is under other names, and plans come out the same.
+are never read. Environment values, arguments and last-applied manifests are removed. --anonymise
+replaces names with pseudonyms without changing the resulting plans.
 
 \b
   springtide snapshot -A -o cluster.json.gz
   springtide snapshot -A --anonymise -o report.json.gz
   springtide plan report.json.gz
 
-Exit codes: 0 saved, 2 wrong usage or input, 3 the cluster cannot be reached, 4 nodes or pods of it may
-not be read.
+Exit codes: 0 success, 2 invalid usage or input, 3 cluster unreachable, 4 access to nodes or pods denied.
 """
 
 
-@click.command("snapshot", help=HELP, short_help="Save a cluster to a file, anonymised if wanted.")
+@click.command("snapshot", help=HELP, short_help="Save a cluster to a file, optionally anonymised.")
 @click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
 @filename_option
 @click.option(
@@ -38,7 +37,7 @@ not be read.
     type=click.Path(allow_dash=True),
     default=STDIN,
     metavar="FILE",
-    help="Where to save it, packed if the name ends in .gz; standard output unless given.",
+    help="Output file, compressed if its name ends in .gz. Default: standard output.",
 )
 @click.option(
     "--anonymise",
@@ -50,7 +49,7 @@ not be read.
 @click.option(
     "--keep-arguments",
     is_flag=True,
-    help="Keep the commands and arguments of containers; never with --anonymise.",
+    help="Keep container commands and arguments. Not allowed with --anonymise.",
 )
 @whole_cluster_options
 @verbose_option
@@ -66,9 +65,8 @@ def snapshot(
     cluster: ClusterOptions,
     verbosity: int,
 ) -> None:
-    """Save what the options name."""
     if anonymise and keep_arguments:
-        raise click.UsageError("--anonymise and --keep-arguments exclude each other: give one.")
+        raise click.UsageError("--anonymise and --keep-arguments are mutually exclusive.")
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
     # Imported late to keep --help fast.
     from springtide.cli.snapshot import run  # noqa: PLC0415

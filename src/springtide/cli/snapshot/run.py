@@ -81,7 +81,7 @@ def _summary(snapshot: SnapshotResult, output: str) -> str:
     saved = f"Saved {_pluralize(snapshot.objects, 'object')}{where}."
     if not snapshot.left_out:
         return saved
-    return f"{saved} Left out, because it decides nothing: {_kinds(snapshot.left_out)}."
+    return f"{saved} Omitted as irrelevant to scheduling: {_kinds(snapshot.left_out)}."
 
 
 def _pluralize(count: int, what: str) -> str:

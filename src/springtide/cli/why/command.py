@@ -6,6 +6,7 @@ from typing import Final, Literal
 import click
 from click.core import ParameterSource
 
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ClusterOptions,
     SuggestingChoice,
@@ -32,14 +33,14 @@ _LOCAL_OPTIONS: Final = (
     "device_model",
 )
 
-HELP: Final = """Say why pods have no node: node by node, device by device, and what would help.
+HELP: Final = """Explain why pods are pending, per node and device, and suggest what would help.
 
-A POD is NAMESPACE/NAME, pod/NAMESPACE/NAME, or pod/NAME or NAME with -n. Without any POD and -l, it is
-about the pods of manifests in the input, or else about all pods that have no node. The input is read from
--f as 'plan' reads it: files, folders, standard input ('-', also when something is piped in and there is no
--f), and as there it may be a live cluster, with --kubeconfig or --context, or with a POD, -n or -A where
-nothing else is given. About a POD of a live cluster its running extender is asked, if it has one that
-answers; -A, policies, and -f beside it have the cluster itself read. Nothing is changed anywhere.
+POD is NAMESPACE/NAME, pod/NAMESPACE/NAME, or with -n, NAME or pod/NAME. Without POD or -l, the pods of
+manifests in the input are explained, or else all unscheduled pods.
+
+-f accepts the same input as 'springtide plan'; without it, a pipe is read. --kubeconfig and --context
+add a live cluster; POD, -n and -A read it if there is no other input. For a POD in a live cluster, its
+extender is queried if one responds; -A, -f and policy options force local evaluation. Read-only.
 
 \b
   springtide why team-a/train-0 -f dump.json
@@ -48,12 +49,18 @@ answers; -A, policies, and -f beside it have the cluster itself read. Nothing is
   springtide why team-a/train-0 --server https://127.0.0.1:8443 --insecure-skip-tls-verify
   kubectl get nodes,pods -A -o json | springtide why -n team-a train-0
 
-Exit codes: 0 every pod that was asked about fits a node or has one, 1 some do not or the result is
-incomplete, 2 wrong usage or input, 3 the cluster or --server cannot be reached, 4 its nodes or pods may not be read.
+Exit codes: 0 every selected pod fits or is scheduled, 1 some do not or the result is incomplete,
+2 invalid usage or input, 3 cluster or --server unreachable, 4 access to nodes or pods denied.
 """
 
 
-@click.command("why", help=HELP, short_help="Say why pods have no node, and what would help.")
+@click.command(
+    "why",
+    cls=SectionedCommand,
+    sections={"Extender": "--server --insecure-skip-tls-verify", "Output": "--all-nodes"},
+    help=HELP,
+    short_help="Explain why pods are pending and what would help.",
+)
 @click.argument("pods", nargs=-1, metavar="[POD]...")
 @filename_option
 @group_by_label_option
@@ -62,30 +69,28 @@ incomplete, 2 wrong usage or input, 3 the cluster or --server cannot be reached,
     "-l",
     "--selector",
     default="",
-    help="Ask about all pods with these labels, as kubectl reads -l.",
+    help="Label selector of the pods to explain, as in kubectl.",
 )
-@click.option(
-    "--all-nodes", is_flag=True, help="Tell every node by itself, and every device on it."
-)
+@click.option("--all-nodes", is_flag=True, help="Show every node and device separately.")
 @click.option(
     "-o",
     "--output",
     type=SuggestingChoice(FORMATS),
     default="table",
     show_default=True,
-    help="How to print the answer; 'name' prints only the pods that do not fit.",
+    help="Output format; 'name' prints only the pods that do not fit.",
 )
 @policy_options
 @click.option(
     "--server",
     default="",
     metavar="URL",
-    help="Ask the extender at this address, and nobody else.",
+    help="Query only the extender at this URL.",
 )
 @click.option(
     "--insecure-skip-tls-verify",
     is_flag=True,
-    help="Take any certificate of --server.",
+    help="Skip TLS verification for --server.",
 )
 @cluster_options
 @display_options
@@ -112,9 +117,8 @@ def why(
     no_headers: bool,
     verbosity: int,
 ) -> None:
-    """Explain the pods that the options name."""
     if pods and selector:
-        ctx.fail("Name pods or give -l, not both: -l asks about all pods with these labels.")
+        ctx.fail("Pod names and -l are mutually exclusive.")
     # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # Imported late to keep --help fast.
@@ -128,7 +132,9 @@ def why(
         to_read: tuple[str, ...] = filenames
         live: ClusterOptions | None = cluster
     else:
-        to_read, live = resolve_inputs(ctx, filenames, cluster, how="name a file or folder with -f")
+        to_read, live = resolve_inputs(
+            ctx, filenames, cluster, how="pass a file or directory with -f"
+        )
     report = run.execute(
         run.WhyArgs(
             paths=(*to_read, *groups),
@@ -159,11 +165,11 @@ def why(
 def _check_server_options(ctx: click.Context, *, is_alone: bool, has_pods: bool) -> None:
     """Reject options that cannot be combined with `--server`."""
     if not has_pods:
-        ctx.fail("Name the pods: an extender answers about pods by their names.")
+        ctx.fail("--server requires at least one pod name.")
     if not is_alone or _has_local_options(ctx):
         ctx.fail(
-            "--server goes by what the extender knows and how it is set up: leave out -f, --groups, -A "
-            "and policies, or leave out --server."
+            "--server uses the extender's own cache and settings, so it cannot be combined with "
+            "-f, --groups, -A or policy options."
         )
 
 

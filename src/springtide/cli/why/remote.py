@@ -59,7 +59,7 @@ def query_cluster(
     from springtide.edge import kube  # noqa: PLC0415
     from springtide.wire.config.extender import WHY_ACCOUNT  # noqa: PLC0415
 
-    onlooker.progress.begin("Asking the extender of the cluster")
+    onlooker.progress.begin("Querying the cluster's extender")
     access = kube.ConnectionOptions(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
@@ -74,14 +74,16 @@ def query_cluster(
         onlooker.tell(LogLevel.DECISION, "extender_not_asked", why=str(error))
         return None
     if response is None:
-        onlooker.tell(LogLevel.DECISION, "extender_not_asked", why="None of the cluster answers.")
+        onlooker.tell(
+            LogLevel.DECISION, "extender_not_asked", why="No extender in the cluster responded."
+        )
         return None
     return _decode_report(response.status, response.body)
 
 
 def query_server(server: ExtenderAddress, asked: RemoteWhyQuery, *, timeout_s: float) -> WhyReport:
     """Query one extender by URL. Raises `CommandError`."""
-    from springtide.edge import http  # noqa: PLC0415 - as above
+    from springtide.edge import http  # noqa: PLC0415 - slow to import
     from springtide.model.scheduler_config import ExtenderTLSConfig  # noqa: PLC0415
 
     tls = http.client_context(ExtenderTLSConfig(insecure=server.skips_verification))
@@ -92,12 +94,12 @@ def query_server(server: ExtenderAddress, asked: RemoteWhyQuery, *, timeout_s: f
         raise CommandError(f"--server: {error}", USAGE) from error
     except http.HttpError as error:
         raise CommandError(
-            f"{error}. Check that the extender is up and its address.", UNREACHABLE
+            f"{error}. Check the address and that the extender is running.", UNREACHABLE
         ) from error
     if not _is_final(found.status, found.body):
-        message = (
-            _error_message(found.body)
-            or f"{url} answered with {found.status}, as no extender of ours does."
+        message = _error_message(found.body) or (
+            f"{url} returned an unexpected response with status {found.status}. Check that "
+            "it is a Springtide extender."
         )
         raise CommandError(message, UNREACHABLE)
     return _decode_report(found.status, found.body)

@@ -32,7 +32,7 @@ def render(report: WhyReport, times: CommandTimings, style: TableStyle) -> str:
         detailed, settled = settled + detailed, []
     shown = detailed[: style.rows_max]
     omitted = sum(len(each.pods) for each in detailed[len(shown) :])
-    more = f"{omitted} more pods; -o wide tells all of them." if omitted else ""
+    more = f"{omitted} more pods; -o wide lists them." if omitted else ""
     sections = (
         [] if report.pods else ["There is no pending pod to explain."],
         *(lines for each in shown for lines in _pod(each, style)),
@@ -63,7 +63,7 @@ def _settled(items: Sequence[PodWhy], style: TableStyle) -> list[str]:
     rows = [
         (_pod_names(each, style), each.answer.removeprefix("It ").rstrip(".")) for each in items
     ]
-    return rows_table(("POD", "WHAT IT DOES"), rows, style)
+    return rows_table(("POD", "STATUS"), rows, style)
 
 
 def _pod_names(item: PodWhy, style: TableStyle) -> str:
@@ -126,7 +126,7 @@ def _changes(item: PodWhy, style: TableStyle) -> list[str]:
         ("smallest" if index == 0 else "or", text, node)
         for index, (text, node) in enumerate(_change_rows(item.changes, style))
     ]
-    lines = rows_table(("CHANGE", "WHAT WOULD HELP", "WHERE IT FITS THEN"), rows, style)
+    lines = rows_table(("CHANGE", "WHAT WOULD HELP", "THEN FITS ON"), rows, style)
     if item.remedy:
         return paragraph(item.remedy, width=style.width)
     has_fit = any(verdict.fits for verdict in item.verdicts)
@@ -143,7 +143,7 @@ def _change_rows(changes: Sequence[ChangeReport], style: TableStyle) -> Iterator
         if each not in rest:
             yield each.text, each.node
         elif each is rest[0]:
-            yield f"add one to {abbreviate([other.subject for other in rest])}", "a new node of it"
+            yield f"add a node to {abbreviate([other.subject for other in rest])}", "the new node"
 
 
 def _groups(item: PodWhy, style: TableStyle) -> list[str]:
@@ -156,11 +156,11 @@ def _groups(item: PodWhy, style: TableStyle) -> list[str]:
         for why, names in alike.items()
         for name in (names if style.is_wide else [abbreviate(names)])
     ]
-    return rows_table(("GROUP", "WHY ONE MORE NODE OF IT DOES NOT HELP"), rows, style)
+    return rows_table(("GROUP", "WHY A NEW NODE DOES NOT HELP"), rows, style)
 
 
 def _messages(item: PodWhy, style: TableStyle) -> list[str]:
-    source = "The scheduler says" if item.message else "The cluster's scheduler said last"
+    source = "Scheduler message" if item.message else "Last scheduler message"
     messages = [(source, item.last_message)]
     if not item.last_message or style.is_wide:
         messages.append(("Predicted scheduler message", item.message))

@@ -53,8 +53,8 @@ class CallBudget:
             return self.out_of_time
         if not self.calls_left(1):
             return (
-                f"extender budget exhausted: {self._allowed.calls_max} calls are made; allow more "
-                "with --extender-max-calls"
+                f"extender budget exhausted: {self._allowed.calls_max} calls were made; raise "
+                "--extender-max-calls"
             )
         return ""
 
@@ -62,8 +62,8 @@ class CallBudget:
     def out_of_time(self) -> str:
         """Return the message for an exhausted time budget."""
         return (
-            f"extender budget exhausted: {self._allowed.budget_s:g} s are spent on calls; allow more "
-            "with --extender-budget"
+            f"extender budget exhausted: calls took {self._allowed.budget_s:g} s; raise "
+            "--extender-budget"
         )
 
 
@@ -86,4 +86,4 @@ class CircuitBreaker:
         """Return why calls are suspended, or an empty string."""
         if self._failures < FAILURES_MAX or self._clock.monotonic_s() >= self._closed_at_s:
             return ""
-        return f"it was not asked, because the last {self._failures} calls did not reach it"
+        return f"it was not called, because the last {self._failures} calls did not reach it"

@@ -85,8 +85,8 @@ def summarize_assumed(found: ConfiguredExtenders, pods: Sequence[Pod]) -> Extend
             *(ExtenderReport(extender=name, treatment="Assumed") for name in counts),
         ),
         notes=tuple(
-            f"The scheduler extender {name} is not called, and taken to agree to every node for "
-            f"{_pods(count)}; --call-extenders asks it."
+            f"The scheduler extender {name} is assumed to accept every node for {_pods(count)}; "
+            "use --call-extenders to call it."
             for name, count in counts.items()
         ),
     )
@@ -106,8 +106,8 @@ def summarize_called(
         notes=(
             *(() if found.others or own else (_no_extender_note(is_configured=is_configured),)),
             *(
-                f"The scheduler extender {name} is not called: it manages devices, for which "
-                "Springtide's own rules answer in its place."
+                f"The scheduler extender {name} is not called: it manages devices, which "
+                "Springtide simulates itself."
                 for name in own
             ),
             *(
@@ -150,17 +150,17 @@ def _ignored_failure_note(tally: ExtenderCallStats) -> str:
     times = "once" if count == 1 else f"{count} times"
     first = next(iter(tally.failures)).text
     return (
-        f"The scheduler extender {tally.extender.url_prefix} failed {times} and was passed over, as "
-        f"its configuration allows (ignorable): {first}."
+        f"The scheduler extender {tally.extender.url_prefix} failed {times} and was skipped, "
+        f"because it is ignorable: {first}."
     )
 
 
 def _no_extender_note(*, is_configured: bool) -> str:
     if is_configured:
-        return "No scheduler extender is called, because the configuration names none to call."
+        return "No scheduler extender is called, because the configuration has none to call."
     return (
         "No scheduler extender is called, because the input has no KubeSchedulerConfiguration; add "
-        "that of the scheduler."
+        "it to the input."
     )
 
 

@@ -34,7 +34,7 @@ from springtide.state.extenders.request_bodies import RequestBodyCache
 from springtide.wire import extender as wire
 from springtide.wire.configurations import SCHEDULER_KIND, LoadedSchedulerConfig
 
-REDACTED: Final = "(left out)"
+REDACTED: Final = "(redacted)"
 NOT_JSON: Final = "(not JSON)"
 SECRET_FIELDS: Final = frozenset({"args", "command"})
 VALUED_FIELDS: Final = frozenset({"env", "httpHeaders"})
@@ -158,7 +158,7 @@ def http_target(
     Raises a document error for invalid or forbidden TLS settings.
     """
     if allowed.is_strict_tls and skips_verification(extender):
-        reason = f"{_UNCHECKED} That is refused (--extender-strict-tls); {_REMEDY}"
+        reason = f"{_UNCHECKED} --extender-strict-tls forbids this; {_REMEDY}"
         raise given.origin.fault(("extenders", index, "enableHTTPS"), reason)
     is_secure = extender.url_prefix.startswith("https://")
     settings = _tls_config(extender)
@@ -180,10 +180,10 @@ def unverified_tls_problem(index: int, given: LoadedSchedulerConfig) -> InputPro
 
 
 _UNCHECKED = (
-    "The server's certificate is not checked, because enableHTTPS is set and there is no CA: "
-    "kube-scheduler does the same."
+    "The server's certificate is not verified, as in kube-scheduler, because enableHTTPS is set "
+    "without a CA."
 )
-_REMEDY = "give the CA in tlsConfig (caFile or caData)."
+_REMEDY = "set the CA in tlsConfig (caFile or caData)."
 
 
 def skips_verification(extender: Extender) -> bool:

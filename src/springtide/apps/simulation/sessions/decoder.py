@@ -43,7 +43,7 @@ class RequestDecoder:
         count = len(raws) + sum(each.count for each in copies)
         if count > self._bounds.session_nodes_max:
             raise SimulationTooLargeError(
-                f"the call has {count} nodes, and {self._bounds.session_nodes_max} are the most"
+                f"the request has {count} nodes; the limit is {self._bounds.session_nodes_max}"
             )
         nodes = [read_node(raw, f"nodes[{place}]") for place, raw in enumerate(raws)]
         for place, each in enumerate(copies):
@@ -54,8 +54,8 @@ class RequestDecoder:
         """Reject a request that exceeds the batch limit."""
         if count > self._bounds.batch_max:
             raise SimulationTooLargeError(
-                f"the call has {count} {what}, and {self._bounds.batch_max} are the most; send "
-                "several calls"
+                f"the request has {count} {what}; the limit is {self._bounds.batch_max}, so split "
+                "it"
             )
 
 

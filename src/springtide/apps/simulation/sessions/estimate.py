@@ -47,7 +47,7 @@ from springtide.wire.simulation.responses import (
 )
 
 LIMITED: Final = "no further node is permitted"
-TIMED_OUT: Final = "the time for the estimate is over; ask about fewer templates at once"
+TIMED_OUT: Final = "the estimate timed out; send fewer templates per request"
 
 
 class EstimateBatches(msgspec.Struct, frozen=True, kw_only=True):
@@ -191,11 +191,11 @@ def _check_limits(call: requests.Estimate, rules: SimulationContext) -> None:
     for count, most, what in (
         (len(call.templates), bounds.estimate_templates_max, "templates"),
         (pods, bounds.estimate_pods_max, "pods"),
-        (pods * len(call.templates), bounds.estimate_weighed_max, "pods by templates"),
+        (pods * len(call.templates), bounds.estimate_weighed_max, "pod and template pairs"),
     ):
         if count > most:
             raise SimulationTooLargeError(
-                f"the call has {count} {what}, and {most} are the most; ask in parts"
+                f"the request has {count} {what}; the limit is {most}, so split it"
             )
 
 
@@ -210,8 +210,8 @@ def _templates(
         seen = sight.seen(node)
         if seen.standing.shut or any(each.fit.shares for each in seen.standing.held):
             raise InvalidOperationError(
-                f"{where}: pods stand on it that hold devices, and an estimate begins with new nodes; "
-                "take them off, or ask a session"
+                f"{where}: the template has pods with devices, but estimates start from new nodes; "
+                "remove them, or use a session"
             )
         found = seen.supply.found
         name = entry.name or node.name

@@ -35,7 +35,7 @@ VERBS: Final[Mapping[str, type[requests.Change]]] = {
 }
 """The request type of each mutating verb."""
 
-NOT_ALL_FIT: Final = "not placed, because another pod of the call does not fit"
+NOT_ALL_FIT: Final = "not placed, because another pod in the request does not fit"
 
 
 class OperationResult(msgspec.Struct, frozen=True):

@@ -54,38 +54,32 @@ class ProblemType(msgspec.Struct, frozen=True):
     title: str
 
 
-INVALID: Final = ProblemType(
-    "invalid-request", 400, "The call cannot be read or contradicts itself."
-)
-OVERLOADED: Final = ProblemType("overloaded", 429, "Too much is asked at once.")
-DEADLINE: Final = ProblemType("deadline-exceeded", 504, "The call took longer than it may.")
-DENIED: Final = ProblemType("denied", 403, "The client may not call.")
-BODY_TOO_LARGE: Final = ProblemType("body-too-large", 413, "The body is larger than it may be.")
-BODY_TOO_SLOW: Final = ProblemType("body-too-slow", 408, "The body took longer than it may.")
-ENCODED: Final = ProblemType("encoded", 415, "The body is encoded in a way that is not read.")
-UNAUTHENTICATED: Final = ProblemType("unknown-client", 401, "The client does not show who it is.")
-INTERNAL: Final = ProblemType("internal", 500, "Something is wrong here.")
-AUTH_UNAVAILABLE: Final = ProblemType(
-    "unsure", 503, "It cannot be found out now who the client is."
-)
+INVALID: Final = ProblemType("invalid-request", 400, "The request is invalid.")
+OVERLOADED: Final = ProblemType("overloaded", 429, "Too many requests.")
+DEADLINE: Final = ProblemType("deadline-exceeded", 504, "The request timed out.")
+DENIED: Final = ProblemType("denied", 403, "The client is not authorized.")
+BODY_TOO_LARGE: Final = ProblemType("body-too-large", 413, "The request body is too large.")
+BODY_TOO_SLOW: Final = ProblemType("body-too-slow", 408, "Timed out reading the request body.")
+ENCODED: Final = ProblemType("encoded", 415, "The content encoding is not supported.")
+UNAUTHENTICATED: Final = ProblemType("unknown-client", 401, "The client is not authenticated.")
+INTERNAL: Final = ProblemType("internal", 500, "Internal error.")
+AUTH_UNAVAILABLE: Final = ProblemType("unsure", 503, "Authentication is temporarily unavailable.")
 
 KINDS: Final[Mapping[type[Exception], ProblemType]] = {
-    errors.UnknownSessionError: ProblemType("no-such-session", 404, "There is no such session."),
-    errors.SessionEndedError: ProblemType("session-ended", 410, "The session is gone."),
+    errors.UnknownSessionError: ProblemType("no-such-session", 404, "The session was not found."),
+    errors.SessionEndedError: ProblemType("session-ended", 410, "The session has ended."),
     errors.RevisionMismatchError: ProblemType(
         "revision-moved", 409, "The session is at another revision."
     ),
     errors.OperationReusedError: ProblemType(
-        "operation-reused", 409, "The id of the operation is taken."
+        "operation-reused", 409, "The operation ID was already used."
     ),
-    errors.InvalidOperationError: ProblemType(
-        "contradiction", 422, "The call says what cannot be."
-    ),
+    errors.InvalidOperationError: ProblemType("contradiction", 422, "The request is inconsistent."),
     errors.SimulationTooLargeError: ProblemType(
-        "too-large", 413, "A bound of a call or a session is reached."
+        "too-large", 413, "A request or session limit was exceeded."
     ),
     errors.SessionCapacityError: ProblemType(
-        "too-many", 429, "There are as many sessions as there may be."
+        "too-many", 429, "The session limit has been reached."
     ),
 }
 """The problem type of each engine error."""

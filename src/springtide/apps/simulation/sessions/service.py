@@ -69,7 +69,9 @@ class SimulationService:
         """Handle `POST /v1/sessions/{name}:{verb}`."""
         if verb != EVALUATE and verb not in operations.VERBS:
             known = ", ".join((EVALUATE, *operations.VERBS))
-            return problem_response(INVALID, f"sessions have no call {verb}; there are {known}")
+            return problem_response(
+                INVALID, f"unknown session operation {verb}; expected one of {known}"
+            )
         return _handle_errors(lambda: self._call(client, name, verb, body, at))
 
     def content(self, client: str, name: str, at: RequestTime) -> ServiceResponse:
