@@ -54,4 +54,4 @@ def test_a_busy_machine_is_told_as_the_reason_for_low_rates() -> None:
         msgspec.structs.replace(found, runs=runs), 1.5, table.BenchStyle(width=None)
     )
 
-    assert "decisions took 3.0 times as long by the clock" in text
+    assert "wall time was 3.0 times CPU time" in text

@@ -78,7 +78,7 @@ def test_all_pages_are_planned_for(cluster: ControlPlane, capsys: Captured) -> N
     assert found["pending"] == PODS
     assert len(found["fitting"]) == 400
     assert found["problems"] == []
-    assert not any("denied" in each or "right" in each for each in found["input"]["notes"])
+    assert not any("denied" in each or "forbidden" in each for each in found["input"]["notes"])
 
 
 def test_rights_that_are_missing_are_named(cluster: ControlPlane, capsys: Captured) -> None:
@@ -86,7 +86,9 @@ def test_rights_that_are_missing_are_named(cluster: ControlPlane, capsys: Captur
 
     found = answer(capsys.readouterr().out)
     assert found["pending"] == PODS
-    (note,) = (each for each in found["input"]["notes"] if "right to list" in each)
+    (note,) = (
+        each for each in found["input"]["notes"] if "listing them cluster-wide is forbidden" in each
+    )
     assert "storageclasses.storage.k8s.io" in note
     assert "daemonsets.apps" in note
 

@@ -139,6 +139,6 @@ def test_the_other_replica_goes_on(
             have(plane, "follower", "leader", limit_s=limit_s + SLACK_S)
             wait_until_running(plane, *names)
             assert code in {None, 0}
-            assert "does not lead" in before["Error"]
+            assert "is not the leader" in before["Error"]
             assert have_distinct_cards(plane, *names)
             assert len(wait_for_consistent_usage(plane, second)) == len(names)

@@ -284,9 +284,9 @@ def test_tokens_are_reviewed_and_profiles_followed_with_the_rights_of_the_exampl
             PROFILES, a_profile("cold", devices=[{**CARDS, "count": 1, "memoryMiB": MEMORY}])
         )
         after = eventually(lambda: fits(known, pod, cold), bool)
-        with pytest.raises(AccessDeniedError, match=f"{ROBOT} may not call"):
+        with pytest.raises(AccessDeniedError, match=f"{ROBOT} is not authorized"):
             unlisted.filter(pod, [cold])
-        with pytest.raises(AccessDeniedError, match="not one that the API server knows"):
+        with pytest.raises(AccessDeniedError, match="rejected the bearer token"):
             unknown.filter(pod, [cold])
 
     assert (before, after) == (False, True)

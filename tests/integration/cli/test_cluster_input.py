@@ -166,7 +166,7 @@ def test_only_pods_of_the_namespace_are_planned_for(tmp_path: Path, capsys: Capt
 
     printed = capsys.readouterr().out
     assert code == 0
-    assert "1 pending pod of other namespaces than t is not planned for" in printed
+    assert "1 pending pod outside namespace t is ignored" in printed
 
 
 def test_a_namespace_chooses_among_the_pods_of_files_without_any_cluster(
@@ -197,8 +197,8 @@ def test_what_was_not_read_is_said_in_the_answer(tmp_path: Path, capsys: Capture
     assert isinstance(found["input"], dict)
     assert found["input"]["notes"] == [
         (
-            "Not read, because the right to list them in the whole cluster is missing: "
-            "storageclasses.storage.k8s.io. Have it granted to have them looked at."
+            "Not read, because listing them cluster-wide is forbidden: "
+            "storageclasses.storage.k8s.io. Grant the list permission to include them."
         ),
         "Not read, because this cluster does not serve them: csistoragecapacities.storage.k8s.io.",
     ]
@@ -241,8 +241,8 @@ def test_a_cluster_that_is_not_there_ends_with_3(tmp_path: Path, capsys: Capture
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["-n", "t", "-A"], "exclude each other"),
-        (["--request-timeout", "soon"], "'soon' is no duration; write it like 30s"),
+        (["-n", "t", "-A"], "are mutually exclusive"),
+        (["--request-timeout", "soon"], "'soon' is not a valid duration; use a value such as 30s"),
         (["--kubeconfig", "nowhere/config"], "the kubeconfig cannot be read"),
     ],
 )

@@ -70,7 +70,7 @@ def test_it_is_called_what_people_type(kubectl: Kubectl) -> None:
 @pytest.mark.parametrize(
     ("words", "offered"),
     [
-        (["pl"], ["plan\tSay which node groups make pending pods schedulable.", ":4"]),
+        (["pl"], ["plan	Plan the scale-up that pending pods need.", ":4"]),
         (["plan", "--output=j"], ["json", ":4"]),
         (["plan", "--expander", "price,least-n"], ["price,least-nodes", ":4"]),
         (["plan", "--groups", ""], [":0"]),

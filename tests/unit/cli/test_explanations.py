@@ -158,8 +158,8 @@ def test_only_a_real_condition_is_quoted_as_the_schedulers(capsys, edited, messa
     run(["why", "-f", str(case), "-o", "wide"])
 
     lines = capsys.readouterr().out.splitlines()
-    quoted = [line for line in lines if "scheduler says" in line]
-    assert quoted == ([f"  The scheduler says: {message}"] if message else [])
+    quoted = [line for line in lines if "Scheduler message" in line]
+    assert quoted == ([f"  Scheduler message: {message}"] if message else [])
     assert any(line.startswith("  Predicted scheduler message: 0/1") for line in lines)
 
 

@@ -40,14 +40,14 @@ def test_help_names_the_program_as_it_was_called(capsys: Captured) -> None:
 
     printed = capsys.readouterr().out
     assert printed.startswith("Usage: kubectl springtide plan ")
-    assert "\n    kubectl springtide plan FOLDER\n" in printed
+    assert "\n    kubectl springtide plan DIRECTORY\n" in printed
     assert "-o json | kubectl springtide plan\n" in printed
 
 
 def test_examples_of_help_name_the_program_itself(capsys: Captured) -> None:
     run(["plan", "--help"], prog_name="springtide")
 
-    assert "\n    springtide plan FOLDER\n" in capsys.readouterr().out
+    assert "\n    springtide plan DIRECTORY\n" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
@@ -66,17 +66,17 @@ def test_the_program_is_called_what_people_type(path: str, name: str | None) -> 
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["pln"], "There is no command 'pln'. Did you mean plan?"),
-        (["plan", "-o", "tabel"], "'tabel' is none of table, wide, json, yaml, name."),
+        (["pln"], "Unknown command 'pln'. Did you mean plan?"),
+        (["plan", "-o", "tabel"], "'tabel' is not one of table, wide, json, yaml, name."),
         (["plan", "-o", "tabel"], "Did you mean table?"),
         (["plan", "--expander", "price,least-wast"], "Did you mean least-waste?"),
         (["plan", "--node-policy", "spred"], "Did you mean spread?"),
         (["plan", "--sed", "1"], "--seed"),
         (["plan", "--seed", "x"], "'x' is not a valid integer"),
         (["plan", "--max-nodes-total", "-1"], "-1"),
-        (["plan", "--max-devices-total", "NVIDIA"], "Write NAME:N, as in NVIDIA:16."),
-        (["plan", "--max-devices-total", ":3"], "':3' is no limit."),
-        (["plan", "--max-resource-total", "pods:-1"], "'pods:-1' is no limit."),
+        (["plan", "--max-devices-total", "NVIDIA"], "Use NAME:N, such as NVIDIA:16."),
+        (["plan", "--max-devices-total", ":3"], "':3' is not a valid limit."),
+        (["plan", "--max-resource-total", "pods:-1"], "'pods:-1' is not a valid limit."),
     ],
 )
 def test_a_wrong_word_is_answered_with_the_nearest(
@@ -148,7 +148,7 @@ def test_without_node_groups_the_plan_says_only_what_fits(tmp_path: Path, capsys
 
     printed = capsys.readouterr()
     assert code == 1
-    assert "There is no node group to grow" in printed.out
+    assert "There is no node group to scale up" in printed.out
     assert "--groups" in printed.out
 
 
@@ -164,7 +164,7 @@ def test_problems_are_counted_and_told_on_request(tmp_path: Path, capsys: Captur
     run(["plan", str(nodes), "--warnings"])
     full = capsys.readouterr()
 
-    assert "(1 problem: Node/gpu-7; --warnings says more)" in short.out
+    assert "(1 problem: Node/gpu-7; see --warnings)" in short.out
     assert short.err == ""
     assert full.err.startswith(f"Warning: {nodes}: Node/gpu-7, ")
 
@@ -204,7 +204,7 @@ def test_limits_of_devices_and_other_resources_are_kept(
 def test_a_limit_of_what_nobody_has_is_told(capsys: Captured) -> None:
     run(["plan", str(EXAMPLES / "cold-zero"), "--max-devices-total", "NVIDA:8"])
 
-    assert "The limit of NVIDA limits nothing" in capsys.readouterr().out
+    assert "The limit on NVIDA has no effect" in capsys.readouterr().out
 
 
 def test_groups_are_raised_to_their_minimum_if_asked(tmp_path: Path, capsys: Captured) -> None:
@@ -222,7 +222,7 @@ def test_groups_are_raised_to_their_minimum_if_asked(tmp_path: Path, capsys: Cap
     assert plain[0] == raised[0] == 1
     assert plain[1].startswith("Incomplete: No node and no pod was read.")
     assert "Adding" not in plain[1]
-    assert "Adding 2 nodes to web is only for its minimum size." in raised[1]
+    assert "The plan adds 2 nodes to web only to reach its minimum size." in raised[1]
     assert "raised to its minimum size of 2" in raised[1]
 
 

@@ -40,7 +40,7 @@ SPREAD = "spec.topologySpreadConstraints[0]"
 POD, CLAIM, VOLUME = "Pod/shop/p", "PersistentVolumeClaim/shop/data", "PersistentVolume/pv"
 LEFT_OUT = "The object is left out."
 INCOMPLETE = re.compile(
-    "the input (has claims, but )?(has )?no .* object|because objects are missing"
+    "the input (has volume claims, but )?(has )?no .* object|because objects are missing"
 )
 NO_QUANTITY = "is not a quantity; write one like 500m or 16Gi"
 
@@ -74,8 +74,8 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     "selector": (
         [claim(selector={"matchExpressions": [{"key": "a", "operator": "in"}]}), LATE],
         (
-            f'{CLAIM}, spec.selector: "in" is not a valid label selector operator. No API server takes '
-            "this; correct it."
+            f'{CLAIM}, spec.selector: "in" is not a valid label selector operator. The API server '
+            "would reject this; correct it."
         ),
     ),
     "no claim": (
@@ -102,14 +102,14 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     "mode of the class": (
         [storage_class(volumeBindingMode="Late")],
         (
-            "StorageClass/fast, volumeBindingMode: 'Late' is not allowed; give Immediate or "
+            "StorageClass/fast, volumeBindingMode: 'Late' is not allowed; use Immediate or "
             "WaitForFirstConsumer."
         ),
     ),
     "no mode of the class": (
         [storage_class(volumeBindingMode=None)],
         (
-            "StorageClass/fast, volumeBindingMode: it is missing; give Immediate or "
+            "StorageClass/fast, volumeBindingMode: it is missing; use Immediate or "
             "WaitForFirstConsumer."
         ),
     ),
@@ -130,9 +130,10 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
             )
         ],
         (
-            f"{VOLUME}, spec.nodeAffinity.required.nodeSelectorTerms[0].matchExpressions[0].operator: "
+            f"{VOLUME}, "
+            "spec.nodeAffinity.required.nodeSelectorTerms[0].matchExpressions[0].operator: "
             'Unsupported value: "Inn": supported values: "In", "NotIn", "Exists", "DoesNotExist", '
-            '"Gt", "Lt". No node meets it; correct it.'
+            '"Gt", "Lt". It matches no node; correct it.'
         ),
     ),
     "room": (
@@ -151,8 +152,8 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
             }
         ],
         (
-            'CSIStorageCapacity/shop/c, nodeTopology: "Is" is not a valid label selector operator. No '
-            "API server takes this; correct it."
+            'CSIStorageCapacity/shop/c, nodeTopology: "Is" is not a valid label selector operator. '
+            "The API server would reject this; correct it."
         ),
     ),
     "drivers": (
@@ -178,21 +179,21 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
         [required({"key": "zone", "operator": "in", "values": ["a"]})],
         (
             f'{POD}, {TERMS}.operator: Unsupported value: "in": supported values: "In", "NotIn", '
-            '"Exists", "DoesNotExist", "Gt", "Lt". No node meets it; correct it.'
+            '"Exists", "DoesNotExist", "Gt", "Lt". It matches no node; correct it.'
         ),
     ),
     "node affinity values": (
         [required({"key": "zone", "operator": "In"})],
         (
-            f"{POD}, {TERMS}.values: Invalid value: []: for 'in', 'notin' operators, values set can't "
-            "be empty. No node meets it; correct it."
+            f"{POD}, {TERMS}.values: Invalid value: []: for 'in', 'notin' operators, values set "
+            "can't be empty. It matches no node; correct it."
         ),
     ),
     "pod affinity operator": (
         [near({"matchExpressions": [{"key": "app", "operator": "Is"}]})],
         (
-            f'{POD}, {NEAR}.labelSelector: "Is" is not a valid label selector operator. No API server '
-            "takes this; correct it."
+            f'{POD}, {NEAR}.labelSelector: "Is" is not a valid label selector operator. The API '
+            "server would reject this; correct it."
         ),
     ),
     "pod affinity key": (
@@ -205,8 +206,8 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     "spread selector": (
         [spread(labelSelector={"matchExpressions": [{"key": "app", "operator": "Is"}]})],
         (
-            f'{POD}, {SPREAD}.labelSelector: "Is" is not a valid label selector operator. No API server '
-            "takes this; correct it."
+            f'{POD}, {SPREAD}.labelSelector: "Is" is not a valid label selector operator. The API '
+            "server would reject this; correct it."
         ),
     ),
     "spread skew": (
@@ -224,8 +225,8 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     "toleration": (
         [pod(tolerations=[{"key": "a", "operator": "Equals"}])],
         (
-            f"{POD}, spec.tolerations[0].operator: 'Equals' is none of Equal, Exists, Lt, Gt. No API "
-            "server takes this; correct it."
+            f"{POD}, spec.tolerations[0].operator: 'Equals' is not one of Equal, Exists, Lt, Gt. "
+            "The API server would reject this; correct it."
         ),
     ),
     "daemon set": (
@@ -255,8 +256,8 @@ QUANTITIES: Mapping[str, tuple[Sequence[Json], str]] = {
     "below zero": (
         [pod(requests={"cpu": "-1"})],
         (
-            f'{POD}, spec.containers[0].resources.requests["cpu"]: -1 is below zero. No API server takes '
-            "this; correct it."
+            f'{POD}, spec.containers[0].resources.requests["cpu"]: -1 is negative. The API server '
+            "would reject this; correct it."
         ),
     ),
     "list": (
@@ -409,8 +410,8 @@ GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
             )
         ],
         (
-            f"{POD}, metadata.annotations[\"springtide.io/gang-min-size\"]: 'all' is no number of pods. "
-            "Give 1 or more; "
+            f'{POD}, metadata.annotations["springtide.io/gang-min-size"]: expected a positive '
+            "integer, got 'all'. The minimum of "
         ),
     ),
 }
@@ -463,4 +464,6 @@ def test_what_is_wrong_with_equal_pods_is_told_once(tmp_path: Path, capsys: Capt
     )
 
     (line,) = lines
-    assert line.endswith("No API server takes this; correct it. So do 2 other pods.")
+    assert line.endswith(
+        "The API server would reject this; correct it. This also affects 2 other pods."
+    )

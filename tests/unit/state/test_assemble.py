@@ -159,7 +159,7 @@ def test_a_node_is_kept_for_the_pod_that_is_nominated_to_it() -> None:
 
     assert report.pending == 1
     assert [(each.pod, each.reason) for each in report.apart] == [
-        ("team/first", "waits for node n1, to which the scheduler has nominated it")
+        ("team/first", "is nominated to node n1")
     ]
     (stuck,) = report.stuck
     assert stuck.pods == ("team/other",)
@@ -229,9 +229,9 @@ def test_what_waits_for_something_else_is_told_apart() -> None:
 
     assert found.waiting == ()
     assert {each.name: reason for each, reason in found.apart} == {
-        "gated": "waits for scheduling gates: later",
+        "gated": "is blocked by scheduling gates: later",
         "leaving": "is being deleted",
-        "daemon": "is a DaemonSet's pod, which new nodes do not help",
+        "daemon": "is a DaemonSet pod, which new nodes do not help",
     }
 
 
@@ -306,7 +306,7 @@ def test_a_node_that_two_groups_claim_is_counted_once() -> None:
     ]
     (problem,) = report.problems
     assert (problem.source, problem.object) == ("groups.json", "NodeGroup/second")
-    assert "belongs to first already" in problem.message
+    assert "already belongs to first" in problem.message
 
 
 def test_priorities_of_a_config_map_take_the_place_of_those_of_groups() -> None:

@@ -135,7 +135,7 @@ def test_a_malformed_minimum_is_told_once(size: str) -> None:
     (problem,) = found.problems
     assert problem.object == "Pod/default/p-0"
     assert problem.field == 'metadata.annotations["springtide.io/gang-min-size"]'
-    assert "Give 1 or more" in problem.message
+    assert "expected a positive integer" in problem.message
     assert [each.minimum for each in found.gangs] == [3]
 
 
@@ -152,7 +152,10 @@ def test_where_the_object_is_absent_an_annotation_counts_and_it_is_told() -> Non
     found = found_in(linked(4, LINK, replace(OURS, minimum="2")))
 
     assert [(each.api, each.minimum) for each in found.gangs] == [("springtide.io", 2)]
-    assert "is planned for as its annotations say. So do 3 others." in found.problems[0].message
+    assert (
+        "is planned according to its annotations. This also affects 3 other pods."
+        in found.problems[0].message
+    )
 
 
 def test_where_nothing_says_the_minimum_pods_are_alone_and_it_is_told() -> None:
@@ -162,8 +165,8 @@ def test_where_nothing_says_the_minimum_pods_are_alone_and_it_is_told() -> None:
     assert [each.message for each in found.problems] == [
         (
             "it belongs to the PodGroup default/train of scheduling.x-k8s.io, which is not in the "
-            "input, and is planned for by itself. So does another pod. Add the object, or annotate the "
-            "pods with springtide.io/gang and springtide.io/gang-min-size."
+            "input, so it is planned individually. This also affects 1 other pod. Add the object, "
+            "or annotate the pods with springtide.io/gang and springtide.io/gang-min-size."
         )
     ]
 

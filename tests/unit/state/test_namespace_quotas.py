@@ -106,11 +106,11 @@ def test_no_node_is_added_for_a_pod_that_only_a_quota_keeps_away() -> None:
     (group,), (stuck,) = report.groups, report.stuck
     assert group.size_after == 1
     assert stuck.remedy == (
-        "The quota of namespace team is in the way, not a lack of nodes: such a pod takes 12000 "
-        "nvidia.com/gpumem, and 0 of 10000 are used. Let limits.nvidia.com/gpumem be at least 12000, "
-        "or let the pod ask for less."
+        "Blocked by the quota of namespace team, not by capacity: the pod needs 12000 "
+        "nvidia.com/gpumem, and 0 of 10000 are used. Raise limits.nvidia.com/gpumem to at least "
+        "12000, or reduce the pod's request."
     )
-    assert report.summary.endswith("It waits for a larger quota of namespace team, not for a node.")
+    assert report.summary.endswith("It waits for a larger quota in namespace team, not for a node.")
     assert "2/2 ResourceQuotaNotFit" in stuck.message
 
 
@@ -185,8 +185,8 @@ def test_a_quota_that_is_overdrawn_is_noted() -> None:
 
     (note,) = report.input.notes
     assert note == (
-        "Namespace team holds 3000 nvidia.com/gpumem, more than its quota of 2000, and gets no "
-        "further devices of that kind until it holds less."
+        "Namespace team uses 3000 nvidia.com/gpumem, more than its quota of 2000, and gets no more "
+        "such devices until its usage drops."
     )
 
 
@@ -207,8 +207,8 @@ def test_manifests_beyond_a_quota_would_be_denied() -> None:
 @pytest.mark.parametrize(
     ("limits", "said"),
     [
-        ({"mem": "1.5"}, "1500m is no whole number, so it limits nothing."),
-        ({"mem": "16Gi"}, "16Gi is more than any namespace can hold, so it limits nothing."),
+        ({"mem": "1.5"}, "1500m is not an integer, so the limit has no effect."),
+        ({"mem": "16Gi"}, "16Gi is too large to have any effect."),
     ],
 )
 def test_a_limit_that_makes_no_sense_is_named(limits: Json, said: str) -> None:
@@ -232,7 +232,7 @@ def test_the_last_of_several_quotas_counts_and_is_named() -> None:
     (problem,) = report.problems
     assert report.is_satisfied
     assert problem.object == "ResourceQuota/team/last"
-    assert problem.message.startswith("quota first of this namespace limits it differently")
+    assert problem.message.startswith("quota first in this namespace sets a different limit")
 
 
 def test_other_limits_are_nobodys_here() -> None:

@@ -178,7 +178,7 @@ def test_default_constraints_without_services_and_controllers_are_told() -> None
     report = planned(selected("p", "a"), profiles=spreading())
 
     (note,) = report.input.notes
-    assert note.startswith("The scheduler spreads pods by default that a service")
+    assert note.startswith("The scheduler has default topology spread constraints, but")
 
 
 def test_pods_of_a_scheduler_without_a_profile_are_told() -> None:
@@ -192,8 +192,8 @@ def test_pods_of_a_scheduler_without_a_profile_are_told() -> None:
     assert report.is_satisfied
     assert report.input.notes == (
         (
-            '2 pods name the scheduler "b", which has no profile in the scheduler configuration; '
-            "they are judged by the default rules."
+            '2 pods use the scheduler "b", which has no profile in the scheduler configuration; '
+            "they are evaluated with the default plugins."
         ),
     )
 
@@ -259,10 +259,9 @@ def test_all_names_that_no_extender_manages_are_told_together() -> None:
     (remedy,) = remedies(extenders=managing("nvidia.com/gpu"))
 
     assert remedy == (
-        "The scheduler's configuration is in the way, not a lack of nodes: no node has "
-        f"{DEVICES} and nvidia.com/gpumem-percentage, and no extender manages them in the "
-        "scheduler's place. Add them to managedResources of the extender, with "
-        "ignoredByScheduler: true."
+        f"Blocked by the scheduler configuration, not by capacity: no node has {DEVICES} and "
+        "nvidia.com/gpumem-percentage, and no extender manages them. Add them to managedResources "
+        "of the extender, with ignoredByScheduler: true."
     )
 
 
@@ -272,8 +271,8 @@ def test_a_name_that_the_scheduler_looks_for_all_the_same_is_told() -> None:
     (remedy,) = remedies(extenders=both)
 
     assert remedy.endswith(
-        f"no node has {DEVICES}, and the scheduler looks for it all the same. "
-        "Set ignoredByScheduler: true for it in managedResources of the extender."
+        f"no node has {DEVICES}, and the scheduler does not ignore it. Set ignoredByScheduler: "
+        "true for it in managedResources of the extender."
     )
 
 
@@ -298,6 +297,6 @@ def test_a_gang_is_told_what_to_change_as_well() -> None:
     )
 
     (gang,) = report.gangs
-    assert gang.why.startswith("short by 1. The scheduler's configuration is in the way")
+    assert gang.why.startswith("short by 1. Blocked by the scheduler configuration")
     assert gang.why.endswith(gang.remedy)
     assert gang.closest is None

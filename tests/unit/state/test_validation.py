@@ -45,11 +45,11 @@ def test_input_that_is_in_order_has_nothing_odd() -> None:
         ([running("a", "n1"), running("b", "gone", "Succeeded")], ()),
         (
             [running("a", "gone")],
-            ("1 pod runs on a node that is not in the input. Give the Node objects as well.",),
+            ("1 pod runs on a node that is not in the input. Add the Node objects.",),
         ),
         (
             [running("a", "gone"), running("b", "lost"), running("c", "n1")],
-            ("2 pods run on nodes that are not in the input. Give the Node objects as well.",),
+            ("2 pods run on nodes that are not in the input. Add the Node objects.",),
         ),
     ],
 )

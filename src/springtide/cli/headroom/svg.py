@@ -46,7 +46,7 @@ def render(report: HeadroomReport) -> str:
     size = f'width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"'
     lines = [
         f'<svg xmlns="http://www.w3.org/2000/svg" {size} role="img" aria-labelledby="title about">',
-        '<title id="title">Occupancy of devices</title>',
+        '<title id="title">Device usage</title>',
         f'<desc id="about">{_escape(report.summary)}</desc>',
         f"<style>{STYLE}</style>",
         f'<rect class="ground" width="{WIDTH}" height="{height}"/>',

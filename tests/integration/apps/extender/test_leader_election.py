@@ -82,10 +82,10 @@ def test_one_of_two_replicas_decides_and_the_other_takes_over() -> None:
             former = await one.filter(world.pod("p1"), "a")
 
             assert first["NodeNames"] == ["a"]
-            assert "does not lead" in follower["Error"]
+            assert "is not the leader" in follower["Error"]
             assert reviewed["response"]["status"]["code"] == 400
             assert second["NodeNames"] == ["a"]
-            assert "does not lead" in former["Error"]
+            assert "is not the leader" in former["Error"]
             assert len(list(two.live.holders.all())) == 2
             two.live.ledger.check()
 
@@ -131,7 +131,7 @@ def test_replicas_elect_one_that_gives_the_lease_back_at_its_end() -> None:
                 second = await two.filter(world.pod("p2"), "a")
 
                 assert first["NodeNames"] == ["a"]
-                assert "does not lead" in follower["Error"]
+                assert "is not the leader" in follower["Error"]
                 assert second["NodeNames"] == ["a"]
                 assert len(list(two.live.holders.all())) == 2
         lease = world.store.read(LEASE_PLACE, SPACE, "own")

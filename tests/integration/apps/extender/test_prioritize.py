@@ -104,6 +104,6 @@ def test_faults_are_told_by_status_because_the_answer_has_no_place_for_them() ->
 
             assert (broken.status, large.status, following.status) == (400, 413, 503)
             assert b"unexpected EOF" in broken.body
-            assert b"does not lead" in following.body
+            assert b"is not the leader" in following.body
 
     run(work())

@@ -158,9 +158,9 @@ def test_it_is_answered_by_the_policies_and_resources_of_the_process() -> None:
 @pytest.mark.parametrize(
     ("query", "status", "sentence"),
     [
-        ("", 400, "Name the pod"),
-        ("pod=", 400, "Name the pod"),
-        ("&".join(f"pod=p{each}" for each in range(17)), 400, "17 pods are named"),
+        ("", 400, "The pod parameter is required"),
+        ("pod=", 400, "The pod parameter is required"),
+        ("&".join(f"pod=p{each}" for each in range(17)), 400, "names 17 pods"),
         (
             "pod=team/nobody",
             404,
@@ -191,7 +191,7 @@ def test_before_the_cluster_is_known_there_is_no_answer() -> None:
             found = await ask(extender, "pod=team/train")
 
             assert found.status == 503
-            assert "still reading the cluster" in msgspec.json.decode(found.body)["error"]
+            assert "caches have not synced yet" in msgspec.json.decode(found.body)["error"]
 
     run(work())
 

@@ -72,7 +72,7 @@ def test_without_a_certificate_nothing_is_answered_but_whether_it_lives(
             assert answer.headers["www-authenticate"] == "Bearer"
             told = msgspec.json.decode(answer.body)
             why = told["Error"] if endpoint is FILTER else told["detail"]
-            assert "Show a client certificate" in why
+            assert "Present a client certificate" in why
 
     run(work())
 

@@ -91,7 +91,10 @@ def test_registrations_are_trusted_where_the_caller_says_so(tmp_path: Path) -> N
 
             assert fitting(answers[0]) == ["t"]
             assert reasons(answers[1]) == {"t": "1/1 CardNotHealth"}
-            assert answers[2]["Error"] == 'Invalid: dynamicFields is "kept"; there are reset, keep'
+            assert (
+                answers[2]["Error"]
+                == 'Invalid: dynamicFields is "kept"; expected one of reset, keep'
+            )
 
     run(work())
 
@@ -194,7 +197,7 @@ def test_a_filter_call_that_takes_too_long_is_told_in_its_body(tmp_path: Path) -
             held.let_go()
             await held.task
 
-            assert late["Error"].startswith("DeadlineExceeded: the answer took longer than 0.05 s")
+            assert late["Error"].startswith("DeadlineExceeded: the request timed out after 0.05 s")
 
     run(work())
 
@@ -210,7 +213,9 @@ def test_over_the_queue_callers_are_told_to_come_back_and_other_lanes_go_on(tmp_
             session = await server.ask("GET", f"/v1/sessions/{name}")
             filtering.let_go()
 
-            assert read(refused.body)["Error"].startswith("Overloaded: 1 calls of this kind wait")
+            assert read(refused.body)["Error"].startswith(
+                "Overloaded: The queue is full (1 requests)"
+            )
             assert refused.headers["retry-after"] == "1"
             assert session.status == 200
             assert fitting(await waiting) == ["t"]

@@ -146,7 +146,7 @@ def test_a_drawing_names_axes_units_and_policies(tmp_path: Path) -> None:
     )
 
     text = path.read_text("utf-8")
-    words = ("allocated, % of all GPUs", "asked for by the pods so far", "fgd", "random", "pods: ")
+    words = ("allocated, % of all GPUs", "cumulative demand", "fgd", "random", "pods: ")
     assert all(word in text for word in words)
     assert path.read_bytes() == again.read_bytes()
 
@@ -182,18 +182,18 @@ def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> N
     [
         (["--policy", "fgdd"], "Did you mean fgd?"),
         (["--trace", "multigpu"], "Did you mean multigpu50?"),
-        (["--seeds", "51-42"], "'51-42' runs backwards; write 42-51."),
-        (["--seeds", "many"], "'many' names no seeds; write 42 or 42-51."),
-        (["--seeds", "0-10000"], "are more than 10,000 seeds"),
-        (["--seeds", str(2**63)], "a seed is at most"),
+        (["--seeds", "51-42"], "'51-42' is a descending range; use 42-51."),
+        (["--seeds", "many"], "'many' is not a seed or a range; use 42 or 42-51."),
+        (["--seeds", "0-10000"], "has more than 10,000 seeds"),
+        (["--seeds", str(2**63)], "a seed must not exceed"),
         (["--tune", "nan", "--seeds", "1"], "The share of GPUs to ask for is no number"),
         (["--tune", "-1"], "is not in the range x>=0"),
-        (["--plot", "a.pdf"], "'a.pdf' has no known format; let it end in .svg or .png."),
-        (["--trace", "default", "--pods", "a"], "--trace and --pods exclude each other"),
-        (["--seeds", "1", "--replay", "a"], "--seeds and --replay exclude each other"),
-        (["--tune", "1", "--replay", "a"], "--tune and --replay exclude each other"),
-        (["--dask", "tcp://a:1"], "--workers and --dask exclude each other"),
-        (["--placements", "a"], "--placements are of one trace and one order"),
+        (["--plot", "a.pdf"], "'a.pdf' has an unsupported format; use the suffix .svg or .png."),
+        (["--trace", "default", "--pods", "a"], "--trace and --pods are mutually exclusive"),
+        (["--seeds", "1", "--replay", "a"], "--seeds and --replay are mutually exclusive"),
+        (["--tune", "1", "--replay", "a"], "--tune and --replay are mutually exclusive"),
+        (["--dask", "tcp://a:1"], "--workers and --dask are mutually exclusive"),
+        (["--placements", "a"], "--placements requires a single trace and arrival order"),
         (["--replay", "nowhere/a"], "nowhere/a_arrivals.csv: there is no such file"),
         (["--pods", "none.csv"], "none.csv: there is no such file or folder"),
         (["--json", "none/a"], "none/a: its folder does not exist. Make it"),
@@ -291,8 +291,9 @@ def test_an_installed_package_asks_for_the_lists_that_it_lacks(tmp_path: Path) -
 
     assert done.returncode == 2
     assert done.stderr == (
-        "Error: The public trace is not here: it comes with the source, in tests/recorded/openb, and "
-        "not with an installed package. Run springtide from a checkout, or name --nodes and --pods.\n"
+        "Error: The public trace was not found: it ships in tests/recorded/openb of the source "
+        "checkout, not with the installed package. Run springtide from a checkout, or pass --nodes "
+        "and --pods.\n"
     )
 
 

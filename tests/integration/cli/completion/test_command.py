@@ -123,7 +123,7 @@ def test_an_unknown_shell_is_answered_with_the_nearest(capsys: pytest.CaptureFix
     code = run(["completion", "bsh"])
 
     assert code == 2
-    assert "'bsh' is none of bash, zsh, fish. Did you mean bash?" in capsys.readouterr().err
+    assert "'bsh' is not one of bash, zsh, fish. Did you mean bash?" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -159,7 +159,7 @@ def test_bash_offers_it(words: list[str], offered: list[str], tmp_path: Path) ->
 @pytest.mark.parametrize(
     ("line", "offered"),
     [
-        ("springtide pl", "plan\tSay which node groups make pending pods schedulable."),
+        ("springtide pl", "plan	Plan the scale-up that pending pods need."),
         ("springtide plan --expander price,least-n", "price,least-nodes"),
         ("springtide plan -o j", "json"),
     ],

@@ -59,7 +59,7 @@ def document(**fields: Any) -> str:
         ({"leaderElection": {"enabled": True}}, "leaderElection.name: "),
         ({"deviceConfig": {"nvidia": {"defaultMemory": "much"}}}, "nvidia.defaultMemory"),
         ({"deviceConfig": {}, "deviceConfigFile": "x"}, "deviceConfigFile: deviceConfig is given"),
-        ({"tls": {"clientCAFile": "x"}}, "clientCAFile needs TLS"),
+        ({"tls": {"clientCAFile": "x"}}, "clientCAFile requires TLS"),
         ({"tls": {"certFile": "x", "keyFile": "y"}}, "x cannot be read"),
         ({"access": {"whyEnabled": False}}, "access.mode: the other access fields have no effect"),
         (
@@ -83,8 +83,8 @@ def test_a_configuration_that_makes_no_sense_is_told(
     ("arguments", "words"),
     [
         (["--node-lock-timeout", "soon"], "the command line: nodeLockTimeout: "),
-        (["--leader-elect=perhaps"], "neither true nor false"),
-        (["--node-label-selector", "gpu"], '"gpu" is no label'),
+        (["--leader-elect=perhaps"], "expected true or false"),
+        (["--node-label-selector", "gpu"], 'expected key=value, got "gpu"'),
         (["--device-config-file", "/nowhere"], "/nowhere"),
         (["--http-bind", ":80"], "No such option"),
         (["--config", "/nowhere"], "/nowhere"),

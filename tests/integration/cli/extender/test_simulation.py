@@ -101,7 +101,7 @@ def test_files_without_profiles_are_told(tmp_path: Path, capsys: Captured) -> No
 
     code = run(["extender", "--config", config, *options(papers), "--profile-file", empty])
 
-    assert "there is no DeviceProfile" in capsys.readouterr().err
+    assert "no DeviceProfile was found" in capsys.readouterr().err
     assert code == 2
 
 

@@ -40,7 +40,7 @@ def test_nothing_is_said_before_anything_begins() -> None:
 @pytest.mark.parametrize("width", [20, 40, 50])
 def test_a_note_stays_within_the_line(width: int) -> None:
     note = ProgressState()
-    note.begin("Planning: the nodes that are there")
+    note.begin("Planning: existing nodes")
     note.placed(100_000, 200_000)
 
     assert len(note.text(width)) < width

@@ -116,7 +116,7 @@ def test_levels_are_those_of_kubectl(level: str, capsys: Captured) -> None:
     code = run(["plan", EXAMPLE, "-v", level])
 
     assert code == 2
-    assert "Write a number from 0 to 9." in capsys.readouterr().err
+    assert "use a number from 0 to 9." in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -85,7 +85,7 @@ def test_an_extender_decides_which_nodes_take_pods(tmp_path: Path, capsys: Captu
 
     printed = capsys.readouterr()
     assert code == 0
-    assert "2 pods already fit the nodes that are there. Adding 2 nodes to b" in printed.out
+    assert "2 pods already fit existing nodes. Adding 2 nodes to b" in printed.out
     assert f"no licence left: says extender {server.url}" in printed.out
     assert printed.err == ""
 
@@ -97,8 +97,8 @@ def test_without_the_option_it_is_taken_to_agree(tmp_path: Path, capsys: Capture
     printed = capsys.readouterr()
     assert code == 0
     assert server.asked == []
-    assert "5 pods already fit the nodes that are there." in printed.out
-    assert f"The scheduler extender {server.url} is not called, and taken to agree" in printed.out
+    assert "5 pods already fit existing nodes." in printed.out
+    assert f"The scheduler extender {server.url} is assumed to accept every node" in printed.out
 
 
 def test_an_extender_that_is_not_there_ends_with_3_and_a_plan_for_the_others(
@@ -114,8 +114,8 @@ def test_an_extender_that_is_not_there_ends_with_3_and_a_plan_for_the_others(
     assert code == 3
     assert answer["stuck"][0]["message"] == f'Post "{server.url}/filter": Connection refused'
     assert answer["extenders"][0]["treatment"] == "Called"
-    assert f"Error: The scheduler extender {server.url} gave no usable answer" in printed.err
-    assert "without --call-extenders" in printed.err
+    assert f"Error: The scheduler extender {server.url} failed (" in printed.err
+    assert "omit --call-extenders" in printed.err
 
 
 def test_an_error_in_an_answer_is_an_answer(tmp_path: Path, capsys: Captured) -> None:
@@ -131,8 +131,8 @@ def test_an_error_in_an_answer_is_an_answer(tmp_path: Path, capsys: Captured) ->
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        (["--extender-max-calls", "1"], "extender budget exhausted: 1 calls are made"),
-        (["--extender-budget", "0.05"], "extender budget exhausted: 0.05 s are spent"),
+        (["--extender-max-calls", "1"], "extender budget exhausted: 1 calls were made"),
+        (["--extender-budget", "0.05"], "extender budget exhausted: calls took 0.05 s"),
     ],
 )
 def test_budgets_are_kept(options: list[str], words: str, tmp_path: Path, capsys: Captured) -> None:
@@ -158,7 +158,7 @@ def test_what_is_only_about_calls_is_refused_without_them(
 
     assert code == 2
     said = capsys.readouterr().err
-    assert f"{given[0]} is about calls of extenders: add --call-extenders, or leave it out." in said
+    assert f"{given[0]} requires --call-extenders." in said
 
 
 def test_strict_tls_refuses_the_configuration(tmp_path: Path, capsys: Captured) -> None:

@@ -92,7 +92,7 @@ def test_what_is_piped_in_is_read() -> None:
     )
 
     assert [each["kind"] for each in json.loads(done.stdout)["items"]] == ["Node"]
-    assert done.stderr == b"Saved 1 object. Left out, because it decides nothing: 1 Secret.\n"
+    assert done.stderr == b"Saved 1 object. Omitted as irrelevant to scheduling: 1 Secret.\n"
 
 
 def test_the_key_of_the_environment_makes_the_same_names_again() -> None:
@@ -122,13 +122,13 @@ def test_what_may_not_be_read_is_told_and_nodes_are_needed(
         denied = run(["snapshot", "--kubeconfig", path])
 
     assert (code, denied) == (0, 4)
-    assert told.startswith("Warning: Not read, because the right to list them")
+    assert told.startswith("Warning: Not read, because listing them cluster-wide is forbidden")
 
 
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["--anonymise", "--keep-arguments", "x"], "exclude each other"),
+        (["--anonymise", "--keep-arguments", "x"], "are mutually exclusive"),
         ([str(EXAMPLE), "-o", "nowhere/at/all.json"], "nowhere/at/all.json: it cannot be written"),
         (["nowhere.json"], "there is no such file"),
         (["-n", "t"], "No such option"),

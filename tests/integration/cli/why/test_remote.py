@@ -124,7 +124,7 @@ def test_a_name_that_the_extender_does_not_know_is_wrong_usage(
         ListReply(status=404, body=b"404 page not found\n"),
         status(404, 'services "ours" not found'),
         status(503, "no endpoints available for service"),
-        said({"error": "the scheduler is still reading the cluster"}, 503),
+        said({"error": "the scheduler's node and pod caches have not synced yet"}, 503),
         said({"kind": "Other"}),
         ListReply(body=b"\xff"),
     ],
@@ -187,10 +187,18 @@ def test_an_extender_by_its_address_is_asked_directly(capsys: Captured) -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "sentence"),
     [
-        (["--server", "http://127.0.0.1:9"], 2, "Name the pods"),
-        (["a/b", "-A", "--server", "http://127.0.0.1:9"], 2, "leave out --server"),
-        (["a/b", "-f", "x.yaml", "--server", "http://127.0.0.1:9"], 2, "leave out --server"),
-        (["a/b", "--server", "http://127.0.0.1:9"], 3, "Check that the extender is up"),
+        (["--server", "http://127.0.0.1:9"], 2, "requires at least one pod name"),
+        (["a/b", "-A", "--server", "http://127.0.0.1:9"], 2, "cannot be combined with -f"),
+        (
+            ["a/b", "-f", "x.yaml", "--server", "http://127.0.0.1:9"],
+            2,
+            "cannot be combined with -f",
+        ),
+        (
+            ["a/b", "--server", "http://127.0.0.1:9"],
+            3,
+            "Check the address and that the extender is running",
+        ),
         (["a/b", "--server", "127.0.0.1:9"], 2, "is no URL"),
     ],
 )

@@ -44,7 +44,7 @@ def test_a_call_lasts_no_longer_than_the_budget() -> None:
         )
 
     assert report.stuck[0].message == (
-        "extender budget exhausted: 0.03 s are spent on calls; allow more with --extender-budget"
+        "extender budget exhausted: calls took 0.03 s; raise --extender-budget"
     )
     assert report.extenders[0].is_missing
 
@@ -64,7 +64,7 @@ def test_no_more_calls_are_made_than_allowed() -> None:
             "0/1 nodes are available: 1 no licence left. preemption: "
             "0/1 nodes are available: 1 No preemption victims found for incoming pod."
         ),
-        "extender budget exhausted: 6 calls are made; allow more with --extender-max-calls",
+        "extender budget exhausted: 6 calls were made; raise --extender-max-calls",
     }
 
 
@@ -120,7 +120,7 @@ def test_without_a_ca_nothing_is_checked_and_that_is_a_problem() -> None:
     (problem,) = report.problems
     assert len(report.fitting) == 1
     assert problem.field == "extenders[0].enableHTTPS"
-    assert "certificate is not checked" in problem.message
+    assert "certificate is not verified" in problem.message
 
 
 def test_without_a_ca_nobody_is_called_if_tls_is_strict() -> None:

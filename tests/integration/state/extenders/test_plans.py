@@ -172,7 +172,7 @@ def test_the_extender_of_the_device_families_is_never_called() -> None:
     assert server.asked == []
     assert report.stuck[0].message.startswith("0/1 nodes are available: 1 node unregistered. ")
     assert [each.treatment for each in report.extenders] == ["Simulated"]
-    assert "Springtide's own rules answer in its place" in report.input.notes[0]
+    assert "which Springtide simulates itself" in report.input.notes[0]
 
 
 def test_without_calls_extenders_are_taken_to_agree_and_named() -> None:
@@ -191,15 +191,15 @@ def test_without_calls_extenders_are_taken_to_agree_and_named() -> None:
     ]
     assert report.input.notes == (
         (
-            "The scheduler extender http://every is not called, and taken to agree to every node "
-            "for 2 pods; --call-extenders asks it."
+            "The scheduler extender http://every is assumed to accept every node for 2 pods; use "
+            "--call-extenders to call it."
         ),
     )
 
 
 @pytest.mark.parametrize(
     ("documents", "words"),
-    [([], "the input has no KubeSchedulerConfiguration"), ([HEADER], "names none to call")],
+    [([], "the input has no KubeSchedulerConfiguration"), ([HEADER], "has none to call")],
 )
 def test_calls_that_find_nobody_are_told(documents: list[Any], words: str) -> None:
     sources = [InputSource("in", json.dumps(each).encode()) for each in [*documents, pod()]]
@@ -254,8 +254,8 @@ def test_one_that_may_be_ignored_is_passed_over_and_told() -> None:
     assert not extender.is_missing
     assert report.input.notes == (
         (
-            f"The scheduler extender {server.url}/licences/ failed once and was passed over, as its "
-            f"configuration allows (ignorable): failed filter with extender at URL "
-            f"{server.url}/licences/filter, code 500."
+            f"The scheduler extender {server.url}/licences/ failed once and was skipped, because "
+            f"it is ignorable: failed filter with extender at URL {server.url}/licences/filter, "
+            "code 500."
         ),
     )

@@ -57,8 +57,11 @@ def test_nothing_is_said_of_what_nobody_published() -> None:
 @pytest.mark.parametrize(
     ("terms", "why"),
     [
-        (RunConditions(seeds=range(42, 44), tune=1.3, gpus=GPUS), "published for 10 seeds"),
-        (RunConditions(seeds=range(42, 52), tune=1.0, gpus=GPUS), "published for --tune 1.3"),
+        (RunConditions(seeds=range(42, 44), tune=1.3, gpus=GPUS), "published results use 10 seeds"),
+        (
+            RunConditions(seeds=range(42, 52), tune=1.0, gpus=GPUS),
+            "published results use --tune 1.3",
+        ),
         (RunConditions(seeds=range(42, 52), tune=1.3, gpus=12), "these nodes have 12"),
     ],
 )
@@ -82,7 +85,7 @@ def test_a_violation_fails_the_invariants_of_its_trace() -> None:
         ("invariants on default", "failed"),
         ("invariants on other", "passed"),
     ]
-    assert found[0].text == "1 of 2 runs break one, first bestfit: arrival 7: too much"
+    assert found[0].text == "1 of 2 runs violate an invariant; first bestfit: arrival 7: too much"
 
 
 @pytest.mark.parametrize(("mine", "state"), [(94.5, "passed"), (94.49, "failed")])
@@ -98,7 +101,7 @@ def test_ours_is_not_compared_where_it_did_not_run() -> None:
     found = list(checks.check_baseline(aggregate_runs([reported("first-fit", at_130=94.5)])))
 
     assert [(each.state, each.text) for each in found] == [
-        ("skipped", "both have to run: --policy prod,first-fit")
+        ("skipped", "requires both policies: --policy prod,first-fit")
     ]
 
 

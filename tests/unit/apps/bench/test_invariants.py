@@ -51,10 +51,10 @@ def test_a_run_that_is_right_has_no_violation() -> None:
     ("changes", "told"),
     [
         ({"labels": {"q1": 1.0}}, "the labels add up to 1.0"),
-        ({"failed_by_class": {"cpu": 10_000}}, "the classes add up to another number"),
+        ({"failed_by_class": {"cpu": 10_000}}, "the per-class counts differ"),
         ({"cpu_used_milli": 1}, "the CPU or memory in use is miscounted"),
         ({"memory_used_mib": 1}, "the CPU or memory in use is miscounted"),
-        ({"gpus_touched": 1}, "GPUs hold something, 1 are told"),
+        ({"gpus_touched": 1}, "GPUs are in use, but 1 are reported"),
     ],
 )
 def test_sums_that_are_wrong_are_noticed(changes: dict[str, Any], told: str) -> None:
@@ -87,7 +87,8 @@ def test_a_fragment_that_cannot_be_is_noticed_where_it_is(frag_milli: float) -> 
     found = first_violation(workload, msgspec.structs.replace(run, frag_milli=column))
 
     assert found is not None
-    assert found.startswith("arrival 2: of ")
+    assert found.startswith("arrival 2: ")
+    assert "milli-GPUs are fragmented" in found
 
 
 def pod(name: str, *, gpus: int = 1, gpu_milli: int = 600, cpu_milli: int = 1000) -> TracePod:
@@ -116,7 +117,7 @@ def test_a_gpu_that_holds_too_much_is_noticed() -> None:
     found = moved(pod("x"), pod("y"), to="a", devices=(0,))
 
     assert found is not None
-    assert found.endswith("its GPU holds more than a whole one, or too many pods")
+    assert found.endswith("its GPU is overcommitted or has too many pods")
 
 
 def test_a_gpu_that_more_pods_have_than_may_is_noticed() -> None:
@@ -133,7 +134,7 @@ def test_a_pod_may_be_refused_where_no_gpu_takes_more_pods() -> None:
     found = moved(pod("x"), to="nowhere", pods_a_gpu=0)
 
     # The sums of the run are those of one that was placed.
-    assert found == "arrival 0: the GPU milli that arrived or are used are miscounted"
+    assert found == "arrival 0: the requested or used milli-GPUs are miscounted"
 
 
 def test_a_node_that_holds_too_much_is_noticed() -> None:
@@ -142,7 +143,7 @@ def test_a_node_that_holds_too_much_is_noticed() -> None:
     found = moved(*wide, to="a")
 
     assert found is not None
-    assert found.endswith("its node holds more CPU, memory or pods than it has")
+    assert found.endswith("its node is overcommitted on CPU, memory or pods")
 
 
 @pytest.mark.parametrize("devices", [(), (0, 1), (0, 0)])
@@ -150,27 +151,27 @@ def test_a_pod_with_another_number_of_gpus_is_noticed(devices: tuple[int, ...]) 
     asked = 1 if len(set(devices)) != 1 else 2
     found = moved(pod("x", gpus=asked, gpu_milli=1000), to="a", devices=devices)
 
-    assert found == (f"arrival 0, pod x: it asks for {asked} GPUs and has {list(devices)}")
+    assert found == (f"arrival 0, pod x: it requests {asked} GPUs but has {list(devices)}")
 
 
 def test_a_gpu_that_is_not_there_is_noticed() -> None:
     found = moved(pod("x"), to="b", devices=(1,))
 
     assert found is not None
-    assert "of which the node lacks some" in found
+    assert "some of which the node lacks" in found
 
 
 def test_a_model_that_the_pod_does_not_take_is_noticed() -> None:
     found = moved(pod("x"), to="b", devices=(0,))
 
-    assert found == "arrival 0, pod x: it takes no P100"
+    assert found == "arrival 0, pod x: it does not accept model P100"
 
 
 def test_a_pod_that_was_refused_and_fits_is_noticed() -> None:
     found = moved(pod("x"), to="nowhere")
 
     assert found is not None
-    assert found.startswith("arrival 0, pod x: it was refused, and fits the node of rank ")
+    assert found.startswith("arrival 0, pod x: it was rejected but fits the node of rank ")
 
 
 def test_an_arrival_that_is_lost_is_noticed() -> None:
@@ -178,4 +179,4 @@ def test_an_arrival_that_is_lost_is_noticed() -> None:
 
     found = first_violation(workload, msgspec.structs.replace(run, nodes=run.nodes[:1]))
 
-    assert found == "2 pods came, 1 were placed or failed"
+    assert found == "2 pods arrived, but 1 were placed or failed"

@@ -34,7 +34,9 @@ def test_one_other_node_or_gpu_fails_and_is_shown(cells: tuple[str, ...]) -> Non
 
 
 def test_a_recording_of_another_length_fails() -> None:
-    assert states(("a:0-1",), PLACED) == [("failed", "1 pods came, 3 placements are recorded")]
+    assert states(("a:0-1",), PLACED) == [
+        ("failed", "1 pods arrived, but 3 placements are recorded")
+    ]
 
 
 def test_nothing_is_said_where_nothing_is_recorded() -> None:
@@ -66,9 +68,9 @@ def test_numbers_as_printed_pass() -> None:
 @pytest.mark.parametrize(
     ("changes", "told"),
     [
-        ({"failed": 2533}, "2,533 failed for 2,532"),
-        ({"frag_pct_of_capacity": 4.6951}, "fragment 4.6951% for 4.69%"),
-        ({"alloc_pct": dict.fromkeys(map(str, PRINTED_AT))}, "None at 90% for 89.98"),
+        ({"failed": 2533}, "2,533 failed, expected 2,532"),
+        ({"frag_pct_of_capacity": 4.6951}, "fragmentation 4.6951%, expected 4.69%"),
+        ({"alloc_pct": dict.fromkeys(map(str, PRINTED_AT))}, "None at 90%, expected 89.98"),
     ],
 )
 def test_numbers_that_are_not_as_printed_fail(changes: dict[str, float], told: str) -> None:

@@ -101,7 +101,7 @@ def test_what_is_wrong_with_a_trace_is_told_before_anybody_works() -> None:
 
 
 def test_more_runs_than_a_sweep_may_have_are_refused() -> None:
-    with pytest.raises(TooManyRunsError, match="Give fewer seeds"):
+    with pytest.raises(TooManyRunsError, match="Use fewer seeds"):
         run(request("fgd", "random", seeds=range(60_000)), Idle())
 
 

@@ -160,7 +160,7 @@ def test_an_api_server_that_says_nothing_is_waited_for_only_so_long() -> None:
         for _, outcome in heard.outcomes:
             assert isinstance(outcome, CommandFailed)
             assert outcome.fault is FailureKind.OTHER
-            assert "no answer within" in outcome.message
+            assert "did not respond within" in outcome.message
 
     run(work())
 

@@ -110,7 +110,7 @@ def test_pods_that_claim_devices_are_counted_and_not_asked_about() -> None:
     given_one = only(report(node(), manifests=[claiming]))
 
     assert answer.asks == ()
-    assert "1 pod claims devices (resourceClaims) and is not asked about." in answer.input.notes
+    assert "1 pod claims devices (resourceClaims) and is not evaluated." in answer.input.notes
     assert given_one.denied.startswith("it claims devices")
 
 
@@ -184,13 +184,13 @@ def test_an_ask_is_written_with_short_or_long_names(ask: str, more: int) -> None
 @pytest.mark.parametrize(
     ("ask", "message"),
     [
-        ("gpumm=1", "there is no resource gpumm. Did you mean gpumem?"),
-        ("cpu", "'cpu' is no NAME=AMOUNT, such as cpu=4."),
+        ("gpumm=1", "unknown resource gpumm. Did you mean gpumem?"),
+        ("cpu", "expected NAME=AMOUNT, such as cpu=4; got 'cpu'."),
         ("cpu=many", 'Quantity "many" is malformed'),
-        ("cpu=-1", "cpu=-1 is negative"),
-        ("", "asks for nothing"),
-        ("type=a10", "asks for nothing"),
-        ("gpu=1,type=h100", "no device has a type with 'h100'; there are NVIDIA-A10."),
+        ("cpu=-1", "cpu=-1 must not be negative"),
+        ("", "requests no resources"),
+        ("type=a10", "requests no resources"),
+        ("gpu=1,type=h100", "no device type contains 'h100'; available types: NVIDIA-A10."),
     ],
 )
 def test_an_ask_that_makes_no_sense_is_answered_with_the_remedy(ask: str, message: str) -> None:

@@ -196,14 +196,14 @@ def test_a_resource_left_out_of_the_configuration_is_blamed_and_no_node() -> Non
     assert sum(len(item.pods) for item in asked) == 37
     assert {item.remedy for item in asked} == {
         (
-            "The scheduler's configuration is in the way, not a lack of nodes: no node has "
-            "nvidia.com/gpumem-percentage, and no extender manages it in the scheduler's place. "
-            "Add it to managedResources of the extender, with ignoredByScheduler: true."
+            "Blocked by the scheduler configuration, not by capacity: no node has "
+            "nvidia.com/gpumem-percentage, and no extender manages it. Add it to managedResources "
+            "of the extender, with ignoredByScheduler: true."
         )
     }
     assert {item.closest for item in asked} == {None}
     assert report.summary.endswith(
-        "37 of them wait for a change of the scheduler's configuration, not for a node."
+        "37 of them wait for a scheduler configuration change, not for a node."
     )
     others = [item for item in report.stuck if item not in asked]
     assert {item.remedy for item in others} == {""}

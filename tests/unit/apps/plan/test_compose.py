@@ -48,13 +48,13 @@ def planned(*documents: Json, cores_max: int = 0, raises: bool = False) -> PlanR
     [
         (
             {"name": "g", "minSize": 3},
-            "the only group that helps; 2 more than the pods need, because it has at least 3",
+            "the only group that helps; 2 more than the pods need, because its minimum size is 3",
         ),
         (
             {"name": "g", "zeroOrMax": True},
             (
-                "the only group that helps; 4 more than the pods need, "
-                "because it has either no node or all 5"
+                "the only group that helps; 4 more than the pods need, because it scales only to 0 "
+                "or 5 nodes"
             ),
         ),
     ],
@@ -70,11 +70,11 @@ def test_a_group_is_raised_as_far_as_limits_allow_and_says_so() -> None:
     report = planned(groups({"name": "g", "minSize": 3}), cores_max=8, raises=True)
 
     assert report.summary == (
-        "No pod is waiting for a node. Adding 2 nodes to g is only for its minimum size."
+        "No pod is pending. The plan adds 2 nodes to g only to reach its minimum size."
     )
     assert report.groups[0].why == (
-        "raised to its minimum size of 3, but not all the way: "
-        'exceeded quota: "cluster-wide", resources: cpu (8 of 8 left, a new node has 4)'
+        'raised to its minimum size of 3, but only partly: exceeded quota: "cluster-wide", '
+        "resources: cpu (8 of 8 left, a new node has 4)"
     )
 
 
@@ -94,8 +94,8 @@ def test_several_groups_are_raised_beside_the_growth_for_pods() -> None:
     report = planned(groups(*named), *pods(1), raises=True)
 
     assert report.summary == (
-        "1 pod is pending. Adding 1 node to a lets it run. "
-        "Adding 1 node to b and 1 node to c is only for their minimum sizes."
+        "1 pod is pending. Adding 1 node to a lets it run. The plan adds 1 node to b and 1 node to "
+        "c only to reach their minimum sizes."
     )
 
 

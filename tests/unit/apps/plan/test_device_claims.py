@@ -257,10 +257,10 @@ def test_extended_resources_are_served_by_devices() -> None:
 @pytest.mark.parametrize(
     ("source", "reason"),
     [
-        (MINE, 'waits for its claims: could not find ResourceClaim "default/mine"'),
+        (MINE, 'is waiting for its claims: could not find ResourceClaim "default/mine"'),
         (
             {"resourceClaimTemplateName": "other"},
-            'waits for its claims: pod "default/p": ResourceClaim not created yet',
+            'is waiting for its claims: pod "default/p": ResourceClaim not created yet',
         ),
     ],
 )
@@ -297,6 +297,6 @@ def test_what_is_missing_to_judge_claims_is_told(
 
     problem, incomplete = report.problems
     assert incomplete.is_blocking
-    assert f"the input has {missing}. Claims of devices are not looked at" in problem.message
+    assert f"the input has {missing}. Add these objects to evaluate the claims" in problem.message
     assert len(report.fitting) == 3
     assert [each.field for each in report.not_evaluated] == ["resourceClaims"]

@@ -59,8 +59,8 @@ def test_a_gang_that_is_short_is_told_in_the_summary() -> None:
     report = reported(members(4), pod_group(4))
 
     assert report.summary == (
-        "4 pods are pending. The gang default/train is short by 2, so that nothing is planned for "
-        "its 4 pods."
+        "4 pods are pending. The gang default/train is short by 2, so nothing is planned for its 4 "
+        "pods."
     )
     assert not report.is_satisfied
     assert report.stuck == ()
@@ -73,23 +73,23 @@ def test_several_gangs_are_told_together() -> None:
     report = reported(pods, *(pod_group(4, name) for name in names))
 
     assert report.summary.endswith(
-        "Of the gangs, default/a is short by 2, default/b is short by 2, default/c is short by 2 and "
-        "2 other gangs fall short too, so that nothing is planned for their 20 pods."
+        "Of the gangs, default/a is short by 2, default/b is short by 2, default/c is short by 2 "
+        "and 2 other gangs fall short too, so nothing is planned for their 20 pods."
     )
 
 
 def test_a_gang_that_gets_its_places_needs_no_sentence() -> None:
     report = reported(members(2), pod_group(2))
 
-    assert report.summary == "2 pods are pending. 2 pods already fit the nodes that are there."
-    assert (only(report).is_met, only(report).why) == (True, "has enough places")
+    assert report.summary == "2 pods are pending. 2 pods already fit existing nodes."
+    assert (only(report).is_met, only(report).why) == (True, "reaches its minimum")
     assert report.is_satisfied
 
 
 def test_further_pods_that_fit_nowhere_are_counted() -> None:
     report = reported(members(3), pod_group(2))
 
-    assert only(report).why == "has enough places; 1 further pod fits nowhere"
+    assert only(report).why == "reaches its minimum; 1 further pod fits nowhere"
     assert [item.pods for item in report.stuck] == [("default/train-2",)]
 
 

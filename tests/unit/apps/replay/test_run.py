@@ -115,7 +115,9 @@ def test_a_pod_that_names_its_policy_is_placed_by_it_and_counted() -> None:
 
     assert report.is_same
     assert run_of(report, "binpack/spread").nodes_in_use == 2
-    assert "2 pods name policies in annotations, which count under every policy." in notes(report)
+    assert "2 pods name policies in annotations, which override the replayed policies." in notes(
+        report
+    )
 
 
 def test_pods_that_no_node_could_take_have_a_reason_too() -> None:
@@ -181,7 +183,7 @@ def test_the_record_is_compared_with_unless_told_otherwise() -> None:
     assert [each.positions for each in other.decisions[1].devices] == [(1,)]
     assert run_of(report, "recorded").emptied == ("a",)
     assert report.summary.endswith(
-        "In the record, as many pods are placed and as many nodes are in use."
+        "In the recorded placement, as many pods are placed and as many nodes are in use."
     )
 
 
@@ -207,14 +209,14 @@ def test_without_devices_in_the_record_only_nodes_are_compared() -> None:
     ids=["against", "policy"],
 )
 def test_a_record_that_is_not_there_cannot_be_compared_with(request_: ReplayRequest) -> None:
-    with pytest.raises(InvalidInputError, match="nothing is recorded to compare with"):
+    with pytest.raises(InvalidInputError, match="no recorded placement to compare with"):
         run_replay(*pair(), pods=[ONE], request=request_)
 
 
 def test_the_record_is_not_compared_with_itself() -> None:
     request = ReplayRequest(policy="recorded", against="recorded")
 
-    with pytest.raises(InvalidInputError, match="does not differ from itself"):
+    with pytest.raises(InvalidInputError, match="cannot both be 'recorded'"):
         run_replay(*pair(), pods=[running("a", ONE)], request=request)
 
 
@@ -250,7 +252,7 @@ def test_pods_of_nodes_stay_and_keep_what_they_hold() -> None:
     assert run_of(report, "binpack/spread").reasons == (
         ReasonPods(reason="Insufficient cpu", pods=1),
     )
-    assert "2 pods are of DaemonSets or static and stay on their nodes." in notes(report)
+    assert "2 pods are DaemonSet or static pods and stay on their nodes." in notes(report)
 
 
 def test_finished_pods_are_left_out() -> None:
@@ -259,7 +261,7 @@ def test_finished_pods_are_left_out() -> None:
     report = run_replay(node("a"), pods=[over, pod("web", cpu=8)])
 
     assert (report.pods, run_of(report, "binpack/spread").placed) == (1, 1)
-    assert "1 pod is finished and is left out." in notes(report)
+    assert "1 pod is finished and is skipped." in notes(report)
 
 
 def test_pods_that_run_and_claim_devices_stay() -> None:
@@ -278,7 +280,7 @@ def test_pods_that_wait_for_something_else_are_left_out_with_the_reason() -> Non
     report = run_replay(*pair(), pods=[replace(ONE, spec=spec), doomed])
 
     assert {each.pod: each.reason for each in report.apart} == {
-        "default/one": "waits for scheduling gates: quota",
+        "default/one": "is blocked by scheduling gates: quota",
         "default/doomed": "is being deleted",
     }
     assert report.pods == 0
@@ -305,15 +307,15 @@ def test_pods_without_devices_stay_if_wanted() -> None:
     report = run_replay(*pair(), pods=pods, manifests=[pod("batch", cpu=1)], request=request)
 
     assert report.pods == 1
-    assert "1 pod asks for no devices and stays on its node." in notes(report)
-    assert "3 pods ask for no devices and are left out." in notes(report)
+    assert "1 pod requests no devices and stays on its node." in notes(report)
+    assert "3 pods request no devices and are skipped." in notes(report)
     assert "--devices-only" not in notes(report)
 
 
 def test_pods_without_devices_are_said_to_get_the_first_node() -> None:
     report = run_replay(*pair(), pods=[pod("web", cpu=1)])
 
-    assert "1 pod asks for no devices: binpack and spread go by devices" in notes(report)
+    assert "1 pod requests no devices: binpack and spread score only devices" in notes(report)
 
 
 def test_a_manifest_comes_as_admission_would_store_it() -> None:
@@ -330,4 +332,4 @@ def test_gangs_are_not_kept_together_and_the_answer_says_so() -> None:
     report = run_replay(node(), pods=pods)
 
     assert run_of(report, "binpack/spread").placed == 1
-    assert "2 pods of gangs are placed one by one, as if they were in none." in notes(report)
+    assert "2 pods in gangs are placed individually, without gang scheduling." in notes(report)

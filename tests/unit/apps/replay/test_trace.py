@@ -119,5 +119,5 @@ def test_departures_need_times() -> None:
 def test_the_answer_says_what_a_gpu_is_taken_for() -> None:
     report = replayed(pod("a"))
 
-    assert "a MiB is a thousandth of it" in " ".join(report.input.notes)
+    assert "1 MiB is one milli-GPU" in " ".join(report.input.notes)
     assert (report.input.nodes, report.input.pods) == (1, 1)

@@ -76,7 +76,7 @@ def test_a_namespace_that_is_called_like_a_kind_can_be_named() -> None:
         ),
         (
             "x/y",
-            "There is no pod x/y in the input. Name one as NAMESPACE/NAME; it has default/train-0.",
+            "There is no pod x/y in the input. Use NAMESPACE/NAME; the input has default/train-0.",
         ),
     ],
 )
@@ -88,7 +88,7 @@ def test_a_name_that_nobody_has_is_answered_with_the_nearest(name: str, sentence
 
 
 def test_an_input_without_pods_says_so() -> None:
-    with pytest.raises(UnknownPodError, match="it has no pod at all"):
+    with pytest.raises(UnknownPodError, match="the input has no pods"):
         answered(names=PodSelection(pods=("a/b",)))
 
 
@@ -153,7 +153,7 @@ def test_a_pod_that_has_ended_is_told() -> None:
     report = answered(ended, names=PodSelection(pods=("e",)))
 
     assert only(report).state is State.FINISHED
-    assert only(report).answer == "It has finished on node n1 (Failed), and holds nothing any more."
+    assert only(report).answer == "It has finished on node n1 (Failed) and uses no resources."
     assert report.fits
 
 
@@ -165,8 +165,8 @@ def test_a_gated_pod_does_not_fit_but_is_held_against_the_nodes() -> None:
 
     assert only(report).state is State.GATED
     assert only(report).chain == (
-        "It waits for scheduling gates: wait. Without them it would fit on 1 of 1 node: n1. "
-        "Smallest change: remove the scheduling gates wait; then n1 takes it."
+        "It is blocked by scheduling gates: wait. Without them it would fit on 1 of 1 node: n1. "
+        "Smallest change: remove the scheduling gates wait; then it fits on n1."
     )
     assert not report.fits
 
@@ -181,7 +181,7 @@ def test_the_place_that_is_kept_for_a_nominated_pod_is_free_to_it() -> None:
         ("default/n",): True,
     }
     assert report.pods[1].state is State.NOMINATED
-    assert report.pods[1].answer.startswith("It waits for node n1, to which the scheduler")
+    assert report.pods[1].answer.startswith("It is nominated to node n1.")
 
 
 def test_a_pod_that_is_being_deleted_needs_no_node() -> None:
@@ -221,9 +221,9 @@ def test_the_chain_is_the_answer_the_reasons_and_the_smallest_change() -> None:
     report = answered(pod("p", cpu=2), nodes=nodes)
 
     assert only(report).chain == (
-        "It fits on none of the 3 nodes. On 2 nodes: cpu: largest free is 1 of 1, 2 asked. "
-        "On node n3: not tolerated: team:NoSchedule. "
-        "Smallest change: tolerate the taint team:NoSchedule; then n3 takes it."
+        "It fits on none of the 3 nodes. On 2 nodes: cpu: largest free is 1 of 1, 2 asked. On node "
+        "n3: not tolerated: team:NoSchedule. Smallest change: tolerate the taint team:NoSchedule; "
+        "then it fits on n3."
     )
 
 
@@ -246,7 +246,7 @@ def test_where_nothing_helps_the_chain_says_so() -> None:
 
     report = answered(pod("p", cpu=2, memory="1Gi"), nodes=nodes)
 
-    assert only(report).chain.endswith("None of the changes that were tried helps alone.")
+    assert only(report).chain.endswith("No single change was found that lets it fit.")
     assert only(report).changes == ()
 
 
@@ -335,8 +335,8 @@ def test_a_pod_that_fits_is_not_started_while_its_gang_is_short() -> None:
     assert answer.verdicts[0].fits
     assert answer.gang == GangPlaces(name="default/train", minimum=3, running=2, short_by=1)
     assert answer.answer.endswith(
-        "Its gang default/train is short by 1: 2 of at least 3 pods have places on these nodes, and "
-        "none is started before all of these are there."
+        "Its gang default/train is short by 1: 2 of at least 3 pods fit the existing nodes, and "
+        "none starts until the minimum fits."
     )
 
 
@@ -345,7 +345,7 @@ def test_a_gang_that_has_its_places_is_in_nobodys_way() -> None:
 
     assert report.fits
     assert only(report).answer.endswith(
-        "Of its gang default/train, 2 of at least 2 pods have places on these nodes."
+        "In its gang default/train, 2 of at least 2 pods fit the existing nodes."
     )
 
 
@@ -369,5 +369,5 @@ def test_a_pod_that_fits_is_told_that_others_wait_too() -> None:
     alone = answered(pod("a"), names=names)
     beside = answered(pod("a"), pod("b"), names=names)
 
-    assert not any("wait" in note for note in alone.input.notes)
-    assert any("1 other pod waits too" in note for note in beside.input.notes)
+    assert not any("pending" in note for note in alone.input.notes)
+    assert any("1 other pod is also pending" in note for note in beside.input.notes)

@@ -77,7 +77,7 @@ def test_the_answer_comes_first_and_the_timing_last() -> None:
     text = lines(report(ask()))
 
     assert text[0] == "1 of 2 devices is unused."
-    assert text[-1] == "Read 3 objects in 0.08 s. Answered in 0.02 s."
+    assert text[-1] == "Read 3 objects in 0.08 s. Evaluated in 0.02 s."
 
 
 def test_nodes_that_could_never_take_a_pod_end_nothing() -> None:
@@ -132,7 +132,7 @@ def test_the_ladder_is_a_row_a_device_type() -> None:
 
     text = lines(report(*steps))
 
-    start = text.index("MORE PODS WITH  1/2 OF ONE  1 WHOLE")
+    start = text.index("MORE PODS WITH  1/2 DEVICE  1 WHOLE")
     assert text[start + 1 : start + 3] == ["A10             8           4", "H100" + " " * 24 + "2"]
 
 
@@ -147,7 +147,7 @@ def test_problems_are_counted() -> None:
         input=InputReport(objects=1, kinds={}, nodes=0, pods=0, skipped=1),
     )
 
-    assert "(1 problem: Node n; --warnings says more)" in lines(answer)[-1]
+    assert "(1 problem: Node n; see --warnings)" in lines(answer)[-1]
 
 
 @pytest.mark.parametrize("width", [60, 80, 160])
@@ -188,7 +188,7 @@ def test_the_drawing_is_well_formed_and_says_what_it_shows() -> None:
 
     texts = ["".join(each.itertext()) for each in root.iter("{http://www.w3.org/2000/svg}text")]
     assert root.tag == "{http://www.w3.org/2000/svg}svg"
-    assert root.findtext("{http://www.w3.org/2000/svg}title") == "Occupancy of devices"
+    assert root.findtext("{http://www.w3.org/2000/svg}title") == "Device usage"
     assert "a&b: 2 × A<10 on 1 node" in texts
     assert {"in use", "devices by free memory", "0%", "100%", "25%"} <= set(texts)
 
@@ -273,7 +273,7 @@ def test_the_drawing_is_written_beside_the_answer(capsys: Captured, tmp_path: Pa
     ("arguments", "sentence"),
     [
         (["--ask", "gpumm=1"], "Did you mean gpumem?"),
-        (["--chart", "-o", "json"], "does not go with -o json"),
+        (["--chart", "-o", "json"], "cannot be combined with -o json"),
         (["-o", "tabel"], "Did you mean table?"),
         (["--about", "lader"], "Did you mean ladder?"),
         (["--max-asks", "-1"], "-1"),

@@ -133,7 +133,7 @@ def test_stuck_pods_name_the_closest_group_and_the_nodes_there_are() -> None:
         "t/big-0 fits nowhere. Closest is a: 8/8 CardInsufficientMemory, 90000 MiB asked."
     )
     assert text[at + 1] == (
-        "  The nodes that are there: 0/2 nodes are available: 2 8/8 CardInsufficientMemory."
+        "  Existing nodes: 0/2 nodes are available: 2 8/8 CardInsufficientMemory."
     )
 
 
@@ -148,7 +148,7 @@ def test_many_kinds_of_stuck_pods_are_counted_beyond_the_first() -> None:
 
     text = lines(report(stuck=kinds))
 
-    assert "2 more pods in 2 further kinds fit nowhere; -o wide lists them." in text
+    assert "2 more pods in 2 classes fit nowhere; -o wide lists them." in text
     assert len(lines(report(stuck=kinds), TableStyle(is_wide=True))) > len(text)
 
 
@@ -161,13 +161,13 @@ def test_long_tables_end_in_a_count() -> None:
 
 
 def test_pods_that_wait_for_something_else_are_told_apart() -> None:
-    apart = (ApartPod(pod="t/gated", reason="waits for scheduling gates: quota"),)
+    apart = (ApartPod(pod="t/gated", reason="is blocked by scheduling gates: quota"),)
 
     text = lines(report(apart=apart))
 
     assert text[2:4] == [
-        "LEFT OUT  BECAUSE IT",
-        "t/gated   waits for scheduling gates: quota",
+        "SKIPPED  REASON",
+        "t/gated  is blocked by scheduling gates: quota",
     ]
 
 
@@ -183,8 +183,8 @@ def test_fields_that_no_rule_reads_are_told_with_their_rule() -> None:
     short, wide = lines(answer), lines(answer, TableStyle(is_wide=True))
 
     sentence = (
-        "Not looked at: topologySpreadConstraints of 3 pods. This version does not apply "
-        "PodTopologySpread; the scheduler may refuse a node that is counted on here."
+        "Not evaluated: topologySpreadConstraints of 3 pods. This version does not apply "
+        "PodTopologySpread; the scheduler may reject a node that this result relies on."
     )
     assert sentence in short
     assert not any("InterPodAffinity" in line for line in short)
@@ -199,8 +199,8 @@ def test_claims_that_are_not_looked_at_are_missing_in_the_input() -> None:
     text = lines(report(not_evaluated=(claims,)))
 
     assert (
-        "Not looked at: volumes.persistentVolumeClaim of 1 pod. The input lacks claims that "
-        "VolumeBinding needs; the scheduler may refuse a node that is counted on here."
+        "Not evaluated: volumes.persistentVolumeClaim of 1 pod. The input lacks claims that "
+        "VolumeBinding needs; the scheduler may reject a node that this result relies on."
     ) in text
 
 
@@ -211,8 +211,8 @@ def test_one_problem_is_named_and_many_are_counted() -> None:
     two = lines(report(problems=(problem, problem)))[-1]
     told = lines(report(problems=(problem, problem)), TableStyle(has_warnings=True))[-1]
 
-    assert "(1 problem: Node n; --warnings says more)" in one
-    assert "(2 problems; --warnings says more)" in two
+    assert "(1 problem: Node n; see --warnings)" in one
+    assert "(2 problems; see --warnings)" in two
     assert "(2 problems)" in told
 
 
@@ -261,15 +261,15 @@ def gang(name: str, *, running: int, minimum: int, why: str) -> GangReport:
 def test_gangs_that_are_short_come_first() -> None:
     answer = report(
         gangs=(
-            gang("team/met", running=3, minimum=2, why="has enough places"),
+            gang("team/met", running=3, minimum=2, why="reaches its minimum"),
             gang("team/short", running=6, minimum=8, why="short by 2"),
         )
     )
 
     assert section(lines(answer), "GANG") == [
-        "GANG        WOULD RUN  AT LEAST  WHY",
-        "team/short  6          8         short by 2",
-        "team/met    3          2         has enough places",
+        "GANG        WOULD RUN  MINIMUM  WHY",
+        "team/short  6          8        short by 2",
+        "team/met    3          2        reaches its minimum",
     ]
 
 

@@ -157,9 +157,9 @@ def test_a_group_is_captured_by_its_own_selector(tmp_path: Path, capsys: Capture
         (["-l", "pool=b"], "no node has the labels"),
         (["-l", "pool=="], "-l:"),
         (["-l", "pool>1"], "no node has the labels"),
-        (["--group", "g"], 'no node group is called "g"'),
-        (["-l", "pool=a", "--group", "g"], "exclude each other"),
-        (["--name", "x"], "--name names one profile"),
+        (["--group", "g"], 'unknown node group "g"'),
+        (["-l", "pool=a", "--group", "g"], "are mutually exclusive"),
+        (["--name", "x"], "--name applies to a single profile"),
         (["--by", "zone"], "has the label zone"),
         (["-l", "pool=a", "--homogeneity", "Strikt"], "Did you mean Strict?"),
         (["-l", "pool=a", "--name", "Not A Name"], "metadata.name"),
@@ -180,7 +180,7 @@ def test_nodes_without_devices_are_told(tmp_path: Path, capsys: Captured) -> Non
     code = run(["profile", "capture", written(tmp_path, node("n1", 0)), "-l", "pool=a"])
 
     assert code == 1
-    assert "of 1 node none is ready and has registered devices" in capsys.readouterr().err
+    assert "no ready node with a valid device registration among 1 node" in capsys.readouterr().err
 
 
 def test_a_check_without_profiles_is_wrong_usage_and_a_list_is_empty(
@@ -217,7 +217,7 @@ def test_profiles_of_no_use_are_listed_with_the_reason(tmp_path: Path, capsys: C
     assert code == 1
     assert {each["verdict"] for each in report["profiles"]} == {"Invalid"}
     assert {each["name"] for each in report["profiles"]} == {"a10", "other", "acme", "stored"}
-    assert report["summary"] == "4 device profiles: 4 cannot be used."
+    assert report["summary"] == "4 device profiles: 4 invalid."
     assert report["problems"] == []
 
 

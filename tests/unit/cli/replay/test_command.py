@@ -109,13 +109,19 @@ def test_the_exit_code_says_whether_anything_differs(capsys: Captured) -> None:
     [
         (["--policy", "binpak/spread"], "Did you mean binpack/spread?"),
         (["--against", "recordet"], "Did you mean recorded?"),
-        (["--against", "spread"], "'spread' is no policy. Write NODES/DEVICES with"),
-        (["--against", "fifo"], "'fifo' is no policy. Write NODES/DEVICES with binpack, spread,"),
-        (["--policy", "recorded"], "What is recorded does not differ from itself."),
-        (["--with-departures"], "--with-departures needs --trace"),
-        (["--trace", "nodes.csv"], "--trace needs --pods"),
-        (["--pods", "pods.csv"], "--pods needs --trace"),
-        (["--trace", "nodes.csv", "--pods", "pods.csv"], "--trace and other input exclude"),
+        (["--against", "spread"], "'spread' is not a valid policy. Use NODES/DEVICES with"),
+        (
+            ["--against", "fifo"],
+            "'fifo' is not a valid policy. Use NODES/DEVICES with binpack, spread,",
+        ),
+        (["--policy", "recorded"], "--policy and --against cannot both be 'recorded'."),
+        (["--with-departures"], "--with-departures requires --trace"),
+        (["--trace", "nodes.csv"], "--trace requires --pods"),
+        (["--pods", "pods.csv"], "--pods requires --trace"),
+        (
+            ["--trace", "nodes.csv", "--pods", "pods.csv"],
+            "--trace and other input are mutually exclusive",
+        ),
         (["--limit", "-1"], "--limit"),
         (["-o", "jsn"], "Did you mean json?"),
         (["--polcy", "recorded"], "--policy"),
@@ -139,7 +145,7 @@ def test_manifests_alone_have_no_record(tmp_path: Path, capsys: Captured) -> Non
     code = run(["replay", str(path)])
 
     assert code == 2
-    assert "Name two policies: --policy binpack/spread --against" in capsys.readouterr().err
+    assert "Pass two policies: --policy binpack/spread --against" in capsys.readouterr().err
 
 
 def test_there_are_as_many_policies_as_pairs_of_words_and_the_record() -> None:
@@ -214,7 +220,7 @@ def test_no_pods_are_listed_if_none_are_wanted() -> None:
     text = lines(report(difference("t/a")), ReplayStyle(limit=0))
 
     assert "... and 1 more; --limit or -o wide lists them." in text
-    assert not any("POD THAT DIFFERS" in line for line in text)
+    assert not any("DIFFERING POD" in line for line in text)
 
 
 def test_the_limit_holds_in_wide_too() -> None:
@@ -227,7 +233,7 @@ def test_a_refused_pod_says_why_and_wide_says_all_of_it() -> None:
     refusals = (LimitReport(reason="Insufficient cpu", nodes=2), LimitReport(reason="X", nodes=1))
     answer = report(difference("t/a", node="", reason="Insufficient cpu", refusals=refusals))
 
-    assert any(line.endswith("refused: Insufficient cpu on 2 nodes") for line in lines(answer))
+    assert any(line.endswith("rejected: Insufficient cpu on 2 nodes") for line in lines(answer))
     wide = lines(answer, ReplayStyle(is_wide=True))
     assert any(line.endswith("Insufficient cpu on 2 nodes, X on 1 node") for line in wide)
 
@@ -247,15 +253,15 @@ def test_emptied_nodes_are_named_up_to_a_bound() -> None:
 
     text = lines(report(emptied=emptied))
 
-    assert "second      n0 n1 n2 n3 n4 and 2 more" in text
+    assert "second  n0 n1 n2 n3 n4 and 2 more" in text
     wide = lines(report(emptied=emptied), ReplayStyle(is_wide=True))
-    assert "second      n0 n1 n2 n3 n4 n5 n6" in wide
+    assert "second  n0 n1 n2 n3 n4 n5 n6" in wide
 
 
 def test_pods_that_could_not_come_are_told_by_reason() -> None:
     apart = tuple(ApartPod(pod=f"t/{name}", reason="is being deleted") for name in "ab")
 
-    assert "t/a t/b   is being deleted" in lines(report(apart=apart))
+    assert "t/a t/b  is being deleted" in lines(report(apart=apart))
 
 
 # Traces
@@ -309,7 +315,7 @@ def test_a_trace_is_not_read_beside_a_cluster(
     code = run(["replay", *trace(tmp_path), *option])
 
     assert code == 2
-    assert "--trace and other input exclude each other" in capsys.readouterr().err
+    assert "--trace and other input are mutually exclusive" in capsys.readouterr().err
 
 
 def test_a_missing_file_of_a_trace_is_named(tmp_path: Path, capsys: Captured) -> None:
@@ -332,4 +338,4 @@ def test_a_trace_has_no_record(tmp_path: Path, capsys: Captured) -> None:
     code = run(["replay", *trace(tmp_path), "--against", "recorded"])
 
     assert code == 2
-    assert "nothing is recorded to compare with" in capsys.readouterr().err
+    assert "no recorded placement to compare with" in capsys.readouterr().err

@@ -38,7 +38,7 @@ def test_a_pod_that_runs_ends_with_0(capsys: Captured) -> None:
         (["why", "team-a/trian-0", "-f", WARM], "Did you mean team-a/train-0?"),
         (["why", "-l", "a==b==c", "-f", WARM], "-l a==b==c: "),
         (["why", "-l", "a=b", "-f", WARM], "No pod has labels that match 'a=b'."),
-        (["why", "a/b", "-l", "a=b", "-f", WARM], "Name pods or give -l, not both"),
+        (["why", "a/b", "-l", "a=b", "-f", WARM], "Pod names and -l are mutually exclusive"),
         (["why", "a/b", "-f", "nowhere"], "there is no such file or folder"),
         (["why", "a/b", "-f", WARM, "-o", "jsno"], "Did you mean json?"),
         (["wy"], "Did you mean why?"),

@@ -169,7 +169,7 @@ def test_the_smallest_change_comes_first() -> None:
     text = lines(answer(changes=(change("ask x: 1 instead of 2"), change("tolerate y"))))
 
     assert text[5:8] == [
-        "CHANGE    WHAT WOULD HELP        WHERE IT FITS THEN",
+        "CHANGE    WHAT WOULD HELP        THEN FITS ON",
         "smallest  ask x: 1 instead of 2  n-1",
         "or        tolerate y             n-1",
     ]
@@ -186,18 +186,18 @@ def test_many_groups_that_help_are_told_in_one_line() -> None:
     text = lines(answer(changes=[change("ask less"), *growing]))
 
     assert [line.split("  ")[0] for line in text[6:9]] == ["smallest", "or", "or"]
-    assert "add one to g-[1-5]" in text[8]
+    assert "add a node to g-[1-5]" in text[8]
 
 
 def test_where_nothing_helps_that_is_said() -> None:
-    assert "None of the changes that were tried helps alone." in lines(answer())
+    assert "No single change was found that lets it fit." in lines(answer())
 
 
 def test_a_remedy_stands_for_changes() -> None:
     text = lines(answer(remedy="Mend the configuration."))
 
     assert "Mend the configuration." in text
-    assert "None of the changes that were tried helps alone." not in text
+    assert "No single change was found that lets it fit." not in text
 
 
 def test_groups_that_do_not_help_say_why() -> None:
@@ -219,14 +219,14 @@ def test_groups_that_do_not_help_say_why() -> None:
 def test_the_words_of_the_scheduler_follow() -> None:
     text = lines(answer(message="0/2 nodes are available.", last_message="real"))
 
-    assert "  The scheduler says: real" in text
+    assert "  Scheduler message: real" in text
     assert not any("0/2 nodes" in line for line in text)
 
 
 def test_what_the_clusters_scheduler_said_is_told_where_nothing_is_in_the_way() -> None:
     text = lines(answer(fits=True, verdicts=(FITTING,), last_message="0/2 nodes are available."))
 
-    assert "  The cluster's scheduler said last: 0/2 nodes are available." in text
+    assert "  Last scheduler message: 0/2 nodes are available." in text
 
 
 def test_pods_that_need_no_node_stand_in_a_table_at_the_end() -> None:
@@ -244,5 +244,5 @@ def test_more_answers_than_fit_are_counted() -> None:
 
     short, wide = lines(*many), lines(*many, style=TableStyle(is_wide=True))
 
-    assert "2 more pods; -o wide tells all of them." in short
+    assert "2 more pods; -o wide lists them." in short
     assert sum("fits on none" in line for line in wide) == ROWS_MAX + 2

@@ -120,7 +120,11 @@ def test_templates_that_differ_in_name_alone_give_the_same_answer() -> None:
     ("templates", "status", "why"),
     [
         ([node("t"), node("t")], 422, "two have the name t"),
-        ([node("t", card(), standing=[short("s", gpu=1, gpumem=5)])], 422, "pods stand on it"),
+        (
+            [node("t", card(), standing=[short("s", gpu=1, gpumem=5)])],
+            422,
+            "the template has pods with devices",
+        ),
         ([{"node": {"metadata": {"name": 1}}}], 400, "templates[0].node cannot be read"),
     ],
 )
@@ -154,7 +158,7 @@ def test_bounds_of_an_estimate_are_told(bounds: SimulationBounds) -> None:
     answer = estimated(SessionCaller(bounds=bounds), node("a"), node("b"), pods=[(pod(), 10)])
 
     assert answer["status"] == 413
-    assert "are the most" in answer["detail"]
+    assert "; the limit is" in answer["detail"]
 
 
 def test_an_estimate_ends_in_time() -> None:
@@ -166,4 +170,4 @@ def test_an_estimate_ends_in_time() -> None:
 
     (only,) = answer["estimates"]
     assert (only["nodes"], only["limited"]) == (0, True)
-    assert only["left"][0]["reason"].startswith("the time for the estimate is over")
+    assert only["left"][0]["reason"].startswith("the estimate timed out")
