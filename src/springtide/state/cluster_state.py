@@ -76,7 +76,7 @@ def build_cluster_state(
 
     `namespace` restricts the pending pods. `probes` are the UIDs of hypothetical pods, which use no
     quota. `with_preferences` also indexes the pod labels and affinity terms that score plugins read.
-    Raises `InvalidInput` or `InvalidDocument` for an invalid device or scheduler configuration.
+    Raises `InvalidInputError` or `InvalidDocumentError` for an invalid device or scheduler configuration.
     """
     kinds = families_of(found, policies)
     selectors = CelEvaluator()

@@ -20,7 +20,7 @@ _RULES: Final = {
 
 
 class GroupVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Why one group does not take a pod."""
+    """Why a node group rejects a pod."""
 
     group: str
     reason: str

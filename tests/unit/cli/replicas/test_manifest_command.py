@@ -250,7 +250,7 @@ def test_two_configurations_are_one_too_many(tmp_path: Path, capsys: Captured) -
     path.write_text("kind: A\n---\nkind: B\n")
 
     assert run(["replicas", "manifest", "--config", str(path)]) == 2
-    assert "contains 2 documents; expected exactly one" in capsys.readouterr().err
+    assert "holds 2 documents; write exactly one" in capsys.readouterr().err
 
 
 def test_the_words_of_options_are_those_that_are_known() -> None:
