@@ -2,7 +2,7 @@
 
 `filter` and `estimate` are stateless. `session` opens a session for a `with` block, in which `fork`
 starts changes that are rolled back unless committed. Responses are `wire.simulation` records;
-failures raise `SimulationClientError`. Retries are always safe, because mutations carry an
+failures raise `SimulationFault`. Retries are always safe, because mutations carry an
 operation ID.
 
     server = Server(url="https://springtide:9444", ca_file="ca.crt", token_file="token")
@@ -16,10 +16,10 @@ from springtide.client.errors import (
     BadRequestError,
     DeadlineExceededError,
     OverloadedError,
-    ProblemError,
+    ProblemFault,
     ServiceUnreachableError,
     SessionGoneError,
-    SimulationClientError,
+    SimulationFault,
     StaleRevisionError,
 )
 from springtide.client.server import Server
@@ -34,12 +34,12 @@ __all__ = [
     "Client",
     "DeadlineExceededError",
     "OverloadedError",
-    "ProblemError",
+    "ProblemFault",
     "Server",
     "ServiceUnreachableError",
     "Session",
     "SessionGoneError",
-    "SimulationClientError",
+    "SimulationFault",
     "StaleRevisionError",
     "copies_of",
 ]

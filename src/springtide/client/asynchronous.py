@@ -81,7 +81,7 @@ class AsyncClient:
                 await self.call(calls.close_call(opened.id))
 
     async def call(self, call: ApiCall[T]) -> T:
-        """Send a request with retries. Raises `SimulationClientError`."""
+        """Send a request with retries. Raises `SimulationFault`."""
         server = self._server
         steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
         step = next(steps)

@@ -22,7 +22,7 @@ FILTER: Final = "/filter-simulation"
 ESTIMATE: Final = "/v1/estimate"
 SESSIONS: Final = "/v1/sessions"
 OPERATION_BYTES: Final = 16
-_BY_STATUS: Final[Mapping[int, type[errors.ProblemError]]] = {
+_BY_STATUS: Final[Mapping[int, type[errors.ProblemFault]]] = {
     401: errors.AccessDeniedError,
     403: errors.AccessDeniedError,
     404: errors.SessionGoneError,
@@ -33,7 +33,7 @@ _BY_STATUS: Final[Mapping[int, type[errors.ProblemError]]] = {
     504: errors.DeadlineExceededError,
 }
 _MOVED: Final = "/revision-moved"
-_BY_CLASS: Final[Mapping[str, tuple[type[errors.ProblemError], int]]] = {
+_BY_CLASS: Final[Mapping[str, tuple[type[errors.ProblemFault], int]]] = {
     "Denied": (errors.AccessDeniedError, 403),
     "Overloaded": (errors.OverloadedError, 429),
     "DeadlineExceeded": (errors.DeadlineExceededError, 504),
@@ -103,7 +103,7 @@ def close_call(name: str) -> ApiCall[None]:
 
 
 def decode_response(call: ApiCall[T], answer: RawResponse) -> T:
-    """Decode a response. Raises `SimulationClientError`."""
+    """Decode a response. Raises `SimulationFault`."""
     if answer.status >= _BAD_REQUEST:
         raise _problem(answer)
     if call.answer is None:
@@ -119,7 +119,7 @@ def decode_response(call: ApiCall[T], answer: RawResponse) -> T:
     return found
 
 
-def _problem(answer: RawResponse) -> errors.ProblemError:
+def _problem(answer: RawResponse) -> errors.ProblemFault:
     try:
         problem = msgspec.json.decode(answer.body, type=responses.Problem)
     except msgspec.MsgspecError:
@@ -141,7 +141,7 @@ def _error_text(answer: RawResponse) -> str:
         return answer.body.decode("utf-8", "replace").strip() or f"code {answer.status}"
 
 
-def _filter_error(error: str, answer: RawResponse) -> errors.ProblemError:
+def _filter_error(error: str, answer: RawResponse) -> errors.ProblemFault:
     name, _, detail = error.partition(": ")
     kind, status = _BY_CLASS.get(name, (errors.BadRequestError, 400))
     problem = responses.Problem(type="about:blank", title=f"{name}.", status=status, detail=detail)

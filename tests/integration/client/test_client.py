@@ -19,7 +19,7 @@ from springtide.client import (
     ServiceUnreachableError,
     Session,
     SessionGoneError,
-    SimulationClientError,
+    SimulationFault,
     StaleRevisionError,
     copies_of,
 )
@@ -254,7 +254,7 @@ def tried(
                 step = steps.send((left.pop(0), 0.0))
     except StopIteration as end:
         return waits, end.value
-    except SimulationClientError as fault:
+    except SimulationFault as fault:
         return waits, type(fault)
 
 
@@ -269,7 +269,7 @@ def tried(
     ],
 )
 def test_a_call_is_made_again_where_it_may_help(
-    outcomes: list[AttemptResult], waits: list[float], came: type[SimulationClientError]
+    outcomes: list[AttemptResult], waits: list[float], came: type[SimulationFault]
 ) -> None:
     assert tried(LOOK, *outcomes) == (waits, came)
 
