@@ -1,6 +1,6 @@
 """Replay recordings of upstream programs through the production code.
 
-    tools/recorded.py {kube,hami,hami-live,autoscaler} PATH... [--topic T] [--show N] [--strict]
+    tools/recorded.py {kube,hami,hami-live,autoscaler,npu} PATH... [--topic T] [--show N] [--strict]
 
 PATH is a recording (`*.jsonl.gz`) or a directory of them. Differences are printed with their
 scenario ID; `--strict` reproduces HAMi's placement quirks. The last line is `N passed, N failed, N
@@ -28,6 +28,7 @@ from tools.replay import (
     hami_live,
     kube,
     kube_attempt,
+    npu,
 )
 
 Case = dict[str, Any]
@@ -131,6 +132,12 @@ def replay_autoscaler(case: Case, _path: Path) -> CaseResult:
     return compared(differences)
 
 
+def replay_npu(case: Case, _path: Path) -> CaseResult:
+    """Replay one scenario of the Ascend plugin's recordings."""
+    differences, reason = npu.replay(case)
+    return skipped(reason) if reason and not differences else compared(differences)
+
+
 @cache
 def _configs(path: Path) -> dict[str, str]:
     found: dict[str, str] = json.loads(path.read_text())
@@ -152,6 +159,7 @@ REPLAYS: dict[str, Replay] = {
     "hami": replay_hami,
     "hami-live": replay_hami_live,
     "autoscaler": replay_autoscaler,
+    "npu": replay_npu,
 }
 
 

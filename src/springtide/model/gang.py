@@ -4,11 +4,12 @@ A pod refers to its gang by a `GangLink`, and a `PodGroup` sets the minimum size
 both for one plan.
 """
 
+from collections.abc import Mapping
 from enum import StrEnum
 
 import msgspec
 
-from springtide.model.pod import Pod
+from springtide.model.pod import Owner, Pod
 
 
 class GangApi(StrEnum):
@@ -34,6 +35,17 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     task_minimums: tuple[tuple[str, int], ...] = ()
     unread: tuple[str, ...] = ()
     kind: str = "PodGroup"
+    uid: str = ""
+    labels: Mapping[str, str] = {}
+    annotations: Mapping[str, str] = {}
+    owner: Owner | None = None
+    queue: str = ""
+    created: str = ""
+    phase: str = ""
+
+    def __hash__(self) -> int:
+        """Hash the identity, because the mappings are not hashable."""
+        return hash((self.api, self.namespace, self.name))
 
 
 class GangTask(msgspec.Struct, frozen=True, kw_only=True, gc=False):

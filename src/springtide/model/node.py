@@ -41,6 +41,7 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     declared_features: frozenset[str] = frozenset()
     device_slices: tuple[ResourceSlice, ...] = ()
     images: tuple[NodeImage, ...] = ()
+    internal_ip: str = ""
 
     @property
     def is_ready(self) -> bool:

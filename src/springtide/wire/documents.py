@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.model.config_map import ConfigMap
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import PodGroup
@@ -24,8 +25,10 @@ from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
 from springtide.model.workload import DaemonSet
 from springtide.wire import configurations, pools, priorities, yaml
+from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY, is_health_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
+from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
 from springtide.wire.k8s.kinds import LIST_DECODER, group_of, is_supported_kind, raw_object_name
 from springtide.wire.k8s.objects import ObjectCollector
@@ -45,6 +48,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     - `pods`: pods stored by an API server.
     - `manifests`: pods not created yet, with API defaults but no device family defaults.
     - `namespaces`: labels by namespace.
+    - `config_maps`: MindCluster's health reports and Volcano's configuration.
     - `raws`: the original JSON of nodes and unbound pods (or their templates), if requested.
     - `sources`: the location of each object, by `Node/name`, `Pod/namespace/name` and so on.
     - `counts`, `ignored`: the number of all objects and of unused objects, by kind.
@@ -68,6 +72,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     profiles: tuple[DeviceProfile, ...] = ()
     device_config: Mapping[str, object] | None = None
     scheduler: configurations.LoadedSchedulerConfig | None = None
+    config_maps: tuple[ConfigMap, ...] = ()
     raws: Mapping[str, msgspec.Raw] = {}
     sources: Mapping[str, str] = {}
     problems: tuple[InputProblem, ...] = ()
@@ -78,12 +83,15 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """Every kind was listed, so an object that a claim refers to and that is absent does not exist."""
 
 
-def decode(sources: Sequence[InputSource], *, keeps_raws: bool = False) -> DecodedInput:
+def decode(
+    sources: Sequence[InputSource], *, keeps_raws: bool = False, with_preferences: bool = False
+) -> DecodedInput:
     """Decode all sources, or raise a DocumentError.
 
-    `keeps_raws` is slower, because lists cannot be decoded in one pass.
+    `keeps_raws` is slower, because lists cannot be decoded in one pass. `with_preferences` also
+    reads images and preferred affinity.
     """
-    decoder = _InputDecoder(keeps_raws=keeps_raws)
+    decoder = _InputDecoder(keeps_raws=keeps_raws, with_preferences=with_preferences)
     decoder.reader.read(sources)
     return decoder.finish()
 
@@ -106,10 +114,11 @@ _NO_KIND: Final = "there is no kind; add apiVersion and kind."
 class _InputDecoder:
     """Accumulates documents into a `DecodedInput`."""
 
-    def __init__(self, *, keeps_raws: bool) -> None:
+    def __init__(self, *, keeps_raws: bool, with_preferences: bool) -> None:
         self.reader = DocumentReader(self._document)
         self._keeps_raws = keeps_raws
-        self._objects = ObjectCollector(keeps_raws=keeps_raws)
+        self._objects = ObjectCollector(keeps_raws=keeps_raws, with_preferences=with_preferences)
+        self._config_maps: list[ConfigMap] = []
         self._ours = CustomResourceCollector()
         self._pool_objects: list[pools.PoolObject] = []
         self._device_config: Mapping[str, object] | None = None
@@ -139,6 +148,7 @@ class _InputDecoder:
             profiles=profiles,
             device_config=self._device_config,
             scheduler=self._scheduler,
+            config_maps=tuple(self._config_maps),
             raws=objects.raws,
             sources={**objects.sources, **custom.sources},
             problems=(*self.reader.problems, *objects.problems, *custom.problems, *problems),
@@ -240,6 +250,7 @@ class _InputDecoder:
             return True
         name = raw_object_name("ConfigMap", value, origin.place)
         has_found = self._take_priorities(value, name, origin)
+        has_found |= self._take_gang_config_map(value, name, origin)
         for key, text in configurations.embedded_configs(value):
             inner = f"{origin.label} ({name}, {key})"
             try:
@@ -252,6 +263,19 @@ class _InputDecoder:
             for document in embedded:
                 has_found |= self._take_embedded(document, inner)
         return has_found
+
+    def _take_gang_config_map(self, value: Any, name: str, origin: Origin) -> bool:
+        data = value.get("data")
+        namespace, _, own_name = name.removeprefix("ConfigMap/").rpartition("/")
+        is_volcano = isinstance(data, dict) and VOLCANO_CONFIG_KEY in data
+        if not is_volcano and not is_health_config_map(namespace, own_name):
+            return False
+        try:
+            self._config_maps.append(decode_config_map(msgspec.json.encode(value)))
+            self._objects.sources[name] = origin.label
+        except MalformedObjectError as error:
+            self._objects.problem(origin.label, name, error)
+        return True
 
     def _take_priorities(self, value: Any, name: str, origin: Origin) -> bool:
         text = priorities.text_of(value)

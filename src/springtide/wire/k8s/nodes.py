@@ -31,6 +31,9 @@ def to_node(read: schema.Node, parts: DecodeCache) -> Node:
         created=metadata.creation_timestamp or "",
         declared_features=frozenset(status.declared_features),
         images=parts.images(status.images, "status.images"),
+        internal_ip=next(
+            (each.address for each in status.addresses if each.type == "InternalIP"), ""
+        ),
     )
 
 

@@ -13,7 +13,7 @@ from springtide.model import gang
 from springtide.model.gang import GangApi
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.gang_links import inline_name
-from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
 from springtide.wire.k8s.schema import ApiStruct, Metadata
 
 APIS: Final = ("scheduling.k8s.io", "scheduling.x-k8s.io", "scheduling.volcano.sh")
@@ -39,12 +39,20 @@ class PodGroupSpec(ApiStruct, frozen=True):
     scheduling_policy: SchedulingPolicy | None = None
     scheduling_constraints: dict[str, Any] = msgspec.field(default_factory=dict)
     parent_composite_pod_group_name: str = ""
+    queue: str = ""
+
+
+class PodGroupStatus(ApiStruct, frozen=True):
+    """The state that a scheduler reports."""
+
+    phase: str = ""
 
 
 class PodGroup(ApiStruct, frozen=True, tag="PodGroup", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: PodGroupSpec = PodGroupSpec()
+    status: PodGroupStatus = PodGroupStatus()
 
 
 class InlineGroup(ApiStruct, frozen=True):
@@ -121,6 +129,13 @@ def to_pod_group(read: PodGroup) -> gang.PodGroup:
         minimum=minimum,
         task_minimums=tuple((name, count) for name, count in sorted(tasks.items()) if count),
         unread=tuple(_unevaluated_fields(spec, api)),
+        uid=read.metadata.uid,
+        labels=read.metadata.labels,
+        annotations=read.metadata.annotations,
+        owner=to_owner(read.metadata),
+        queue=spec.queue,
+        created=read.metadata.creation_timestamp or "",
+        phase=read.status.phase,
     )
 
 

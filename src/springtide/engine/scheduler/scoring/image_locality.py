@@ -13,7 +13,7 @@ import numpy as np
 from springtide.engine.scheduler.framework.interface import RowSelection
 from springtide.engine.scheduler.scoring.interface import SCORE_MAX, ScoreResult, unnormalized
 from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
-from springtide.model.columns import Int64, Interner
+from springtide.model.columns import Bool, Int64, Interner
 from springtide.model.ledger import Ledger
 from springtide.model.node import NodeImage
 
@@ -48,6 +48,16 @@ class ImageLocality:
         highest = BYTES_MAX * max(len(images), 1)
         scores = SCORE_MAX * (np.clip(worth, BYTES_MIN, highest) - BYTES_MIN)
         return unnormalized((scores // (highest - BYTES_MIN)).take(ledger.imageset[selected.cells]))
+
+
+def has_largest_image(images: Iterable[str], ledger: Ledger) -> Bool:
+    """Return which rows have the largest of those images that any node has."""
+    index = _image_index(ledger.imagesets)
+    known = (index.of(_full_name(name)) for name in images)
+    sets, _ = max(known, key=lambda each: int(each[1].max(initial=0)), default=_NOWHERE)
+    has_image = np.zeros(len(ledger.imagesets), np.bool_)
+    has_image[sets] = True
+    return has_image.take(ledger.imageset[: ledger.count])
 
 
 class _ImageIndex:

@@ -96,6 +96,8 @@ class WorkloadExpander:
                 minimum=state.gang_minimum,
                 task_minimums=tuple(tasks) if has_tasks else (),
                 kind=key.kind,
+                labels=missing.entry.read.metadata.labels,
+                annotations=missing.entry.read.metadata.annotations,
             )
         )
         return GangLink(api=api, name=name)

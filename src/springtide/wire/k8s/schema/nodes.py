@@ -18,12 +18,20 @@ class NodeSpec(ApiStruct, frozen=True, rename={"provider_id": "providerID"}):
     taints: tuple[Taint, ...] = ()
 
 
+class NodeAddress(ApiStruct, frozen=True):
+    """An address of a node."""
+
+    type: str = ""
+    address: str = ""
+
+
 class NodeStatus(ApiStruct, frozen=True):
     capacity: Raw = ABSENT
     allocatable: Raw = ABSENT
     conditions: tuple[NodeCondition, ...] = ()
     declared_features: tuple[str, ...] = ()
     images: Raw = ABSENT
+    addresses: tuple[NodeAddress, ...] = ()
 
 
 class ContainerImage(ApiStruct, frozen=True):

@@ -1,0 +1,166 @@
+"""The allocate action: gives each job at least its minimum of pods, or nothing."""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from springtide.engine.gang_scheduler.columns import NO_FIT
+from springtide.engine.gang_scheduler.policy import NO_PREFERENCE, InvalidJobError, Preference
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.columns import Float64
+from springtide.model.gang_job import (
+    NO_RANK,
+    Assignment,
+    Job,
+    MissReason,
+    Task,
+    Waiting,
+    WaitReason,
+)
+
+
+def allocate(session: Session) -> None:
+    """Allocate jobs by priority and age, without regard to queues."""
+    for job in pending_jobs(session):
+        result = allocate_job(session, job)
+        if isinstance(result, Waiting):
+            session.waiting[job.key] = result
+        elif len(result) < len(job.pending):
+            session.waiting[job.key] = explain_shortage(session, job)
+
+
+def pending_jobs(session: Session) -> list[Job]:
+    """Return the valid jobs with pending pods by priority and age, and report the invalid ones."""
+    jobs = []
+    for job in session.jobs.values():
+        waiting = session.waiting.get(job.key)
+        if not job.pending or (waiting and waiting.reason is WaitReason.RESTARTING):
+            continue
+        if problem := validate_job(session, job):
+            session.waiting[job.key] = problem
+        else:
+            jobs.append(job)
+    return sorted(jobs, key=lambda job: (-job.priority, not job.created, job.created, job.key))
+
+
+def validate_job(session: Session, job: Job) -> Waiting | None:
+    """Return why no amount of free capacity would let a job start."""
+    if job.error:
+        return Waiting(WaitReason.INVALID, job.error)
+    if missing := missing_pods(job, job.pending):
+        message = f"the gang is {missing} short of its minimum; pods are not created or are gated"
+        return Waiting(WaitReason.NOT_ENOUGH_PODS, message)
+    try:
+        session.policy(job)
+    except InvalidJobError as error:
+        return Waiting(WaitReason.INVALID, str(error))
+    return None
+
+
+def allocate_job(
+    session: Session, job: Job, *, explain: bool = True
+) -> tuple[Assignment, ...] | Waiting:
+    """Place a job's pending tasks, or change nothing and return why it waits.
+
+    The preference for previous nodes is dropped if more pods can start without it.
+    """
+    if problem := validate_job(session, job):
+        return problem
+    preference = session.preference(job)
+    session.fork()
+    placed, constraint = _attempt(session, job, preference)
+    if len(placed) < len(job.pending) and preference is not NO_PREFERENCE:
+        preferred = len(placed)
+        placed, constraint = _retry(session, job, NO_PREFERENCE)
+        if preferred and preferred >= len(placed):
+            placed, constraint = _retry(session, job, preference)
+    if placed:
+        waiting = _wait_for_previous_node(session, job, placed)
+        if waiting is None:
+            session.commit()
+            return placed
+    elif constraint:
+        waiting = Waiting(WaitReason.TOPOLOGY, constraint)
+    else:
+        waiting = explain_shortage(session, job) if explain else Waiting(WaitReason.RESOURCES, "")
+    session.revert()
+    return waiting
+
+
+def allocate_best(session: Session, job: Job, task: Task, scores: Float64) -> Assignment | None:
+    """Assign a task to the row with the highest score that takes it."""
+    order = session.tie_order
+    scores = scores.take(order)
+    while len(scores) and scores.item(best := scores.argmax()) > NO_FIT:
+        if assignment := session.allocate(job, task, order.item(best)):
+            return assignment
+        scores[best] = NO_FIT
+    return None
+
+
+def missing_pods(job: Job, added: Sequence[Task]) -> int:
+    """Return how many pods a job still lacks if these tasks start."""
+    missing = job.minimum - len(job.running) - job.succeeded - len(added)
+    if job.role_minimums:
+        roles = Counter(task.role for task in (*job.running, *added))
+        missing = max(missing, (Counter(dict(job.role_minimums)) - roles).total())
+    return max(missing, 0)
+
+
+def explain_shortage(session: Session, job: Job) -> Waiting:
+    """Return how many of a job's pending tasks are assigned, and why the next one is not."""
+    left = [task for task in job.pending if task.pod.uid not in session.assignments]
+    message = f"{len(job.pending) - len(left)} of {len(job.pending)} pending pods fit"
+    if left:
+        message += f"; {left[0].pod.name} does not: {session.evaluate(job, left[0]).summary()}"
+    return Waiting(WaitReason.RESOURCES, message)
+
+
+def _attempt(
+    session: Session, job: Job, preference: Preference
+) -> tuple[tuple[Assignment, ...], str]:
+    """Return the assignments, none if they miss the minimum, and the unmet constraint."""
+    helpers = [task for task in job.pending if task.rank == NO_RANK]
+    # Workers may require affinity to a helper pod. Otherwise they choose first.
+    if helpers and any(task.count and task.pod.spec.neighbours.affinity for task in job.pending):
+        helpers = _place_helpers(session, job, helpers)
+    has_workers = any(task.count for task in job.pending)
+    constraint = session.policy(job).place(session, job, preference) if has_workers else ""
+    _place_helpers(session, job, helpers)
+    assigned = session.assignments
+    tasks = [task for task in job.pending if task.pod.uid in assigned]
+    if constraint or missing_pods(job, tasks):
+        return (), constraint
+    return tuple([assigned[task.pod.uid] for task in tasks]), ""
+
+
+def _retry(
+    session: Session, job: Job, preference: Preference
+) -> tuple[tuple[Assignment, ...], str]:
+    session.revert()
+    session.fork()
+    return _attempt(session, job, preference)
+
+
+def _place_helpers(session: Session, job: Job, tasks: Sequence[Task]) -> list[Task]:
+    """Place tasks that use no accelerator, and return those that do not fit."""
+    return [
+        task for task in tasks if not allocate_best(session, job, task, session.scores(job, task))
+    ]
+
+
+def _wait_for_previous_node(
+    session: Session, job: Job, placed: Sequence[Assignment]
+) -> Waiting | None:
+    """Delay a placement for up to `return-wait` while pods terminate on a node that it misses."""
+    if not session.config.return_wait_s:
+        return None
+    busy = {each.previous_node for each in placed if each.miss is MissReason.NODE_BUSY}
+    for other in session.jobs.values() if busy else ():
+        for task in other.terminating:
+            if task.pod.node_name in busy and session.row_of(task) is not None:
+                since_s = session.history.return_waits.setdefault(job.key, session.now_s)
+                if session.now_s - since_s >= session.config.return_wait_s:
+                    return None
+                message = f"pod {task.pod.key} is terminating on previous node {task.pod.node_name}"
+                return Waiting(WaitReason.RETURN_WAIT, message)
+    return None

@@ -1,0 +1,149 @@
+"""Which nodes can take a task, and why the others cannot."""
+
+from collections import Counter
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Final
+
+import numpy as np
+
+from springtide.base.formatting import join_truncated
+from springtide.engine.gang_scheduler.columns import NO_FIT, ChipColumn, FilterColumn, RowChanges
+from springtide.engine.gang_scheduler.policy import ChipRule
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.table import FITS
+from springtide.engine.placement.tables import ClassTables
+from springtide.model.columns import Float64
+from springtide.model.gang_job import Job, SubhealthStrategy, Task
+from springtide.model.node import Node
+from springtide.model.npu import ChipGrant, NpuNode
+
+_CELLS_MAX: Final = 4_000_000
+"""The limit on the rows of all cached columns together."""
+
+
+class Candidates:
+    """The columns of interchangeable tasks. `closed` has the reasons of unhealthy rows."""
+
+    def __init__(
+        self,
+        tables: ClassTables,
+        filters: FilterColumn,
+        chips: ChipColumn | None,
+        closed: Mapping[int, str],
+    ) -> None:
+        self.filters = filters
+        self.chips = chips
+        self._closed = closed
+        self._tables = tables
+        self._summary = (-1, "")
+
+    def scores(self) -> Float64:
+        """Return a new array of scores by row."""
+        scores = self.filters.scores()
+        return scores.copy() if self.chips is None else scores + self.chips.scores()
+
+    def fits(self, row: int) -> bool:
+        """Return whether a row passes the filters and has the chips."""
+        if self.filters.scores().item(row) == NO_FIT:
+            return False
+        return self.chips is None or not isinstance(self.chips.fit(row), str)
+
+    def is_excluded(self, row: int) -> bool:
+        """Return whether health, a cordon, a taint or a selector rules out the row."""
+        return row in self._closed or self.filters.is_settled(row)
+
+    def rejection(self, row: int) -> str:
+        """Return why a row does not fit, or '' if it does."""
+        pod_class = self.filters.pod_class
+        if self._tables.table(pod_class).code[row] != FITS:
+            return self._tables.refusal(pod_class, row).text
+        fit = "" if self.chips is None else self.chips.fit(row)
+        return self._closed.get(row, fit if isinstance(fit, str) else "")
+
+    def summary(self) -> str:
+        """Return the most common rejections, each with its number of nodes."""
+        ledger, pod_class = self._tables.ledger, self.filters.pod_class
+        if self._summary[0] != ledger.changes.position:
+            counts = Counter(map(self.rejection, self._tables.candidates(pod_class).tolist()))
+            for rejection, rows in self._tables.refusals(pod_class, below=ledger.count).items():
+                counts[rejection.text] += len(set(rows) - ledger.vacant)
+            parts = [
+                f"{text} ({count} {'node' if count == 1 else 'nodes'})"
+                for text, count in sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+                if text and count
+            ]
+            self._summary = ledger.changes.position, join_truncated(parts) or "there are no nodes"
+        return self._summary[1]
+
+
+class CandidateCache:
+    """Builds `Candidates` on first use and shares them between equal tasks."""
+
+    def __init__(
+        self,
+        tables: ClassTables,
+        classifier: PodClassifier,
+        npu: Sequence[NpuNode | None],
+        grants: Sequence[Mapping[str, ChipGrant]],
+    ) -> None:
+        self.changes = RowChanges()
+        self._tables = tables
+        self._classifier = classifier
+        self._npu = npu
+        self._grants = grants
+        self._candidates: dict[Hashable, Candidates] = {}
+        self._chips: dict[Hashable, ChipColumn] = {}
+        self._closed: dict[SubhealthStrategy, dict[int, str]] = {}
+
+    def get(self, job: Job, task: Task, rule: ChipRule | None) -> Candidates:
+        """Return the candidates of a task."""
+        pod, strategy = task.pod, job.recovery.subhealth
+        pod_class = self._classifier.classify(pod)
+        # Soft spread constraints and affinity terms are scoped by the pod's namespace.
+        key = (pod_class, pod.preferences, pod.namespace, rule, strategy)
+        found = self._candidates.get(key)
+        if found is None:
+            if len(self._candidates) * len(self._npu) > _CELLS_MAX:
+                self._candidates.clear()
+                self._chips.clear()
+            closed = self._closed_rows(strategy)
+            mask = np.zeros(len(self._npu), np.bool_)
+            mask[list(closed)] = True
+            packed = job.resource if task.count and rule is None else ""
+            filters = FilterColumn(
+                self._tables, self.changes, pod, pod_class, packed=packed, closed=mask
+            )
+            chips = None if rule is None else self._chip_column(rule, job.resource, task.count)
+            found = self._candidates[key] = Candidates(self._tables, filters, chips, closed)
+        return found
+
+    def _chip_column(self, rule: ChipRule, resource: str, count: int) -> ChipColumn:
+        key = (rule, resource, count)
+        if key not in self._chips:
+            self._chips[key] = ChipColumn(
+                self._npu, self._grants, self.changes, rule, resource=resource, count=count
+            )
+        return self._chips[key]
+
+    def _closed_rows(self, strategy: SubhealthStrategy) -> dict[int, str]:
+        if strategy not in self._closed:
+            self._closed[strategy] = {
+                row: reason
+                for row, node in enumerate(self._tables.ledger.nodes)
+                if (reason := _health_problem(node, self._npu[row], strategy))
+            }
+        return self._closed[strategy]
+
+
+def _health_problem(node: Node, npu: NpuNode | None, strategy: SubhealthStrategy) -> str:
+    if not node.is_ready:
+        return "node is not ready"
+    if npu is None:
+        return ""
+    if npu.is_unhealthy:
+        return "node is unhealthy"
+    if npu.is_preseparated:
+        return "node health status is PreSeparate"
+    if npu.is_subhealthy and strategy is not SubhealthStrategy.IGNORE:
+        return f"node is sub-healthy and the job's subHealthyStrategy is {strategy}"
+    return ""

@@ -1,0 +1,181 @@
+"""Fault rescheduling: finds faulty pods and removes those that must restart with them.
+
+The job's controller recreates the pods. An eviction is repeated in every cycle until the pod
+terminates, and becomes a forced deletion when the grace period ends.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from enum import StrEnum
+from typing import Final
+
+from springtide.engine.gang_scheduler.history import FaultRecord
+from springtide.engine.gang_scheduler.policy import InvalidJobError
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang_job import (
+    NO_RANK,
+    Eviction,
+    EvictionReason,
+    FaultMode,
+    Job,
+    RestartScope,
+    SubhealthStrategy,
+    Task,
+    Waiting,
+    WaitReason,
+)
+from springtide.model.npu import chip_mask
+
+JOB_RESTART_CYCLES: Final = 12
+"""A replacement that is pending for this many cycles restarts the whole job."""
+_FAULT_LABEL: Final = "fault-type"
+_REPLICA_TYPE_LABEL: Final = "training.kubeflow.org/replica-type"
+_HOT_SWITCH_ANNOTATION: Final = "needVolcanoOpe"
+
+
+class FaultType(StrEnum):
+    """MindCluster's names of faults."""
+
+    NODE = "NodeUnhealthy"
+    CHIP = "CardUnhealthy"
+    POD_FAILED = "pod-failed"
+    RELATION = "RelationFaultSeparate"
+    SUBHEALTH = "SubHealthFault"
+
+
+def reschedule_faults(session: Session) -> list[tuple[Task, FaultType]]:
+    """Add the evictions of faulty jobs, and return the faults that other controllers handle."""
+    external: list[tuple[Task, FaultType]] = []
+    for job in session.jobs.values():
+        if job.recovery.mode is FaultMode.OFF:
+            continue
+        record = session.history.faults.get(job.key)
+        record = record or FaultRecord(owner=job.owner, seen_s=session.now_s)
+        faults = list(_new_faults(session, job, record))
+        if job.recovery.mode not in {FaultMode.GRACE, FaultMode.FORCE}:
+            external += faults
+        elif faults:
+            session.history.faults[job.key] = record
+            _begin(session, job, record, faults)
+            _evict(session, job, record)
+        elif record.faulty:
+            _advance(session, job, record)
+            _evict(session, job, record)
+    return external
+
+
+def _new_faults(
+    session: Session, job: Job, record: FaultRecord
+) -> Iterator[tuple[Task, FaultType]]:
+    for task in job.running:
+        if task.pod.uid not in record.deadlines and (fault := _hardware_fault(session, job, task)):
+            yield task, fault
+    # A batch Job keeps its failed pods next to their replacements.
+    replaced = {(task.role, task.rank) for task in job.tasks} if job.failed else set()
+    for task in job.failed:
+        if task.pod.uid in record.deadlines or (task.role, task.rank) in replaced:
+            continue
+        if task.pod.node_name and (fault := _hardware_fault(session, job, task)):
+            yield task, fault
+        elif record.retries_used < job.recovery.retries:
+            yield task, FaultType.POD_FAILED
+
+
+def _hardware_fault(session: Session, job: Job, task: Task) -> FaultType | None:
+    pod = task.pod
+    row = session.ledger.rows.get(pod.node_name)
+    npu = None if row is None else session.npu[row]
+    if row is None or not session.ledger.nodes[row].is_ready or (npu and npu.is_unhealthy):
+        return FaultType.NODE
+    grant = session.input.grants.get(pod.uid)
+    chips = 0 if grant is None else chip_mask(grant.chips)
+    if npu and npu.unhealthy & chips:
+        return FaultType.CHIP
+    if pod.labels.get(_FAULT_LABEL) == "Separate":
+        return FaultType.RELATION
+    strategy = job.recovery.subhealth
+    stays = strategy is SubhealthStrategy.IGNORE or (
+        strategy is SubhealthStrategy.HOT_SWITCH
+        and pod.annotations.get(_HOT_SWITCH_ANNOTATION) != "delete"
+    )
+    is_degraded = npu and (npu.is_switch_subhealthy or npu.subhealthy & chips)
+    return FaultType.SUBHEALTH if is_degraded and not stays else None
+
+
+def _begin(
+    session: Session, job: Job, record: FaultRecord, faults: Sequence[tuple[Task, FaultType]]
+) -> None:
+    tasks, types = [task for task, _ in faults], {fault for _, fault in faults}
+    # Pods that fail while their job is being restarted do not use up retries.
+    record.retries_used += types == {FaultType.POD_FAILED} and not record.deadlines
+    for task in (*job.failed, *job.running):
+        if task.rank != NO_RANK and task.pod.node_name:
+            record.nodes[task.rank] = task.pod.node_name
+    record.faulty.update(task.rank for task in tasks)
+    record.pending_cycles = 0
+    record.message = f"{faults[0][1]}: pod {tasks[0].pod.name} on node {tasks[0].pod.node_name}"
+    if types == {FaultType.SUBHEALTH}:
+        is_graceful = job.recovery.subhealth is SubhealthStrategy.GRACE_EXIT
+    else:
+        is_graceful = job.recovery.mode is FaultMode.GRACE
+    record.grace_s = session.config.grace_s if is_graceful else 0
+    _restart(session, job, record, tasks)
+
+
+def _advance(session: Session, job: Job, record: FaultRecord) -> None:
+    """End a recovery that is complete, or widen one whose replacements find no node."""
+    present = {task.pod.uid for task in (*job.tasks, *job.terminating, *job.failed)}
+    record.deadlines = {uid: at for uid, at in record.deadlines.items() if uid in present}
+    if record.deadlines:
+        return
+    if len(job.running) + job.succeeded >= job.minimum and not job.pending:
+        record.nodes, record.faulty = {}, set()
+    elif job.pending and job.recovery.scope is RestartScope.ESCALATING:
+        record.pending_cycles += 1
+        _restart(session, job, record, _escalated(session, job, record))
+
+
+def _escalated(session: Session, job: Job, record: FaultRecord) -> Sequence[Task]:
+    if len(job.running) + job.succeeded >= job.minimum:
+        return ()
+    if record.pending_cycles == JOB_RESTART_CYCLES:
+        return job.running
+    with suppress(InvalidJobError):  # The allocate action reports it.
+        if size := dict(session.policy(job).restart_stages).get(record.pending_cycles):
+            blocks = {task.rank // size for task in job.pending if task.rank != NO_RANK}
+            return [task for task in job.running if task.rank // size in blocks]
+    return ()
+
+
+def _restart(session: Session, job: Job, record: FaultRecord, tasks: Sequence[Task]) -> None:
+    scope = job.recovery.scope
+    has_master = any(
+        task.rank == 0 and task.pod.labels.get(_REPLICA_TYPE_LABEL) != "worker" for task in tasks
+    )
+    if scope is RestartScope.JOB or (has_master and scope is not RestartScope.POD_ONLY):
+        tasks = (*job.running, *job.failed)
+    for task in tasks:
+        record.deadlines.setdefault(task.pod.uid, session.now_s + record.grace_s)
+
+
+def _evict(session: Session, job: Job, record: FaultRecord) -> None:
+    for task in (*job.running, *job.failed, *job.terminating):
+        deadline = record.deadlines.get(task.pod.uid)
+        if deadline is None:
+            continue
+        is_forced = session.now_s >= deadline or task.pod.is_finished
+        if is_forced or not task.pod.is_terminating:
+            session.evictions.append(
+                Eviction(
+                    job=job.key,
+                    task=task,
+                    reason=EvictionReason.FAULT,
+                    message=record.message,
+                    is_forced=is_forced,
+                )
+            )
+    # Pods that are about to go must not count towards the minimum of a new placement.
+    staying = sum(task.pod.uid not in record.deadlines for task in job.running)
+    if job.pending and staying < min(len(job.running), job.minimum):
+        message = f"the job is restarting after {record.message}"
+        session.waiting[job.key] = Waiting(WaitReason.RESTARTING, message)

@@ -1,0 +1,67 @@
+"""What the scheduler remembers between cycles. Losing it never makes a placement invalid."""
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
+from springtide.engine.gang_scheduler.policy import NO_PREFERENCE, Preference
+from springtide.model.gang_job import GangConfig, GangInput, Job
+
+_ABSENT_S_MAX: Final = 1200
+"""How long the faults of a job are remembered while it has no pods."""
+
+
+class FaultRecord(msgspec.Struct, kw_only=True):
+    """The recovery of one job.
+
+    `nodes` has every rank's node at the time of the fault, and is empty once the job has recovered.
+    `deadlines` has the pods to remove, by uid, with the time from which they are deleted by force.
+    """
+
+    owner: str
+    seen_s: float
+    retries_used: int = 0
+    nodes: dict[int, str] = {}
+    faulty: set[int] = set()
+    deadlines: dict[str, float] = {}
+    grace_s: float = 0
+    pending_cycles: int = 0
+    message: str = ""
+
+
+class History:
+    """The affinity cache and, by job key, fault records and the start of waits for a node."""
+
+    def __init__(self) -> None:
+        self.cache = AffinityCache()
+        self.faults: dict[str, FaultRecord] = {}
+        self.return_waits: dict[str, float] = {}
+
+    def observe(self, gang_input: GangInput, now_s: float) -> None:
+        """Update the cache from a cycle's input, and forget what no longer applies."""
+        config, jobs = gang_input.config, {job.key: job for job in gang_input.jobs}
+        if config.prefer_previous_node:
+            self.cache.observe(jobs.values(), now_s=now_s, ttl_s=config.previous_node_ttl_s)
+        for key, record in list(self.faults.items()):
+            if key in jobs and jobs[key].owner == record.owner:
+                record.seen_s = now_s
+            elif key in jobs or now_s - record.seen_s > _ABSENT_S_MAX:
+                del self.faults[key]
+        for key in list(self.return_waits):
+            if key not in jobs or not jobs[key].pending:
+                del self.return_waits[key]
+
+    def preference(self, job: Job, rows: Mapping[str, int], config: GangConfig) -> Preference:
+        """Return a job's previous nodes. A recovering job has them even without the cache."""
+        previous = self.cache.preferred(job.owner) if config.prefer_previous_node else {}
+        faulty: frozenset[int] = frozenset()
+        if (record := self.faults.get(job.key)) is not None:
+            previous |= record.nodes
+            faulty = frozenset(record.faulty)
+        if not previous:
+            return NO_PREFERENCE
+        known = {rank: rows[name] for rank, name in previous.items() if name in rows}
+        avoid = frozenset([known.pop(rank) for rank in faulty if rank in known])
+        return Preference(rows=known, previous=previous, avoid=avoid, faulty=faulty)

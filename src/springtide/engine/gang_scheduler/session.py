@@ -1,0 +1,233 @@
+"""The state of one scheduling cycle, with nested transactions.
+
+A session extends an `Overlay` with NPU chips, assignments and tentative cache entries, and reverts
+them together. Nodes are ledger rows, and none may be added while the session is open.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import cached_property, partial
+
+import numpy as np
+
+from springtide.engine.devices.family import Rows
+from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidates
+from springtide.engine.gang_scheduler.columns import NO_FIT
+from springtide.engine.gang_scheduler.history import History
+from springtide.engine.gang_scheduler.policy import GangPolicy, PolicyFactory, Preference
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.result import holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.scoring.image_locality import has_largest_image
+from springtide.model.columns import Bool, Float64
+from springtide.model.gang_job import (
+    NO_RANK,
+    Assignment,
+    Eviction,
+    GangInput,
+    Job,
+    MissReason,
+    Task,
+    Waiting,
+)
+from springtide.model.ledger import Holding
+from springtide.model.npu import ChipGrant, free_mask
+from springtide.model.overlay import Overlay
+
+
+class Session:
+    """One cycle. `revert` restores `assignments`, but not `evictions` or `waiting`."""
+
+    def __init__(
+        self,
+        gang_input: GangInput,
+        tables: ClassTables,
+        classifier: PodClassifier,
+        *,
+        policy_for: PolicyFactory,
+        history: History,
+        now_s: float,
+    ) -> None:
+        self.input = gang_input
+        self.config = gang_input.config
+        self.jobs = {job.key: job for job in gang_input.jobs}
+        self.ledger = ledger = tables.ledger
+        self.history = history
+        self.now_s = now_s
+        self.npu = [gang_input.npu_nodes.get(name) for name in ledger.names]
+        self.assignments: dict[str, Assignment] = {}
+        self.evictions: list[Eviction] = []
+        self.waiting: dict[str, Waiting] = {}
+        self._grants: list[dict[str, ChipGrant]] = [{} for _ in ledger.names]
+        for uid, grant in gang_input.grants.items():
+            if (holding := ledger.holdings.get(uid)) is not None:
+                self._grants[holding.row][uid] = grant
+        self._candidates = CandidateCache(tables, classifier, self.npu, self._grants)
+        self._policy_for = policy_for
+        self._policies: dict[str, GangPolicy] = {}
+        self._preferences: dict[str, Preference] = {}
+        self._overlay = Overlay(ledger)
+        self._undo: list[Callable[[], object]] = []
+        self._marks: list[int] = []
+
+    def policy(self, job: Job) -> GangPolicy:
+        """Return a job's policy, or raise `InvalidJobError`."""
+        policy = self._policies.get(job.key)
+        if policy is None:
+            policy = self._policies[job.key] = self._policy_for(job, self.config)
+        return policy
+
+    def preference(self, job: Job) -> Preference:
+        """Return where a job's ranks ran before this cycle."""
+        found = self._preferences.get(job.key)
+        if found is None:
+            found = self.history.preference(job, self.ledger.rows, self.config)
+            self._preferences[job.key] = found
+        return found
+
+    def row_of(self, task: Task) -> int | None:
+        """Return the row on which a task runs or is assigned."""
+        holding = self.ledger.holdings.get(task.pod.uid)
+        return None if holding is None else holding.row
+
+    def free_chips(self, row: int) -> int:
+        """Return the mask of a row's available, unused chips."""
+        node = self.npu[row]
+        return 0 if node is None else free_mask(node, self._grants[row].values())
+
+    def evaluate(self, job: Job, task: Task) -> Candidates:
+        """Return the live filter results and scores of a task."""
+        return self._candidates.get(job, task, self.policy(job).chips if task.count else None)
+
+    def scores(self, job: Job, task: Task) -> Float64:
+        """Return a task's scores by row, minus infinity where it does not fit."""
+        return self.evaluate(job, task).scores()
+
+    def candidates(self, job: Job, task: Task) -> Rows:
+        """Return the rows that fit a task, ordered by node name."""
+        rows: Rows = self.by_name[self.scores(job, task)[self.by_name] > NO_FIT]
+        return rows
+
+    def rejection(self, job: Job, task: Task, row: int) -> str:
+        """Return why a task does not fit a row, or '' if it does."""
+        return self.evaluate(job, task).rejection(row)
+
+    def has_image(self, task: Task) -> Bool:
+        """Return which rows have the largest of the task's images."""
+        return has_largest_image(task.pod.preferences.images, self.ledger)
+
+    @cached_property
+    def by_name(self) -> Rows:
+        """Return all rows, ordered by node name."""
+        names = self.ledger.names
+        return np.array(sorted(range(len(names)), key=names.__getitem__), np.intp)
+
+    @cached_property
+    def wanted(self) -> Bool:
+        """Return the rows to which a pending task wants to return."""
+        wanted = np.zeros(self.ledger.count, np.bool_)
+        for job in self.jobs.values():
+            if job.pending and (rows := self.preference(job).rows):
+                wanted[[rows[task.rank] for task in job.pending if task.rank in rows]] = True
+        return wanted
+
+    @cached_property
+    def tie_order(self) -> Rows:
+        """Return all rows in the order that breaks ties: wanted nodes last, otherwise by name."""
+        return self.by_name[np.argsort(self.wanted[self.by_name], kind="stable")]
+
+    def allocate(self, job: Job, task: Task, row: int, *, block: int = -1) -> Assignment | None:
+        """Assign a task to a row and choose its devices. Return None if it does not fit."""
+        candidates = self.evaluate(job, task)
+        fit = None if candidates.chips is None else candidates.chips.fit(row)
+        if isinstance(fit, str) or (placement := candidates.filters.place(row)) is None:
+            return None
+        node, preference = self.ledger.names[row], self.preference(job)
+        previous = preference.previous.get(task.rank, "")
+        assignment = Assignment(
+            job=job.key,
+            task=task,
+            node=node,
+            holding=holding_of(task.pod.uid, candidates.filters.pod_class, placement),
+            grant=None if fit is None else fit.grant,
+            allocations=placement.allocations,
+            block=block,
+            previous_node=previous,
+            miss=None if previous in {"", node} else self._miss(task, preference, candidates),
+        )
+        self.hold(assignment)
+        self._assign(job.owner, assignment)
+        self._undo.append(partial(self._unassign, job.owner, assignment))
+        return assignment
+
+    def hold(self, assignment: Assignment) -> None:
+        """Occupy an assignment's capacity without checks, even if another pod still holds it."""
+        self._overlay.hold(assignment.holding)
+        self._take(assignment.holding, assignment.grant)
+        self._undo.append(partial(self._free, assignment.holding))
+
+    def release(self, uid: str) -> None:
+        """Free the capacity that a pod holds, if any, and withdraw its assignment."""
+        if uid not in self.ledger.holdings:
+            return
+        holding = self._overlay.release(uid)
+        self._undo.append(partial(self._take, holding, self._free(holding)))
+        if (assignment := self.assignments.get(uid)) is not None:
+            owner = self.jobs[assignment.job].owner
+            self._unassign(owner, assignment)
+            self._undo.append(partial(self._assign, owner, assignment))
+
+    def fork(self) -> None:
+        """Begin a transaction."""
+        self._overlay.fork()
+        self._marks.append(len(self._undo))
+
+    def commit(self) -> None:
+        """Merge the innermost transaction into the enclosing one."""
+        self._overlay.commit()
+        self._marks.pop()
+
+    def revert(self) -> None:
+        """Undo the innermost transaction."""
+        self._overlay.revert()
+        for _ in range(len(self._undo) - self._marks.pop()):
+            self._undo.pop()()
+
+    @contextmanager
+    def trial(self) -> Iterator[None]:
+        """Run a transaction that is always reverted, with any that an exception left open."""
+        depth = len(self._marks)
+        self.fork()
+        try:
+            yield
+        finally:
+            while len(self._marks) > depth:
+                self.revert()
+
+    def _take(self, holding: Holding, grant: ChipGrant | None) -> None:
+        if grant is not None:
+            self._grants[holding.row][holding.uid] = grant
+        repels = holding.presence is not None and bool(holding.presence.repulsions)
+        self._candidates.changes.add(holding.row, is_monotone=not repels)
+
+    def _free(self, holding: Holding) -> ChipGrant | None:
+        self._candidates.changes.add(holding.row, is_monotone=False)
+        return self._grants[holding.row].pop(holding.uid, None)
+
+    def _assign(self, owner: str, assignment: Assignment) -> None:
+        task = assignment.task
+        self.assignments[task.pod.uid] = assignment
+        if owner and task.rank != NO_RANK and self.config.prefer_previous_node:
+            self.history.cache.record(owner, task.rank, assignment.node)
+
+    def _unassign(self, owner: str, assignment: Assignment) -> None:
+        del self.assignments[assignment.task.pod.uid]
+        self.history.cache.rollback(owner, assignment.task.rank)
+
+    def _miss(self, task: Task, preference: Preference, candidates: Candidates) -> MissReason:
+        row = preference.rows.get(task.rank)
+        if row is None:
+            return MissReason.FAULT if task.rank in preference.faulty else MissReason.NODE_GONE
+        if candidates.is_excluded(row):
+            return MissReason.NODE_UNAVAILABLE
+        return MissReason.TOPOLOGY if candidates.fits(row) else MissReason.NODE_BUSY

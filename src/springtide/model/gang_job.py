@@ -1,0 +1,201 @@
+"""The input and the decisions of one gang scheduling cycle."""
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from springtide.model.device import Allocation
+from springtide.model.gang import PodGroup
+from springtide.model.ledger import Holding
+from springtide.model.npu import ChipGrant, NpuNode
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+
+NO_RANK: Final = -1
+DEFAULT_QUEUE: Final = "default"
+
+
+class ResourceLevel(msgspec.Struct, frozen=True, gc=False):
+    """One level of a network tree: the node label that names its groups."""
+
+    label: str
+    reserved_nodes: int = 0
+
+
+class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """The scheduler's `init-params`. `resource_levels` lists each tree's levels from level 1 up."""
+
+    prefer_previous_node: bool = True
+    previous_node_ttl_s: float = 24 * 3600
+    return_wait_s: float = 0
+    grace_s: int = 900
+    super_pod_size: int = 48
+    reserve_nodes: int = 2
+    has_static_vnpus: bool = False
+    uses_clusterd: bool = True
+    tracks_free_chips: bool = True
+    resource_levels: Mapping[str, tuple[ResourceLevel, ...]] = {}
+
+
+class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """One pod of a job. It requests `count` of the job's resource; with none it has no rank."""
+
+    pod: Pod
+    rank: int = NO_RANK
+    role: str = ""
+    count: int = 0
+
+
+class FaultMode(StrEnum):
+    """How the pods of a faulty job are removed."""
+
+    OFF = "off"
+    GRACE = "grace"
+    FORCE = "force"
+    EXTERNAL_GRACE = "external-grace"
+    EXTERNAL_FORCE = "external-force"
+
+
+class SubhealthStrategy(StrEnum):
+    """What a job does about degraded hardware."""
+
+    IGNORE = "ignore"
+    GRACE_EXIT = "graceExit"
+    FORCE_EXIT = "forceExit"
+    HOT_SWITCH = "hotSwitch"
+
+
+class RestartScope(StrEnum):
+    """Which pods restart after a fault. Except with `POD_ONLY`, a faulty master restarts all."""
+
+    JOB = "job"
+    ESCALATING = "escalating"
+    PROCESS = "process"
+    POD_ONLY = "pod"
+
+
+class Recovery(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A job's fault handling. `retries` limits the restarts after failed pods."""
+
+    mode: FaultMode = FaultMode.OFF
+    subhealth: SubhealthStrategy = SubhealthStrategy.IGNORE
+    scope: RestartScope = RestartScope.JOB
+    retries: int = 0
+
+
+class Job(msgspec.Struct, frozen=True, kw_only=True):
+    """Pods that are scheduled together: those of a pod group, or else of one controller.
+
+    `owner` identifies the workload across restarts; without one, nodes are not remembered.
+    `tasks` are the live pods by rank: `running` (bound), `pending`, or gated. `is_npu` says that
+    MindCluster manages the `resource`. A job with an `error` is not scheduled.
+    """
+
+    key: str
+    owner: str = ""
+    group: PodGroup | None = None
+    minimum: int = 1
+    role_minimums: tuple[tuple[str, int], ...] = ()
+    queue: str = DEFAULT_QUEUE
+    priority: int = 0
+    created: str = ""
+    resource: str = ""
+    is_npu: bool = False
+    labels: Mapping[str, str] = {}
+    annotations: Mapping[str, str] = {}
+    tasks: tuple[Task, ...] = ()
+    pending: tuple[Task, ...] = ()
+    running: tuple[Task, ...] = ()
+    terminating: tuple[Task, ...] = ()
+    failed: tuple[Task, ...] = ()
+    succeeded: int = 0
+    is_distributed: bool = False
+    recovery: Recovery = Recovery()
+    error: str = ""
+
+
+class GangInput(msgspec.Struct, frozen=True, kw_only=True):
+    """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid."""
+
+    config: GangConfig = GangConfig()
+    jobs: tuple[Job, ...] = ()
+    npu_nodes: Mapping[str, NpuNode] = {}
+    grants: Mapping[str, ChipGrant] = {}
+    problems: tuple[InputProblem, ...] = ()
+
+
+class MissReason(StrEnum):
+    """Why a rank did not return to its previous node."""
+
+    FAULT = "Fault"
+    NODE_GONE = "NodeGone"
+    NODE_UNAVAILABLE = "NodeUnavailable"
+    NODE_BUSY = "NodeBusy"
+    TOPOLOGY = "Topology"
+
+
+class Assignment(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A task's node and devices: NPU chips in `grant`, HAMi devices in `allocations`.
+
+    `block` is the logical super pod, or -1. `miss` is set if the rank left its `previous_node`.
+    """
+
+    job: str
+    task: Task
+    node: str
+    holding: Holding
+    grant: ChipGrant | None = None
+    allocations: tuple[Allocation, ...] = ()
+    block: int = -1
+    previous_node: str = ""
+    miss: MissReason | None = None
+
+
+class EvictionReason(StrEnum):
+    """Why a pod is removed."""
+
+    FAULT = "Fault"
+    PREEMPT = "Preempt"
+    RECLAIM = "Reclaim"
+
+
+class Eviction(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A pod to evict or, if `is_forced`, to delete without a grace period."""
+
+    job: str
+    task: Task
+    reason: EvictionReason
+    message: str
+    is_forced: bool = False
+
+
+class WaitReason(StrEnum):
+    """Why pods of a job stay pending."""
+
+    INVALID = "InvalidJob"
+    NOT_ENOUGH_PODS = "NotEnoughPods"
+    RESOURCES = "NotEnoughResources"
+    TOPOLOGY = "Topology"
+    RESTARTING = "Restarting"
+    RETURN_WAIT = "WaitingForPreviousNode"
+
+
+class Waiting(msgspec.Struct, frozen=True, gc=False):
+    """The reason why a job waits, and a message with the details."""
+
+    reason: WaitReason
+    message: str
+
+
+class CycleResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The decisions of one cycle.
+
+    `external_faults` are faulty tasks, with the fault type, that another controller restarts.
+    """
+
+    assignments: tuple[Assignment, ...] = ()
+    evictions: tuple[Eviction, ...] = ()
+    waiting: Mapping[str, Waiting] = {}
+    external_faults: tuple[tuple[Task, str], ...] = ()

@@ -1,0 +1,134 @@
+"""Builds the input of a gang scheduling cycle. A malformed node or job affects only itself."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from springtide.model.config_map import ConfigMap
+from springtide.model.gang_job import GangConfig, GangInput
+from springtide.model.node import Node
+from springtide.model.npu import NPU_CORE, ChipGrant, NpuNode, chip_mask, free_mask
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.model.resources import amounts
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_jobs import accelerator_request, collect_jobs
+from springtide.wire.ascend.health import HealthReports
+from springtide.wire.ascend.init_params import read_volcano_config
+from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
+from springtide.wire.ascend.nodes import chip_resource, read_npu_node
+from springtide.wire.ascend.pods import read_grant
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import MalformedObjectError
+
+
+def build_gang_input(
+    found: DecodedInput,
+    state: ClusterState,
+    *,
+    config: GangConfig | None = None,
+    scheduler_name: str = "",
+) -> GangInput:
+    """Return the jobs, NPU nodes and held chips of a cluster.
+
+    `config` overrides the Volcano configuration in the input. With a `scheduler_name`, only pods
+    that name it form jobs; the chips of all pods count.
+    """
+    problems: list[InputProblem] = []
+    config = config or _read_config(found.config_maps, problems)
+    # Pending manifests are taken from the snapshot, where admission has filled in defaults.
+    waiting = {pod.key: pod for pod in state.picture.waiting}
+    pods = [
+        pod if pod.node_name else waiting.get(pod.key, pod)
+        for pod in (*found.pods, *found.manifests)
+    ]
+    jobs = collect_jobs(
+        (
+            pod
+            for pod in pods
+            if scheduler_name in {"", pod.spec.scheduler_name} and not pod.is_daemon
+        ),
+        found.pod_groups,
+        schedulable={pod.uid for pod in waiting.values()},
+        classifier=state.classifier,
+    )
+    pods_on: dict[str, list[Pod]] = defaultdict(list)
+    for pod in pods:
+        if pod.node_name and accelerator_request(pod.spec)[1]:
+            pods_on[pod.node_name].append(pod)
+    reports = HealthReports(found.config_maps, uses_clusterd=config.uses_clusterd)
+    nodes: dict[str, NpuNode] = {}
+    grants: dict[str, ChipGrant] = {}
+    for node in found.nodes:
+        if resource := chip_resource(node):
+            try:
+                npu = _read_node(node, resource, pods_on[node.name], reports, config, grants=grants)
+            except MalformedObjectError as error:
+                problems.append(_problem(f"Node/{node.name}", error, "The node takes no NPU pods."))
+                npu = NpuNode(name=node.name, resource=resource, error="its NPU data is malformed")
+            nodes[node.name] = npu
+    return GangInput(
+        config=config,
+        jobs=jobs,
+        npu_nodes=nodes,
+        grants=grants,
+        problems=tuple(
+            replace(each, source=found.sources.get(each.object, ""))
+            for each in (*problems, *reports.problems)
+        ),
+    )
+
+
+def _read_config(config_maps: Iterable[ConfigMap], problems: list[InputProblem]) -> GangConfig:
+    config = None
+    for each in config_maps:
+        if VOLCANO_CONFIG_KEY in each.data:
+            name = f"ConfigMap/{each.namespace}/{each.name}"
+            read, errors = read_volcano_config(each.data[VOLCANO_CONFIG_KEY])
+            config = config or read
+            if read != config:
+                errors = [MalformedObjectError("", "an earlier Volcano configuration differs.")]
+            problems.extend(_problem(name, error, "It is ignored.") for error in errors)
+    return config or GangConfig()
+
+
+def _read_node(
+    node: Node,
+    resource: str,
+    pods: Sequence[Pod],
+    reports: HealthReports,
+    config: GangConfig,
+    *,
+    grants: dict[str, ChipGrant],
+) -> NpuNode:
+    """Return an NPU node, and add the chips of its pods to `grants`."""
+    held, idle = [], amounts(node.allocatable).get(resource, 0)
+    for pod in pods:
+        requested, count = accelerator_request(pod.spec)
+        if requested not in {resource, NPU_CORE}:
+            continue
+        try:
+            grant = read_grant(pod, requested, node)
+        except MalformedObjectError as error:
+            if pod.is_finished:
+                continue
+            raise MalformedObjectError(f"pod {pod.key}, {error.field}", error.reason) from error
+        grants[pod.uid] = grant
+        if not pod.is_finished:
+            held.append(grant)
+            idle -= count
+    in_use = chip_mask(chip for grant in held for chip in grant.chips)
+    npu = read_npu_node(
+        node, resource, reports, in_use=in_use, tracks_free_chips=config.tracks_free_chips
+    )
+    if not all(grant.chips for grant in held):
+        return replace(npu, error="a pod holds chips that its annotations do not name")
+    if not npu.cores_per_chip and free_mask(npu, held).bit_count() > max(idle, 0):
+        return replace(npu, error="the device list and the kubelet disagree on the free chips")
+    return npu
+
+
+def _problem(name: str, error: MalformedObjectError, effect: str) -> InputProblem:
+    message = f"{error.reason} {effect}"
+    return InputProblem(source="", object=name, field=error.field, message=message)

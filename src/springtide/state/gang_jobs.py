@@ -1,0 +1,192 @@
+"""Groups pods into the jobs of the gang scheduler. A malformed job carries its own error."""
+
+import re
+from collections import Counter
+from collections.abc import Container, Iterable, Mapping, Sequence
+from functools import lru_cache
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
+from springtide.model.accelerators import accelerator_family
+from springtide.model.gang import GangApi, PodGroup
+from springtide.model.gang_job import DEFAULT_QUEUE, NO_RANK, Job, Task
+from springtide.model.pod import GangLink, Pod, PodSpec
+from springtide.model.workload import HASH_LABEL
+from springtide.wire.ascend.jobs import read_ranks, read_recovery, role_of
+from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, RANK_ANNOTATION
+from springtide.wire.ascend.values import parse_integer
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.gang_links import GANG_SIZE_ANNOTATION, VOLCANO_SIZE_ANNOTATION
+
+QUEUE_ANNOTATION: Final = "scheduling.volcano.sh/queue-name"
+_NPU_RESOURCE: Final = re.compile(r"huawei\.com/(npu(-core)?|Ascend(910|310P?)(-[0-9]+c.*)?)")
+
+
+class _Members(msgspec.Struct):
+    """The pods of one job, and the link and pod group that tie them together."""
+
+    link: GangLink | None
+    group: PodGroup | None
+    pods: list[Pod] = []
+
+
+@lru_cache(maxsize=SPEC_CACHE_ENTRIES)
+def accelerator_request(spec: PodSpec) -> tuple[str, int]:
+    """Return the accelerator resource that a pod requests and its amount, or ('', 0)."""
+    for name, count in sorted(pod_requests(spec).items()):
+        if count and (_NPU_RESOURCE.fullmatch(name) or accelerator_family(name)):
+            return name, count
+    return "", 0
+
+
+def collect_jobs(
+    pods: Iterable[Pod],
+    groups: Iterable[PodGroup],
+    *,
+    schedulable: Container[str],
+    classifier: PodClassifier,
+) -> tuple[Job, ...]:
+    """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node."""
+    known = {(each.api, each.namespace, each.name): each for each in groups}
+    by_name: dict[tuple[str, str], _Members] = {}
+    for pod in pods:
+        link, group = _resolve_link(pod, known)
+        if link is not None:
+            name, kind = f"{link.name}/{link.replica}".rstrip("/"), link.api
+        else:
+            name, kind = (pod.owner.name, pod.owner.uid) if pod.owner else (pod.name, "Pod")
+        key = (f"{pod.namespace}/{name}", kind)
+        by_name.setdefault(key, _Members(link, group)).pods.append(pod)
+    names = Counter(name for name, _ in by_name)
+    jobs = [
+        _build_job(name if names[name] == 1 else f"{name}.{kind}", members, schedulable, classifier)
+        for (name, kind), members in by_name.items()
+    ]
+    # Several pod groups of one owner each count their ranks from 0.
+    owners = Counter(job.owner for job in jobs if job.group and HASH_LABEL not in job.labels)
+    jobs = [
+        replace(job, owner=f"{job.owner}/{job.key}") if owners[job.owner] > 1 else job
+        for job in jobs
+    ]
+    return tuple(sorted(jobs, key=lambda job: (job.created, job.key)))
+
+
+def _resolve_link(
+    pod: Pod, groups: Mapping[tuple[str, str, str], PodGroup]
+) -> tuple[GangLink | None, PodGroup | None]:
+    for link in pod.gang_links:
+        if group := groups.get((link.api, pod.namespace, link.name)):
+            return link, group
+    return max(pod.gang_links, key=_is_self_contained, default=None), None
+
+
+def _is_self_contained(link: GangLink) -> bool:
+    return link.api == GangApi.ANNOTATION or bool(link.minimum)
+
+
+def _build_job(
+    key: str, members: _Members, schedulable: Container[str], classifier: PodClassifier
+) -> Job:
+    group = members.group
+    tasks = _tasks(members.pods)
+    live = [task for task in tasks if not (task.pod.is_terminating or task.pod.is_finished)]
+    workers = [task for task in live if task.count]
+    first = (workers or [task for task in tasks if task.count] or tasks)[0].pod
+    resource, _ = accelerator_request(first.spec)
+    done = [task.role for task in tasks if task.pod.phase == "Succeeded"]
+    ended = [task for task in tasks if task.pod.phase == "Failed" or task.pod.is_terminating]
+    job = Job(
+        key=key,
+        owner=_owner(key, first, members),
+        group=group,
+        role_minimums=tuple(
+            (role, max(count - done.count(role), 0))
+            for role, count in (group.task_minimums if group else ())
+        ),
+        queue=(group and group.queue) or first.annotations.get(QUEUE_ANNOTATION) or DEFAULT_QUEUE,
+        priority=max(task.pod.spec.priority for task in live or tasks),
+        created=(group and group.created) or min(pod.created for pod in members.pods),
+        resource=resource,
+        # HAMi uses some of the same resource names.
+        is_npu=bool(_NPU_RESOURCE.fullmatch(resource)) and not classifier.classify(first).asks,
+        labels={**first.labels, **group.labels} if group else first.labels,
+        annotations={**first.annotations, **group.annotations} if group else first.annotations,
+        tasks=tuple(live),
+        pending=tuple([task for task in live if task.pod.uid in schedulable]),
+        running=tuple([task for task in live if task.pod.node_name]),
+        terminating=tuple([task for task in ended if task.pod.is_terminating]),
+        failed=tuple([task for task in ended if not task.pod.is_terminating]),
+        succeeded=len(done),
+        is_distributed=members.link is not None and len(workers) > 1,
+    )
+    try:
+        job = replace(job, minimum=_minimum(job, members))
+        job = replace(job, recovery=read_recovery(job.labels, job.annotations))
+        _validate(job, members)
+    except MalformedObjectError as error:
+        return replace(job, error=str(error))
+    return job
+
+
+def _tasks(pods: Sequence[Pod]) -> list[Task]:
+    counts = {pod.uid: accelerator_request(pod.spec)[1] for pod in pods}
+    ranks = read_ranks([pod for pod in pods if counts[pod.uid]])
+    tasks = [
+        Task(pod=pod, rank=ranks.get(pod.uid, NO_RANK), role=role_of(pod), count=counts[pod.uid])
+        for pod in pods
+    ]
+    return sorted(tasks, key=lambda task: (task.rank, task.pod.name))
+
+
+def _owner(key: str, pod: Pod, members: _Members) -> str:
+    """Return the key in the affinity cache, which must survive the recreation of the pod group."""
+    owner = (members.group and members.group.owner) or pod.owner
+    if owner is None:
+        return key if members.link else ""
+    if owner.kind == "ReplicaSet" and (revision := pod.labels.get(HASH_LABEL)):
+        return f"{pod.namespace}/Deployment/{owner.name.removesuffix(f'-{revision}')}"
+    return owner.uid
+
+
+def _minimum(job: Job, members: _Members) -> int:
+    group, link = members.group, members.link
+    minimum = 1
+    if group is not None:
+        minimum = group.minimum or sum(count for _, count in group.task_minimums) or 1
+    elif link is not None and link.minimum:
+        key = GANG_SIZE_ANNOTATION if link.api == GangApi.ANNOTATION else VOLCANO_SIZE_ANNOTATION
+        minimum = parse_integer(link.minimum, f'metadata.annotations["{key}"]', 1)
+    elif link is not None:
+        minimum = len(job.tasks) + job.succeeded
+    if minimum > 1 or not job.is_npu:
+        return minimum
+    if (text := job.annotations.get(MINIMUM_ANNOTATION)) is not None:
+        return parse_integer(text, f'metadata.annotations["{MINIMUM_ANNOTATION}"]', 1)
+    # MindCluster runs the replicas of a Deployment as one distributed job.
+    is_deployment = group and group.owner and group.owner.kind == "ReplicaSet"
+    return len(job.tasks) if is_deployment else 1
+
+
+def _validate(job: Job, members: _Members) -> None:
+    group, link = members.group, members.link
+    if group is None and link is not None and not _is_self_contained(link):
+        reason = f"the PodGroup {job.key} of {link.api} was not found; add it."
+        raise MalformedObjectError("", reason)
+    if group is not None and group.unread:
+        reason = "the constraint is not supported; use the multilevel policy instead."
+        raise MalformedObjectError(group.unread[0], reason)
+    if job.labels.get("tor-affinity", "null") != "null":
+        reason = "switch affinity is not supported; use the multilevel policy instead."
+        raise MalformedObjectError('metadata.labels["tor-affinity"]', reason)
+    for task in job.pending:
+        pod = task.pod
+        if text := pod.annotations.get(RANK_ANNOTATION):
+            parse_integer(text, f'pod {pod.name}, metadata.annotations["{RANK_ANNOTATION}"]')
+        resource, _ = accelerator_request(pod.spec)
+        if resource not in {"", job.resource} and (job.is_npu or _NPU_RESOURCE.fullmatch(resource)):
+            reason = f"the job mixes {resource} and {job.resource}; split it into two jobs."
+            raise MalformedObjectError(f"pod {pod.name}", reason)

@@ -1,0 +1,1 @@
+"""The formats of Huawei's MindCluster: ConfigMaps, labels, annotations and `init-params`."""

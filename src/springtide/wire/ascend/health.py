@@ -1,0 +1,90 @@
+"""The ConfigMaps in which the device plugin, NodeD and ClusterD report on nodes.
+
+ClusterD aggregates the per-node ConfigMaps. Reports stay undecoded until their node is read, so a
+malformed one affects only that node.
+"""
+
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import Final
+
+import msgspec
+
+from springtide.model.config_map import ConfigMap
+from springtide.model.problem import InputProblem
+from springtide.wire.ascend import keys
+from springtide.wire.ascend.values import parse_json
+from springtide.wire.errors import MalformedObjectError
+
+_PREFIX_BY_KEY: Final = {
+    "DeviceInfoCfg": keys.DEVICE_INFO_PREFIX,
+    "SwitchInfoCfg": keys.SWITCH_INFO_PREFIX,
+    "NodeInfo": keys.NODE_INFO_PREFIX,
+}
+
+
+class DeviceReport(msgspec.Struct, frozen=True, rename="pascal"):
+    """Chip lists by key. The per-node form nests them in `device_info`."""
+
+    device_list: dict[str, str] | None = None
+    device_info: "DeviceReport | None" = None
+    super_pod: int = msgspec.field(default=-1, name="SuperPodID")
+    rack: int | None = msgspec.field(default=None, name="RackID")
+
+
+class _StatusReport(msgspec.Struct, frozen=True, rename="pascal"):
+    node_status: str = ""
+    node_info: "_StatusReport | None" = None
+
+
+class HealthReports:
+    """The reports of all nodes. If both forms describe a node, `uses_clusterd` selects one."""
+
+    def __init__(self, config_maps: Iterable[ConfigMap], *, uses_clusterd: bool) -> None:
+        self.problems: list[InputProblem] = []
+        per_node: dict[str, str | bytes] = {}
+        aggregated: dict[str, str | bytes] = {}
+        for each in config_maps:
+            if not keys.is_health_config_map(each.namespace, each.name):
+                continue
+            if each.name.startswith(keys.CLUSTERD_PREFIXES):
+                aggregated |= self._split(each)
+                continue
+            node = each.name.split("-", 3)[3]
+            for key in each.data.keys() & _PREFIX_BY_KEY.keys():
+                per_node[_PREFIX_BY_KEY[key] + node] = each.data[key]
+        self._texts = per_node | aggregated if uses_clusterd else aggregated | per_node
+
+    def devices(self, node: str) -> DeviceReport:
+        """Return a node's chip lists, or raise `MalformedObjectError`."""
+        name = keys.DEVICE_INFO_PREFIX + node
+        return parse_json(self._texts.get(name, "{}"), name, DeviceReport)
+
+    def status(self, prefix: str, node: str) -> str:
+        """Return the status of a node or its switch, or raise `MalformedObjectError`."""
+        text = self._texts.get(prefix + node)
+        if not text:
+            return ""
+        report = parse_json(text, prefix + node, _StatusReport)
+        return (report.node_info or report).node_status
+
+    def _split(self, config_map: ConfigMap) -> dict[str, bytes]:
+        name = config_map.name
+        try:
+            return _entries(config_map.data.get(name) or "{}", f'data["{name}"]')
+        except MalformedObjectError as error:
+            self.problems.append(
+                InputProblem(
+                    source="",
+                    object=f"ConfigMap/{config_map.namespace}/{name}",
+                    field=error.field,
+                    message=f"{error.reason} The faults and super pods in it are unknown.",
+                    is_blocking=True,
+                )
+            )
+            return {}
+
+
+@lru_cache(maxsize=16)
+def _entries(text: str, field: str) -> dict[str, bytes]:
+    return {key: bytes(raw) for key, raw in parse_json(text, field, dict[str, msgspec.Raw]).items()}

@@ -1,0 +1,116 @@
+"""The `init-params` section of a Volcano scheduler configuration."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Annotated, Any, Final
+
+import msgspec
+
+from springtide.base.durations import MalformedDurationError, parse_duration_ns
+from springtide.base.suggestions import closest_match
+from springtide.model.gang_job import GangConfig, ResourceLevel
+from springtide.wire import yaml
+from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
+from springtide.wire.ascend.values import invalid_value, parse_choice, parse_integer, parse_json
+from springtide.wire.errors import DocumentError, MalformedObjectError
+
+LEVELS_MAX: Final = 10
+_UNUSED: Final = ("nslb-version", "shared-tor-num", "forceEnqueue")
+
+
+class _Section(msgspec.Struct):
+    name: str = ""
+    arguments: dict[str, Any] | None = None
+
+
+class _VolcanoConfig(msgspec.Struct):
+    configurations: list[_Section] | None = None
+
+
+class _Level(msgspec.Struct, rename="camel"):
+    label: Annotated[str, msgspec.Meta(min_length=1)]
+    reserved_node: Annotated[int, msgspec.Meta(ge=0, le=1_000_000)] = 0
+
+
+def read_volcano_config(text: str) -> tuple[GangConfig, list[MalformedObjectError]]:
+    """Return the settings in the text of `volcano-scheduler.conf`, and the errors in it."""
+    arguments: dict[str, Any] = {}
+    try:
+        for document in yaml.load_documents(text.encode(), VOLCANO_CONFIG_KEY):
+            for each in msgspec.convert(document.value, _VolcanoConfig).configurations or ():
+                if each.name == "init-params":
+                    arguments |= each.arguments or {}
+    except (DocumentError, msgspec.ValidationError) as error:
+        return GangConfig(), [MalformedObjectError(f'data["{VOLCANO_CONFIG_KEY}"]', f"{error}.")]
+    return read_init_params(arguments)
+
+
+def read_init_params(
+    arguments: Mapping[str, object],
+) -> tuple[GangConfig, list[MalformedObjectError]]:
+    """Return the settings and their errors. An invalid setting keeps its default."""
+    values: dict[str, Any] = {}
+    errors = []
+    for key, value in arguments.items():
+        field = f"init-params.{key}"
+        if key in _PARAMETERS:
+            name, parse = _PARAMETERS[key]
+            text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
+            try:
+                values[name] = parse(text, field)
+            except MalformedObjectError as error:
+                errors.append(error)
+        elif key not in _UNUSED:
+            match = closest_match(key, list(_PARAMETERS))
+            remedy = f"did you mean {match}?" if match else "remove it."
+            errors.append(MalformedObjectError(field, f"the parameter is unknown; {remedy}"))
+    config, default = GangConfig(**values), GangConfig().reserve_nodes
+    if config.reserve_nodes >= config.super_pod_size:
+        if "reserve_nodes" in values:
+            text, field = str(config.reserve_nodes), "init-params.reserve-nodes"
+            errors.append(invalid_value(text, field, "less than super-pod-size"))
+        reserve = default if config.super_pod_size > default else 0
+        config = msgspec.structs.replace(config, reserve_nodes=reserve)
+    return config, errors
+
+
+def _boolean(text: str, field: str) -> bool:
+    return parse_choice(text, field, ("true", "false")) == "true"
+
+
+def _seconds(text: str, field: str) -> float:
+    try:
+        nanoseconds = parse_duration_ns(text)
+    except MalformedDurationError:
+        nanoseconds = -1
+    if nanoseconds < 0:
+        raise invalid_value(text, field, "a duration such as 30s or 24h")
+    return nanoseconds / 1e9
+
+
+def _trees(text: str, field: str) -> dict[str, tuple[ResourceLevel, ...]]:
+    trees = {}
+    for tree, levels in parse_json(text or "{}", field, dict[str, dict[str, _Level]]).items():
+        names = [f"level{index + 1}" for index in range(min(len(levels), LEVELS_MAX))]
+        if levels.keys() != set(names):
+            expected = f"level1, level2 and so on without gaps, at most {LEVELS_MAX}"
+            raise invalid_value(", ".join(levels), f"{field}.{tree}", expected)
+        trees[tree] = tuple(
+            ResourceLevel(levels[name].label, levels[name].reserved_node if name == "level1" else 0)
+            for name in names
+        )
+    return trees
+
+
+_PARAMETERS: Final[Mapping[str, tuple[str, Callable[[str, str], object]]]] = {
+    "prefer-previous-node": ("prefer_previous_node", _boolean),
+    "previous-node-ttl": ("previous_node_ttl_s", _seconds),
+    "return-wait": ("return_wait_s", _seconds),
+    "grace-over-time": ("grace_s", partial(parse_integer, low=2, high=3600)),
+    "super-pod-size": ("super_pod_size", partial(parse_integer, low=1)),
+    "reserve-nodes": ("reserve_nodes", parse_integer),
+    "presetVirtualDevice": ("has_static_vnpus", _boolean),
+    "useClusterInfoManager": ("uses_clusterd", _boolean),
+    "self-maintain-available-card": ("tracks_free_chips", _boolean),
+    "resource-level-config": ("resource_levels", _trees),
+}

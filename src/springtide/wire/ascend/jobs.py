@@ -1,0 +1,115 @@
+"""Reads the ranks of a job's pods and its fault handling from labels and annotations."""
+
+from collections.abc import Mapping, Sequence
+from itertools import count
+from typing import Final
+
+from springtide.model.gang_job import FaultMode, Recovery, RestartScope, SubhealthStrategy
+from springtide.model.pod import Pod
+from springtide.wire.ascend.keys import RANK_ANNOTATION
+from springtide.wire.ascend.values import is_integer, parse_choice, parse_integer
+from springtide.wire.k8s.gang_links import VOLCANO_TASK
+
+_INDEX_KEYS: Final = (
+    "leaderworkerset.sigs.k8s.io/worker-index",
+    "apps.kubernetes.io/pod-index",
+    "batch.kubernetes.io/job-completion-index",
+    "training.kubeflow.org/replica-index",
+    "volcano.sh/task-index",
+)
+_LEADING_ROLES: Final = frozenset({"master", "chief", "launcher", "leader", "head"})
+_STATELESS_APPS: Final = frozenset({"mindie-ms-controller", "mindie-ms-coordinator"})
+
+
+def read_recovery(labels: Mapping[str, str], annotations: Mapping[str, str]) -> Recovery:
+    """Return a job's fault handling, or raise `MalformedObjectError`."""
+
+    def label(key: str, default: str) -> tuple[str, str]:
+        return labels.get(key) or default, f'metadata.labels["{key}"]'
+
+    mode = parse_choice(*label("fault-scheduling", "off"), FaultMode)
+    if labels.get("elastic-scheduling") == "on" or "ProcessRecoverStrategy" in annotations:
+        mode = FaultMode.OFF
+    return Recovery(
+        mode=mode,
+        subhealth=parse_choice(*label("subHealthyStrategy", "ignore"), SubhealthStrategy),
+        scope=_restart_scope(labels, annotations),
+        retries=parse_integer(*label("fault-retry-times", "0")),
+    )
+
+
+def _restart_scope(labels: Mapping[str, str], annotations: Mapping[str, str]) -> RestartScope:
+    if (
+        annotations.get("huawei.com/recover_policy_path") == "pod"
+        or "ome.io/inferenceservice" in labels
+        or labels.get("app") in _STATELESS_APPS
+    ):
+        return RestartScope.POD_ONLY
+    if labels.get("process-recover-enable") == "on":
+        return RestartScope.PROCESS
+    return RestartScope.ESCALATING if labels.get("pod-rescheduling") == "on" else RestartScope.JOB
+
+
+def role_of(pod: Pod) -> str:
+    """Return the name of the pod template within its job, or ''."""
+    task = next((link.task for link in pod.gang_links if link.task), "")
+    return task or pod.labels.get("training.kubeflow.org/replica-type", "")
+
+
+def read_ranks(pods: Sequence[Pod]) -> dict[str, int]:
+    """Return the ranks of a job's accelerator pods by uid. Live pods get distinct ranks.
+
+    The rank annotation decides, then the controller's index. Other pods take the lowest free ranks,
+    so that a replacement inherits the rank of the pod that it replaces.
+    """
+    annotated = {
+        pod.uid: int(text)
+        for pod in pods
+        if is_integer(text := pod.annotations.get(RANK_ANNOTATION, ""))
+    }
+    stated = annotated if len(annotated) == len(pods) else _global_indexes(pods) | annotated
+    ranks: dict[str, int] = {}
+    taken: set[int] = set()
+    live, ended = [], []
+    for pod in sorted(pods, key=lambda pod: (not pod.node_name, len(pod.name), pod.name)):
+        rank = stated.get(pod.uid)
+        if pod.is_terminating or pod.is_finished:
+            ended.append(pod)
+        elif rank is None or rank in taken:
+            live.append(pod)
+        else:
+            ranks[pod.uid] = rank
+            taken.add(rank)
+    live.sort(key=lambda pod: (not pod.node_name, _role_order(role_of(pod))))
+    free = (rank for rank in count() if rank not in taken)
+    ranks |= {pod.uid: next(free) for pod in live}
+    bound = {ranks[pod.uid] for pod in pods if pod.node_name and pod.uid in ranks}
+    free = (rank for rank in count() if rank not in bound)
+    return ranks | {pod.uid: stated[pod.uid] if pod.uid in stated else next(free) for pod in ended}
+
+
+def _global_indexes(pods: Sequence[Pod]) -> dict[str, int]:
+    """Return the controller's indexes, which restart in each role, as one sequence."""
+    by_role: dict[str, dict[str, int]] = {}
+    for pod in pods:
+        if is_integer(text := _index(pod)):
+            by_role.setdefault(role_of(pod), {})[pod.uid] = int(text)
+    indexes: dict[str, int] = {}
+    offset = 0
+    for role in sorted(by_role, key=_role_order):
+        indexes |= {uid: offset + index for uid, index in by_role[role].items()}
+        offset += max(by_role[role].values()) + 1
+    return indexes
+
+
+def _role_order(role: str) -> tuple[bool, str]:
+    return role.lower() not in _LEADING_ROLES, role
+
+
+def _index(pod: Pod) -> str:
+    for key in _INDEX_KEYS:
+        if text := pod.labels.get(key) or pod.annotations.get(key):
+            return text
+    kind = "" if pod.owner is None else pod.owner.kind
+    is_numbered = kind == "StatefulSet" or (kind == "Job" and VOLCANO_TASK in pod.annotations)
+    return pod.name.rpartition("-")[2] if is_numbered else ""

@@ -1,0 +1,29 @@
+"""The names of MindCluster's ConfigMaps, labels and annotations."""
+
+from typing import Final
+
+DEVICE_INFO_PREFIX: Final = "mindx-dl-deviceinfo-"
+NODE_INFO_PREFIX: Final = "mindx-dl-nodeinfo-"
+SWITCH_INFO_PREFIX: Final = "mindx-dl-switchinfo-"
+CLUSTERD_PREFIXES: Final = ("cluster-info-device", "cluster-info-node", "cluster-info-switch")
+VOLCANO_CONFIG_KEY: Final = "volcano-scheduler.conf"
+
+CHIP_NAME_LABEL: Final = "node.kubernetes.io/npu.chip.name"
+CHIP_MEMORY_LABEL: Final = "mind-cluster/npu-chip-memory"
+SOFT_SHARE_LABEL: Final = "huawei.com/scheduler.chip1softsharedev.enable"
+BASE_DEVICES_ANNOTATION: Final = "baseDeviceInfos"
+
+POLICY_ANNOTATION: Final = "huawei.com/schedule_policy"
+MINIMUM_ANNOTATION: Final = "huawei.com/schedule_minAvailable"
+RANK_ANNOTATION: Final = "hccl/rankIndex"
+REAL_CHIPS_ANNOTATION: Final = "huawei.com/AscendReal"
+
+
+def is_health_config_map(namespace: str, name: str) -> bool:
+    """Return whether MindCluster reports on nodes in this ConfigMap.
+
+    The namespace matters: a tenant must not be able to declare a node unhealthy.
+    """
+    if namespace == "kube-system":
+        return name.startswith(DEVICE_INFO_PREFIX)
+    return namespace == "mindx-dl" and name.startswith((NODE_INFO_PREFIX, *CLUSTERD_PREFIXES))

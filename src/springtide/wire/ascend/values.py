@@ -1,0 +1,73 @@
+"""Values that MindCluster stores in strings. Each reader raises `MalformedObjectError`."""
+
+import re
+import reprlib
+from collections.abc import Collection, Iterable
+from functools import lru_cache
+from typing import Final, TypeVar
+
+import msgspec
+
+from springtide.model.npu import CHIPS_MAX
+from springtide.wire.errors import MalformedObjectError
+
+T = TypeVar("T")
+StrT = TypeVar("StrT", bound=str)
+
+INTEGER_MAX: Final = 999_999_999
+_INTEGER: Final = re.compile(r"[0-9]{1,9}")
+_CHIP: Final = re.compile(r"(?:[A-Za-z]\w*-)?([0-9]{1,2})")
+_VNPU: Final = re.compile(r"\w+-[0-9]+c[\w.]*-[0-9]+-([0-9]{1,2})(?:_[0-9]+)?")
+
+
+def is_integer(text: str) -> bool:
+    """Return whether a text is a non-negative decimal integer of at most nine digits."""
+    return _INTEGER.fullmatch(text) is not None
+
+
+def parse_integer(text: str, field: str, low: int = 0, high: int = INTEGER_MAX) -> int:
+    """Return an integer within bounds."""
+    if not is_integer(text) or not low <= int(text) <= high:
+        raise invalid_value(text, field, f"an integer from {low} to {high}")
+    return int(text)
+
+
+def parse_choice(text: str, field: str, choices: Collection[StrT]) -> StrT:
+    """Return the choice that equals a text."""
+    for choice in choices:
+        if choice == text:
+            return choice
+    raise invalid_value(text, field, f"one of {', '.join(choices)}")
+
+
+def parse_json(text: str | bytes, field: str, kind: type[T]) -> T:
+    """Return embedded JSON as a record."""
+    try:
+        return msgspec.json.decode(text, type=kind)
+    except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
+        raise MalformedObjectError(field, f"{error}; correct the JSON.") from error
+
+
+@lru_cache(maxsize=4096)
+def parse_chips(text: str, field: str) -> tuple[int, ...]:
+    """Return the ids in a list such as `Ascend910-0,Ascend910-1`. A vNPU stands for its chip."""
+    chips = set()
+    for name in filter(None, map(str.strip, text.split(","))):
+        match = _CHIP.fullmatch(name) or _VNPU.fullmatch(name)
+        if match is None or int(match[1]) >= CHIPS_MAX:
+            raise invalid_value(
+                name, field, f"a name like Ascend910-0 with an id below {CHIPS_MAX}"
+            )
+        chips.add(int(match[1]))
+    return tuple(sorted(chips))
+
+
+def format_chips(resource: str, chips: Iterable[int]) -> str:
+    """Return chips as the device plugin names them."""
+    prefix = resource.rpartition("/")[2]
+    return ",".join([f"{prefix}-{chip}" for chip in chips])
+
+
+def invalid_value(text: str, field: str, expected: str) -> MalformedObjectError:
+    """Return the error for a value that is not what a field takes."""
+    return MalformedObjectError(field, f"{reprlib.repr(text)} is invalid; use {expected}.")
