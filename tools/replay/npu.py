@@ -1,96 +1,106 @@
 """Replays the Ascend plugin's recorded sessions through the gang scheduling cycle.
 
-Volcano breaks ties at random, so the recorded node is taken if it is among our best ones. After
-each step the cluster adopts the recorded decisions, and the next step starts from the same state.
+Volcano breaks ties at random, so the recorded node is taken where it ties with ours. After each
+step the cluster adopts the recorded decisions, and the next step starts from the same state.
 """
 
-from collections.abc import Iterator
+import numpy as np
 
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.policy import GangPolicy
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.columns import Float64
-from springtide.model.gang_job import CycleResult, GangConfig, GangInput, Job, Task, WaitReason
-from springtide.model.ledger import Ledger
+from springtide.model.gang_job import GangConfig, Job, Task
 from springtide.policies.gang.ordinary import OrdinaryPolicy
 from springtide.policies.gang.registry import policy_for
-from springtide.wire.ascend.pods import pod_annotations
-from tools.replay.npu_world import Json, World, resource_of
-
-_INVALID = {WaitReason.INVALID, WaitReason.NOT_ENOUGH_PODS}
+from tools.replay.npu_comparison import Step, compare, skip_reason
+from tools.replay.npu_world import Json, World
 
 
 class _RecordedTies(OrdinaryPolicy, frozen=True, kw_only=True):
-    """The ordinary policy with the recorded choice among equal nodes."""
+    """The ordinary policy with the recorded choice among equal nodes. It compares candidates."""
 
-    nodes: dict[str, str]
+    decisions: Json
+    differences: list[str]
 
     def choose(self, session: Session, job: Job, task: Task, scores: Float64) -> None:
-        row = session.ledger.rows.get(self.nodes.get(task.pod.name, ""))
-        if row is not None:
-            scores[row] += 1e-6
+        decision, names = self.decisions.get(task.pod.name, {}), session.ledger.names
+        if node := decision.get("node"):
+            theirs, row = decision["npuScores"], session.ledger.rows[node]
+            ours = {names[each] for each in np.flatnonzero(np.isfinite(scores))}
+            # With previous nodes, the plugin places ranks in another order.
+            if ours != theirs.keys() and not session.preference(job).rows:
+                self.differences.append(f"{task.pod.name} fits {ours}, recorded {set(theirs)}")
+            is_tie = (
+                scores[row] == scores.max() or theirs.get(names[scores.argmax()]) == theirs[node]
+            )
+            if is_tie and node in ours:
+                scores[row] = np.inf
         super().choose(session, job, task, scores)
 
 
 def replay(case: Json) -> tuple[list[str], str]:
-    """Return the differences of a scenario, and the rule that excuses any others."""
-    world, chosen = World(case), dict[str, str]()
+    """Return a scenario's unexplained differences, and the rule that explains any others."""
+    world, decisions, differences = World(case), Json(), list[str]()
 
     def with_recorded_ties(job: Job, config: GangConfig) -> GangPolicy:
         policy = policy_for(job, config)
-        if isinstance(policy, OrdinaryPolicy):
-            return _RecordedTies(policy.name, policy.chips, nodes=chosen)
-        return policy
+        if not isinstance(policy, OrdinaryPolicy):
+            return policy
+        return _RecordedTies(
+            policy.name, policy.chips, decisions=decisions, differences=differences
+        )
 
-    scheduler, now_s = GangScheduler(with_recorded_ties), 0
-    scheduler.history.observe(world.snapshot()[0], now_s)
-    for index, step in enumerate(case["steps"]):
+    scheduler, now_s, skipped = GangScheduler(with_recorded_ties), 0, ""
+    has_new_pods = True
+    for index, script in enumerate(case["steps"]):
         recorded = case["outcomes"][0]["sessions"][index]
-        now_s += step.get("after", 20)
-        for change in step.get("changes", ()):
-            world.apply(change)
-        gang_input, tables, classifier = world.snapshot()
-        if "victimsFor" in step:
-            continue
-        chosen.update({each["pod"]: each.get("node", "") for each in recorded.get("decisions", ())})
-        result = scheduler.run_cycle(gang_input, tables, classifier, now_s=now_s)
-        differences = list(_compare_sets(recorded, result))
-        if not differences and "superPods" not in recorded:
-            differences += _compare_placements(recorded, result, world, gang_input, tables.ledger)
-        if differences:
-            return [f"step {index}: {'; '.join(differences)}"], ""
-        world.adopt(recorded)
-        if recorded.get("placed") and index + 1 < len(case["steps"]):
+        if has_new_pods and script.get("changes"):
             scheduler.history.observe(world.snapshot()[0], now_s)
-    return [], ""
+        now_s += script.get("after", 20)
+        for change in script.get("changes", ()):
+            world.apply(change)
+        gang_input, tables, _ = snapshot = world.snapshot()
+        if "victimsFor" in script:
+            with scheduler.session(*snapshot, now_s=now_s) as session:
+                return _replay_victims(session, script["victimsFor"], recorded)
+        decisions.clear()
+        decisions.update({each["pod"]: each for each in recorded.get("decisions", ())})
+        result = scheduler.run_cycle(*snapshot, now_s=now_s)
+        step = Step(case, index, world, gang_input, tables.ledger, result)
+        differences += compare(step)
+        if differences and not (skipped := skip_reason(step)):
+            return [f"step {index}: {'; '.join(differences)}"], ""
+        differences.clear()
+        world.adopt(recorded)
+        has_new_pods = "placed" in recorded
+    return [], skipped
 
 
-def _compare_sets(recorded: Json, result: CycleResult) -> Iterator[str]:
-    ours = {
-        "invalid": {key for key, each in result.waiting.items() if each.reason in _INVALID},
-        "placed": {each.task.pod.name for each in result.assignments},
-        "deletedPods": {each.task.pod.name for each in result.evictions if each.is_forced},
-        "evicted": {each.task.pod.name for each in result.evictions if not each.is_forced},
-    }
-    for fact, names in ours.items():
-        if names != set(recorded.get(fact, ())):
-            yield f"{fact} {sorted(names)}, recorded {sorted(recorded.get(fact, ()))}"
+def _replay_victims(session: Session, name: str, recorded: Json) -> tuple[list[str], str]:
+    """Check that the plugin's victims make the pod fit, and that none are needed or help elsewhere.
 
-
-def _compare_placements(
-    recorded: Json, result: CycleResult, world: World, gang_input: GangInput, ledger: Ledger
-) -> Iterator[str]:
-    jobs = {job.key: job for job in gang_input.jobs}
-    for each in result.assignments:
-        name = each.task.pod.name
-        placed = recorded["placed"][name]
-        if each.node != placed["node"]:
-            yield f"{name} on {each.node}, recorded {placed['node']}"
-            return
-        npu, node = gang_input.npu_nodes.get(each.node), ledger.nodes[each.holding.row]
-        ours = pod_annotations(jobs[each.job], each, npu, node)
-        resource = resource_of(world.pods[name])
-        chips = placed.get("annotations", {}).get(resource, placed.get("chips", ""))
-        if set(ours.get(resource, "").split(",")) != set(chips.split(",")):
-            yield f"{name} has {ours.get(resource)}, recorded {chips}"
-            return
+    We choose victims by gang instead of by card, so the sets themselves are not compared.
+    """
+    if not recorded.get("chipsPerCard"):
+        return [], "the plugin cannot preempt for this policy"
+    job = session.jobs[f"default/{name}"]
+    pods = [task.pod for each in session.jobs.values() for task in each.running]
+    candidates = session.evaluate(job, job.pending[0])
+    differences, skipped = [], ""
+    for node, victims in (item for each in recorded["victims"].values() for item in each.items()):
+        row = session.ledger.rows[node]
+        if candidates.fits(row):
+            continue
+        with session.trial():
+            for pod in pods:
+                if not victims or pod.name in victims:
+                    session.release(pod.uid)
+            rejection = candidates.rejection(row)
+        if bool(rejection) != bool(victims):
+            continue
+        if victims and job.is_distributed and session.input.npu_nodes[node].network_unhealthy:
+            skipped = "the plugin frees chips whose network is down"
+        else:
+            differences.append(f"{node} after evictions: {rejection or 'fits'}, recorded {victims}")
+    return differences, skipped

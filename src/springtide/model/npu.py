@@ -60,11 +60,13 @@ class SoftQuota(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 class ChipGrant(msgspec.Struct, frozen=True, gc=False):
     """The chips of one pod: whole, or a vNPU `template` or soft `quota` on one chip.
 
-    A vNPU `is_created` once the device plugin has made it, in the hardware group `vgroup`.
+    After its pod `is_bound`, a vNPU `is_created` by the device plugin in the hardware group
+    `vgroup`.
     """
 
     chips: tuple[int, ...] = ()
     template: str = ""
+    is_bound: bool = False
     is_created: bool = False
     vgroup: str = ""
     quota: SoftQuota | None = None

@@ -98,9 +98,17 @@ class CandidateCache:
     def get(self, job: Job, task: Task, rule: ChipRule | None) -> Candidates:
         """Return the candidates of a task."""
         pod, strategy = task.pod, job.recovery.subhealth
-        pod_class = self._classifier.classify(pod)
+        pod_class, preferred = self._classifier.classify(pod), pod.preferences
         # Soft spread constraints and affinity terms are scoped by the pod's namespace.
-        key = (pod_class, pod.preferences, pod.namespace, rule, strategy)
+        key = (
+            pod_class,
+            preferred.nodes,
+            preferred.near,
+            preferred.away,
+            pod.namespace,
+            rule,
+            strategy,
+        )
         found = self._candidates.get(key)
         if found is None:
             if len(self._candidates) * len(self._npu) > _CELLS_MAX:

@@ -10,7 +10,6 @@ from functools import cached_property, partial
 
 import numpy as np
 
-from springtide.engine.devices.family import Rows
 from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidates
 from springtide.engine.gang_scheduler.columns import NO_FIT
 from springtide.engine.gang_scheduler.history import History
@@ -19,7 +18,7 @@ from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.scoring.image_locality import has_largest_image
-from springtide.model.columns import Bool, Float64
+from springtide.model.columns import Bool, Float64, Rows
 from springtide.model.gang_job import (
     NO_RANK,
     Assignment,

@@ -29,14 +29,15 @@ class Weights(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Layout(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """A kind of node on which a pod may request any of `counts`. Chip i is in group i // `group`.
+    """A node of up to `size` chips, of which a pod may request any of `counts`.
 
-    `leftovers` lists how many free chips a request should leave in its group, best first; by
-    default fewer is better.
+    Chip i is in group i // `group`. `leftovers` lists how many free chips a request should leave in
+    its group, best first; by default fewer is better.
     """
 
     choose: Callable[["Layout", list[Chips], int], Choice]
     counts: Collection[int]
+    size: int = CHIPS_MAX
     group: int = CHIPS_MAX
     weights: Weights = Weights()
     leftovers: tuple[int, ...] = ()
@@ -54,6 +55,8 @@ class WholeChips(msgspec.Struct, frozen=True, cache_hash=True):
         if self.layout.needs_duo and not node.is_duo:
             return "node lacks the label infer-card-type=card-300i-duo"
         free = free_mask(node, held)
+        if free.bit_count() > self.layout.size:
+            return f"the policy is for nodes of up to {self.layout.size} chips"
         if free.bit_count() < count:
             return f"fewer than {count} healthy chips are free"
         if self.needs_network:
@@ -136,7 +139,7 @@ def _pairs(layout: Layout, groups: list[Chips], count: int) -> Choice:
     if len(chips) < count:
         return f"fewer than {count // 2} chip pairs are free"
     breaks_pair = count % 2 and not single
-    return _surplus(groups, count) + max(layout.counts) * breaks_pair, chips
+    return _surplus(groups, count) + layout.size * breaks_pair, chips
 
 
 def _meshes(layout: Layout, groups: list[Chips], count: int) -> Choice:
@@ -148,7 +151,7 @@ def _meshes(layout: Layout, groups: list[Chips], count: int) -> Choice:
     spare = len(meshes) - count // size
     if spare < 0:
         return f"too few meshes have {size} free chips"
-    return max(layout.counts) * spare + _surplus(groups, count), _first(meshes, count)
+    return layout.size * spare + _surplus(groups, count), _first(meshes, count)
 
 
 def _up_to(size: int) -> range:
@@ -158,24 +161,29 @@ def _up_to(size: int) -> range:
 def flat(size: int, *, counts: Chips = ()) -> Layout:
     """Return a node on which any chips can be combined."""
     weights = Weights(base=100 * size, unhealthy=100, free=1)
-    return Layout(choose=_anywhere, counts=counts or _up_to(size), weights=weights)
+    return Layout(choose=_anywhere, counts=counts or _up_to(size), size=size, weights=weights)
 
 
 def dies(size: int) -> Layout:
     """Return an A3 node, whose chips are pairs of dies."""
     counts = (1, *range(2, size + 1, 2))
-    return Layout(choose=_pairs, counts=counts, group=2, weights=Weights(base=512, cost=16))
+    return Layout(
+        choose=_pairs, counts=counts, size=size, group=2, weights=Weights(base=512, cost=16)
+    )
 
 
 def meshes(size: int) -> Layout:
     """Return a node with fully connected groups of four chips."""
-    return Layout(choose=_meshes, counts=_up_to(size), group=4, weights=Weights(base=256, cost=16))
+    return Layout(
+        choose=_meshes, counts=_up_to(size), size=size, group=4, weights=Weights(base=256, cost=16)
+    )
 
 
 WHOLE_NODE: Final = Layout(choose=_whole_node, counts=_up_to(CHIPS_MAX))
 RINGS_OF_4: Final = Layout(
     choose=_rings,
     counts=(1, 2, 4, 8),
+    size=8,
     group=4,
     leftovers=(0, 2, 1, 3),
     weights=Weights(base=264, unhealthy=32, cost=8, free=1),
@@ -183,6 +191,7 @@ RINGS_OF_4: Final = Layout(
 RINGS_OF_8: Final = Layout(
     choose=_rings,
     counts=(*_up_to(8), 10, 12, 14, 16),
+    size=16,
     group=8,
     weights=Weights(base=272, unhealthy=16, cost=16, free=1),
 )

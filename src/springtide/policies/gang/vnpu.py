@@ -131,6 +131,7 @@ def _admits(model: ChipModel, grants: Sequence[ChipGrant], template: Template) -
     vgroups = len({each.vgroup for each in grants if each.vgroup})
     return (
         sum(each.cpus for each in templates) <= model.cpus
+        and all(each.is_created for each in grants if each.is_bound)
         and not ("yes" in video and len(video) > 1)
         and not (model.has_vgroups and vgroups + template.cores // _CORES_PER_VGROUP > _VGROUPS)
     )
@@ -152,7 +153,12 @@ def dynamic_vnpu(job: Job, config: GangConfig) -> DynamicVnpu:
         raise InvalidJobError("set vnpu-level to low or high, and vnpu-dvpp to yes, no or null")
     models = [MODELS[name] for name in rule.models]
     for count in {task.count for task in job.tasks}:
-        is_whole = any(count % cores == 0 for model in models for cores in model.cores)
+        is_whole = any(
+            count % cores == 0
+            for model in models
+            for cores in model.cores
+            if model is _310P or (rule.level, rule.dvpp) == ("low", "null")
+        )
         if not is_whole and not any(rule.templates(model, count) for model in models):
             sizes = sorted({each.cores for model in models for each in model.templates})
             raise InvalidJobError(

@@ -28,7 +28,8 @@ def read_grant(pod: Pod, resource: str, node: Node) -> ChipGrant:
     if resource == NPU_CORE:
         ids, _, template = assigned.partition("-")
         chips = parse_chips(ids or real, field)
-        return ChipGrant(chips, template, is_created=bool(real), vgroup=real.partition("_")[2])
+        vgroup = real.partition("_")[2]
+        return ChipGrant(chips, template, is_bound=True, is_created=bool(real), vgroup=vgroup)
     chips = parse_chips(real or assigned, field)
     if not real:
         physical = {device: chip for chip, device in _device_ids(node).items()}
@@ -89,7 +90,7 @@ def _chip_annotations(pod: Pod, grant: ChipGrant, npu: NpuNode, node: Node) -> d
             "server_ip": node.internal_ip,
             "host_ip": node.internal_ip,
             "super_pod_id": npu.super_pod,
-            "rack_id": max(npu.rack, 0),
+            "rack_id": npu.rack,
             "devices": [_device_entry(chip, devices[chip]) for chip in grant.chips],
             "server_index": node.annotations.get("serverIndex", ""),
         }

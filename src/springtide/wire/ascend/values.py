@@ -2,7 +2,7 @@
 
 import re
 import reprlib
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final, TypeVar
 
@@ -32,7 +32,7 @@ def parse_integer(text: str, field: str, low: int = 0, high: int = INTEGER_MAX) 
     return int(text)
 
 
-def parse_choice(text: str, field: str, choices: Collection[StrT]) -> StrT:
+def parse_choice(text: str, field: str, choices: Iterable[StrT]) -> StrT:
     """Return the choice that equals a text."""
     for choice in choices:
         if choice == text:
