@@ -14,6 +14,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_jobs import accelerator_request, collect_jobs
+from springtide.state.pods import with_unique_uids
 from springtide.wire.ascend.health import HealthReports
 from springtide.wire.ascend.init_params import read_volcano_config
 from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
@@ -41,7 +42,7 @@ def build_gang_input(
     waiting = {pod.key: pod for pod in state.picture.waiting}
     pods = [
         pod if pod.node_name else waiting.get(pod.key, pod)
-        for pod in (*found.pods, *found.manifests)
+        for pod in with_unique_uids([*found.pods, *found.manifests], [])
     ]
     jobs = collect_jobs(
         (

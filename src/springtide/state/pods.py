@@ -44,7 +44,7 @@ def collect_pods(
             denied.append((manifest, f"would be denied at admission: {result.text}"))
         else:
             pods.append(result)
-    pods = _with_unique_uids(pods, problems)
+    pods = with_unique_uids(pods, problems)
     if found.has_all_kinds:
         return pods, denied
     if any(pod.spec.volumes for pod in pods) and _lacks_storage_objects(found.storage, problems):
@@ -54,7 +54,7 @@ def collect_pods(
     return pods, denied
 
 
-def _with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod]:
+def with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod]:
     """Make UIDs unique; copied manifests often share one."""
     seen: set[str] = set()
     apart = []

@@ -25,7 +25,7 @@ from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
 from springtide.model.workload import DaemonSet
 from springtide.wire import configurations, priorities, yaml
-from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY, is_health_config_map
+from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
 from springtide.wire.k8s import pool_kinds
@@ -266,10 +266,7 @@ class _InputDecoder:
         return has_found
 
     def _take_gang_config_map(self, value: Any, name: str, origin: Origin) -> bool:
-        data = value.get("data")
-        namespace, _, own_name = name.removeprefix("ConfigMap/").rpartition("/")
-        is_volcano = isinstance(data, dict) and VOLCANO_CONFIG_KEY in data
-        if not is_volcano and not is_health_config_map(namespace, own_name):
+        if not is_gang_config_map(value):
             return False
         try:
             self._config_maps.append(decode_config_map(msgspec.json.encode(value)))

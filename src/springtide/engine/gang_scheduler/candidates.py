@@ -50,7 +50,9 @@ class Candidates:
 
     def is_excluded(self, row: int) -> bool:
         """Return whether health, a cordon, a taint or a selector rules out the row."""
-        return row in self._closed or self.filters.is_settled(row)
+        if row in self._closed or self.filters.is_settled(row):
+            return True
+        return self.chips is not None and self.chips.is_settled(row)
 
     def rejection(self, row: int) -> str:
         """Return why a row does not fit, or '' if it does."""

@@ -196,6 +196,15 @@ class ChipColumn:
         self.scores()
         return self._fits[row]
 
+    def is_settled(self, row: int) -> bool:
+        """Return whether a row lacks the chips now and would still lack them without its pods."""
+        node = self._nodes[row]
+        if node is None or node.error:
+            return True
+        return isinstance(self.fit(row), str) and isinstance(
+            self._rule.fit(node, (), self._count), str
+        )
+
     def _evaluate(self, row: int) -> None:
         node, score = self._nodes[row], NO_FIT
         fit: ChipFit | str

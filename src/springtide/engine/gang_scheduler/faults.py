@@ -128,29 +128,33 @@ def _advance(session: Session, job: Job, record: FaultRecord) -> None:
     record.deadlines = {uid: at for uid, at in record.deadlines.items() if uid in present}
     if record.deadlines:
         return
-    if len(job.running) + job.succeeded >= job.minimum and not job.pending:
-        record.nodes, record.faulty = {}, set()
+    if len(job.running) + job.succeeded >= job.minimum:
+        if record.faulty.isdisjoint(task.rank for task in job.pending):
+            record.nodes, record.faulty = {}, set()
     elif job.pending and job.recovery.scope is RestartScope.ESCALATING:
         record.pending_cycles += 1
         _restart(session, job, record, _escalated(session, job, record))
 
 
 def _escalated(session: Session, job: Job, record: FaultRecord) -> Sequence[Task]:
-    if len(job.running) + job.succeeded >= job.minimum:
-        return ()
     if record.pending_cycles == JOB_RESTART_CYCLES:
         return job.running
     with suppress(InvalidJobError):  # The allocate action reports it.
         if size := dict(session.policy(job).restart_stages).get(record.pending_cycles):
-            blocks = {task.rank // size for task in job.pending if task.rank != NO_RANK}
-            return [task for task in job.running if task.rank // size in blocks]
+            # Ranks start at 1 if the master uses no accelerator.
+            workers = (task for task in job.tasks if task.count)
+            block_of = {task.rank: index // size for index, task in enumerate(workers)}
+            blocks = {block_of[task.rank] for task in job.pending if task.count}
+            return [task for task in job.running if block_of.get(task.rank) in blocks]
     return ()
 
 
 def _restart(session: Session, job: Job, record: FaultRecord, tasks: Sequence[Task]) -> None:
     scope = job.recovery.scope
     has_master = any(
-        task.rank == 0 and task.pod.labels.get(_REPLICA_TYPE_LABEL) != "worker" for task in tasks
+        task.role == "master"
+        or (task.rank == 0 and task.pod.labels.get(_REPLICA_TYPE_LABEL) != "worker")
+        for task in tasks
     )
     if scope is RestartScope.JOB or (has_master and scope is not RestartScope.POD_ONLY):
         tasks = (*job.running, *job.failed)
@@ -159,7 +163,9 @@ def _restart(session: Session, job: Job, record: FaultRecord, tasks: Sequence[Ta
 
 
 def _evict(session: Session, job: Job, record: FaultRecord) -> None:
-    for task in (*job.running, *job.failed, *job.terminating):
+    tasks = (*job.running, *job.failed, *job.terminating)
+    # Faulty pods go last, so that a scheduler that restarts midway finds the fault again.
+    for task in sorted(tasks, key=lambda task: task.rank in record.faulty):
         deadline = record.deadlines.get(task.pod.uid)
         if deadline is None:
             continue

@@ -1,11 +1,14 @@
 """The names of MindCluster's ConfigMaps, labels and annotations."""
 
+from collections.abc import Mapping
 from typing import Final
 
 DEVICE_INFO_PREFIX: Final = "mindx-dl-deviceinfo-"
 NODE_INFO_PREFIX: Final = "mindx-dl-nodeinfo-"
 SWITCH_INFO_PREFIX: Final = "mindx-dl-switchinfo-"
 CLUSTERD_PREFIXES: Final = ("cluster-info-device", "cluster-info-node", "cluster-info-switch")
+HEALTH_SELECTORS: Final = ("mx-consumer-cim=true", "mx-consumer-volcano=true")
+VOLCANO_CONFIG_MAP: Final = "volcano-scheduler-configmap"
 VOLCANO_CONFIG_KEY: Final = "volcano-scheduler.conf"
 
 CHIP_NAME_LABEL: Final = "node.kubernetes.io/npu.chip.name"
@@ -17,6 +20,17 @@ POLICY_ANNOTATION: Final = "huawei.com/schedule_policy"
 MINIMUM_ANNOTATION: Final = "huawei.com/schedule_minAvailable"
 RANK_ANNOTATION: Final = "hccl/rankIndex"
 REAL_CHIPS_ANNOTATION: Final = "huawei.com/AscendReal"
+
+
+def is_gang_config_map(value: Mapping[str, object]) -> bool:
+    """Return whether an undecoded object holds health reports or Volcano's configuration."""
+    match value:
+        case {"data": dict(data)} if VOLCANO_CONFIG_KEY in data:
+            return True
+        case {"metadata": {"namespace": str(namespace), "name": str(name)}}:
+            return is_health_config_map(namespace, name)
+        case _:
+            return False
 
 
 def is_health_config_map(namespace: str, name: str) -> bool:

@@ -1,13 +1,14 @@
 """The complete list of API resources read from a live cluster, as a reference for RBAC.
 
-Secrets and Events are never read. ConfigMaps are limited to those of HAMi's scheduler and Cluster
-Autoscaler's status.
+Secrets and Events are never read. ConfigMaps are limited to those of HAMi's and Volcano's
+schedulers, MindCluster's health reports and Cluster Autoscaler's status.
 """
 
 from typing import Final
 
 import msgspec
 
+from springtide.wire.ascend.keys import HEALTH_SELECTORS, VOLCANO_CONFIG_MAP
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
 from springtide.wire.k8s.kinds import is_supported_kind
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP, is_pool_kind
@@ -132,9 +133,13 @@ RESOURCES: Final = (
         versions=("v1", "v1beta2", "v1alpha3"),
         is_optional=True,
     ),
-    ApiResource(kind="ConfigMap", plural="configmaps", selector=HAMI_SELECTOR),
-    ApiResource(
-        kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={STATUS_CONFIG_MAP}"
+    *(
+        ApiResource(kind="ConfigMap", plural="configmaps", selector=each)
+        for each in (HAMI_SELECTOR, *HEALTH_SELECTORS)
+    ),
+    *(
+        ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={each}")
+        for each in (STATUS_CONFIG_MAP, VOLCANO_CONFIG_MAP)
     ),
     _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
     _custom("cluster.x-k8s.io", "MachineDeployment", ("v1beta2", "v1beta1")),

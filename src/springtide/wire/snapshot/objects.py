@@ -11,6 +11,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from springtide.wire import kubescheduler, priorities
+from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
 from springtide.wire.k8s import pool_kinds
@@ -96,7 +97,7 @@ def _select(value: object) -> Object | None:
 
 
 def _configuration(config_map: Object) -> Object | None:
-    if pool_kinds.is_autoscaler_status(config_map):
+    if pool_kinds.is_autoscaler_status(config_map) or is_gang_config_map(config_map):
         return config_map
     data = dict(embedded_configs(config_map))
     if (text := priorities.text_of(config_map)) is not None:

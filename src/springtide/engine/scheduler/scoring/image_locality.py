@@ -53,7 +53,9 @@ class ImageLocality:
 def has_largest_image(images: Iterable[str], ledger: Ledger) -> Bool:
     """Return which rows have the largest of those images that any node has."""
     index = _image_index(ledger.imagesets)
-    known = (index.of(_full_name(name)) for name in images)
+    # The container runtime reports short names with the default registry.
+    prefixes = ("", "docker.io/", "docker.io/library/")
+    known = (index.of(prefix + _full_name(name)) for name in images for prefix in prefixes)
     sets, _ = max(known, key=lambda each: int(each[1].max(initial=0)), default=_NOWHERE)
     has_image = np.zeros(len(ledger.imagesets), np.bool_)
     has_image[sets] = True

@@ -45,6 +45,7 @@ def custom_state(
         roles=roles,
         gangs=gangs,
         gang_minimum=minimum,
+        queue=root["spec.queue"].text() or root["spec.runPolicy.schedulingPolicy.queue"].text(),
         is_suspended=root[row.suspend].typed(bool, default=False),
         caveats=tuple(caveats),
     )

@@ -37,6 +37,7 @@ class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
     roles: tuple[WorkloadRole, ...] = ()
     gangs: int = 0
     gang_minimum: int = 0
+    queue: str = ""
     is_suspended: bool = False
     caveats: tuple[Caveat, ...] = ()
 

@@ -96,6 +96,7 @@ class WorkloadExpander:
                 minimum=state.gang_minimum,
                 task_minimums=tuple(tasks) if has_tasks else (),
                 kind=key.kind,
+                queue=state.queue,
                 labels=missing.entry.read.metadata.labels,
                 annotations=missing.entry.read.metadata.annotations,
             )

@@ -1,0 +1,39 @@
+"""A sample of the Ascend plugin's recorded sessions; `tools/recorded.py npu` replays all."""
+
+import gzip
+import json
+from pathlib import Path
+
+import pytest
+
+from tools.replay.npu import replay
+
+RECORDINGS = Path(__file__).parents[3] / "recorded" / "npu"
+FILES = [
+    path.name
+    for path in sorted(RECORDINGS.glob("*.gz"))
+    if not any(part in path.name for part in ("super-pod", "-sp.", "multilevel"))
+]
+
+
+def load(name):
+    with gzip.open(RECORDINGS / name) as lines:
+        return [json.loads(line) for line in lines]
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_cycles_decide_as_recorded(name):
+    results = {case["id"]: replay(case) for case in load(name)[::4]}
+
+    assert {key: differences for key, (differences, _) in results.items() if differences} == {}
+    assert ([], "") in results.values()
+
+
+@pytest.mark.parametrize(("field", "value"), [("node", "other"), ("chips", "Ascend910-63")])
+def test_the_replay_notices_another_placement(field, value):
+    case = next(each for each in load("module-910-x8.jsonl.gz") if each["stable"][0].get("placed"))
+    next(iter(case["outcomes"][0]["sessions"][0]["placed"].values()))[field] = value
+
+    differences, _ = replay(case)
+
+    assert differences
