@@ -61,7 +61,9 @@ def test_fc_062_a_discarded_attempt_frees_hami_devices():
 
 
 def test_fc_063_finished_pods_on_a_removed_node_count_and_are_no_fault():
-    cluster = nodes_with(3, 3)
+    cluster = GangCluster(resource=GPU)
+    cluster.add_node("n0", 3)
+    cluster.add_node("n1", 3)
     cluster.add_job("a", 6, chips=1, labels={"fault-scheduling": "force"})
     cluster.cycle()
     for rank in range(3):
