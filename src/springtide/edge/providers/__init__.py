@@ -1,0 +1,1 @@
+"""Cloud providers of the autoscaler. `port` is the interface that they implement."""

@@ -1,0 +1,54 @@
+"""The interface between the autoscaler and whatever creates and deletes machines.
+
+The autoscaler makes one call at a time, with a timeout. Each write receives the group as the latest
+`groups` call returned it, and the next `groups` call must reflect the write. A provider keeps no
+state that matters after a crash. Every method raises `ProviderError` or `ClusterError`.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Protocol, runtime_checkable
+
+from springtide.base.errors import SpringtideError
+from springtide.model.node import Node
+from springtide.model.provider import ProviderGroup, ScaleUpFailure
+
+
+class ProviderError(SpringtideError):
+    """A provider call failed. A write may still have been applied."""
+
+    def __init__(
+        self, message: str, *, code: str = "cloudProviderError", is_out_of_resources: bool = False
+    ) -> None:
+        super().__init__(message)
+        self.failure = ScaleUpFailure(
+            code=code, message=message, is_out_of_resources=is_out_of_resources
+        )
+
+
+class NodeGroupProvider(Protocol):
+    """Lists and resizes node groups."""
+
+    async def groups(self, nodes: Mapping[str, Node]) -> Sequence[ProviderGroup]:
+        """Return the current groups. `nodes` is the informer cache, by name, and may lag."""
+        ...
+
+    async def increase_size(self, group: ProviderGroup, count: int) -> None:
+        """Set the target to `group.target + count`."""
+        ...
+
+    async def decrease_target(self, group: ProviderGroup, count: int) -> None:
+        """Cancel `count` requested machines that have no instance. Never deletes an instance."""
+        ...
+
+    async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
+        """Delete these instances and lower the target by their number."""
+        ...
+
+
+@runtime_checkable
+class CompanionProvider(NodeGroupProvider, Protocol):
+    """A provider in front of another autoscaler, which remains responsible for scale-down."""
+
+    async def protect(self, nodes: Mapping[str, Node], names: Collection[str]) -> None:
+        """Keep the other autoscaler from removing the named nodes, and release all others."""
+        ...
