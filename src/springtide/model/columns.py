@@ -100,11 +100,11 @@ class ResourceColumns:
         left = self.allocatable[:, row] - self.used[:, row]
         return dict(zip(self.names.values, left.tolist(), strict=False))
 
-    def take_all(self, rows: Sequence[int], amounts: AmountList) -> None:
+    def take_all(self, rows: Sequence[int], amounts: AmountList, *, sign: int = 1) -> None:
         """Add the amounts to the usage of each row, once per occurrence."""
         indices, quantities, _ = self._lists.get(amounts) or self._listed(amounts)
         counts = np.bincount(rows, minlength=self.used.shape[1])
-        self.used[indices] += quantities[:, None] * counts
+        self.used[indices] += sign * quantities[:, None] * counts
 
     def _listed(self, amounts: AmountList) -> "_IndexedAmounts":
         """Resolve and cache the resource indices of a list that many pods share."""

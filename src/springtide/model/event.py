@@ -29,7 +29,7 @@ class KubeEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Record an event on a pod. Has no result."""
+    """Record an event, by default on a pod. Has no result."""
 
     uid: str
     namespace: str
@@ -37,3 +37,4 @@ class RecordEvent(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     reason: str
     message: str
     is_warning: bool = False
+    kind: str = "Pod"

@@ -246,25 +246,30 @@ class Ledger:
 
     def hold_all(self, holdings: Sequence[Holding]) -> None:
         """Like `hold`, but in bulk."""
-        by_amounts: dict[AmountList, list[int]] = {}
         shares: dict[str, list[tuple[int, DeviceShare]]] = {}
-        unstated: dict[ScoringDefaults, list[int]] = {}
         for holding in holdings:
             assert holding.uid not in self.holdings, holding.uid
             self.holdings[holding.uid] = holding
-            by_amounts.setdefault(holding.amounts, []).append(holding.row)
-            self._count_names(holding, 1)
-            if holding.unstated is not None:
-                unstated.setdefault(holding.unstated, []).append(holding.row)
             for family, taken in holding.shares:
                 shares.setdefault(family, []).extend([(holding.row, share) for share in taken])
-        for amounts_held, rows in by_amounts.items():
-            self.resources.take_all(rows, amounts_held)
-        for each, rows in unstated.items():
-            counts = np.bincount(rows, minlength=len(self.born))
-            self.unstated += np.array(each, np.int64)[:, None] * counts
         for family, pairs in shares.items():
             self.device_columns(family).take_all(pairs)
+        self._count_all(holdings, 1)
+
+    def _count_all(self, holdings: Sequence[Holding], sign: int) -> None:
+        """Count everything but device shares."""
+        by_amounts: dict[AmountList, list[int]] = {}
+        unstated: dict[ScoringDefaults, list[int]] = {}
+        for holding in holdings:
+            by_amounts.setdefault(holding.amounts, []).append(holding.row)
+            self._count_names(holding, sign)
+            if holding.unstated is not None:
+                unstated.setdefault(holding.unstated, []).append(holding.row)
+        for amounts_held, rows in by_amounts.items():
+            self.resources.take_all(rows, amounts_held, sign=sign)
+        for each, rows in unstated.items():
+            counts = np.bincount(rows, minlength=len(self.born))
+            self.unstated += sign * np.array(each, np.int64)[:, None] * counts
         self.changes.extend(np.array([holding.row for holding in holdings], np.int32))
 
     def release(self, uid: str) -> Holding:
@@ -272,6 +277,15 @@ class Ledger:
         holding = self.holdings.pop(uid)
         self._count(holding, sign=-1)
         return holding
+
+    def release_all(self, uids: Sequence[str]) -> list[Holding]:
+        """Like `release`, but in bulk."""
+        holdings = [self.holdings.pop(uid) for uid in uids]
+        self._count_all(holdings, -1)
+        for holding in holdings:
+            for family, shares in holding.shares:
+                self.device_columns(family).take(holding.row, shares, sign=-1)
+        return holdings
 
     def close(self, row: int, family: str, uid: str, why: str) -> None:
         """Block a row for this family while the allocation of pod `uid` is unknown."""

@@ -5,7 +5,7 @@ The overlay keeps an undo journal. `fork` pushes a mark, `revert` undoes to the 
 While an overlay is in use, all changes to its ledger must go through it.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import assert_never
 
@@ -32,6 +32,14 @@ class _Released(msgspec.Struct, frozen=True):
     holding: Holding
 
 
+class _HeldAll(msgspec.Struct, frozen=True):
+    uids: list[str]
+
+
+class _ReleasedAll(msgspec.Struct, frozen=True):
+    holdings: list[Holding]
+
+
 class _Replaced(msgspec.Struct, frozen=True, kw_only=True):
     """The previous state of a replaced or vacated row; `node` is None if it was vacant."""
 
@@ -42,7 +50,7 @@ class _Replaced(msgspec.Struct, frozen=True, kw_only=True):
     closed: tuple[tuple[str, Mapping[str, str]], ...]
 
 
-_JournalEntry = _Added | _Held | _Released | _Replaced
+_JournalEntry = _Added | _Held | _Released | _HeldAll | _ReleasedAll | _Replaced
 
 
 class Overlay:
@@ -118,6 +126,17 @@ class Overlay:
         self._record(_Released(holding))
         return holding
 
+    def hold_all(self, holdings: Sequence[Holding]) -> None:
+        """Like `hold`, but in bulk."""
+        self.ledger.hold_all(holdings)
+        self._record(_HeldAll([holding.uid for holding in holdings]))
+
+    def release_all(self, uids: Sequence[str]) -> list[Holding]:
+        """Like `release`, but in bulk."""
+        holdings = self.ledger.release_all(uids)
+        self._record(_ReleasedAll(holdings))
+        return holdings
+
     def _seated(self, row: int) -> _Replaced:
         ledger = self.ledger
         return _Replaced(
@@ -154,6 +173,10 @@ class Overlay:
                 self.ledger.release(uid)
             case _Released(holding=holding):
                 self.ledger.hold(holding)
+            case _HeldAll(uids=uids):
+                self.ledger.release_all(uids)
+            case _ReleasedAll(holdings=holdings):
+                self.ledger.hold_all(holdings)
             case _Replaced():
                 self._reseat(entry)
             case _:

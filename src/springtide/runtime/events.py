@@ -73,9 +73,9 @@ class EventAggregator:
         occurrence = KubeEvent(
             # Like client-go, make the name unique with a nanosecond timestamp.
             name=f"{event.name}.{int(now_s * 1e9):x}{len(self._said) & 0xFF:02x}",
-            namespace=event.namespace,
+            namespace=event.namespace or "default",
             regarding=ObjectReference(
-                kind="Pod", name=event.name, namespace=event.namespace, uid=event.uid
+                kind=event.kind, name=event.name, namespace=event.namespace, uid=event.uid
             ),
             reason=event.reason,
             message=event.message,

@@ -71,11 +71,13 @@ def build_cluster_state(
     probes: frozenset[str] = frozenset(),
     with_preferences: bool = False,
     connect: ConnectExtenders = assume_extenders_agree,
+    take_snapshot: Callable[[frozenset[str], DeviceModelSelector], ClusterSnapshot] | None = None,
 ) -> ClusterState:
     """Build the cluster state from model records, whatever their source. Does no I/O itself.
 
     `namespace` restricts the pending pods. `probes` are the UIDs of hypothetical pods, which use no
     quota. `with_preferences` also indexes the pod labels and affinity terms that score plugins read.
+    `take_snapshot` replaces `assemble` for a caller that maintains its own ledger.
     Raises `InvalidInput` or `InvalidDocument` for an invalid device or scheduler configuration.
     """
     kinds = families_of(found, policies)
@@ -85,13 +87,17 @@ def build_cluster_state(
     )
     frameworks = build_schedulers(found.scheduler, kinds, claimable)
     device_models = DeviceModelSelector(found, kinds, policies.device_model)
-    snapshot = assemble(
-        found,
-        kinds,
-        spreading=frameworks.spreading,
-        selector=device_models,
-        probes=probes,
-        with_preferences=with_preferences,
+    snapshot = (
+        take_snapshot(frameworks.spreading, device_models)
+        if take_snapshot
+        else assemble(
+            found,
+            kinds,
+            spreading=frameworks.spreading,
+            selector=device_models,
+            probes=probes,
+            with_preferences=with_preferences,
+        )
     )
     notes: tuple[str, ...] = ()
     if namespace:

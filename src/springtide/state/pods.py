@@ -4,7 +4,7 @@ Dumps often lack the objects that volume and device claims refer to. Such claims
 reported as not evaluated.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -122,7 +122,7 @@ def _strip_volume_claims(spec: PodSpec) -> PodSpec:
 
 
 def partition_pods(
-    pods: Iterable[Pod], rows: Mapping[str, int], devices: DraObjects
+    pods: Iterable[Pod], rows: Container[str], devices: DraObjects
 ) -> tuple[list[tuple[Pod, str]], list[Pod], list[tuple[Pod, str]]]:
     """Return the placed pods with their nodes, the pending pods, and the deferred ones.
 
@@ -135,7 +135,7 @@ def partition_pods(
     for pod in pods:
         if pod.is_finished:
             continue
-        if place := _assigned_node(pod):
+        if place := assigned_node(pod):
             placed.append((pod, place))
         elif reason := _waits_for(pod) or waits_for_claims(pod, devices):
             apart.append((pod, reason))
@@ -147,7 +147,14 @@ def partition_pods(
     return placed, waiting, apart
 
 
-def _assigned_node(pod: Pod) -> str:
+def occupied_node(pod: Pod) -> str:
+    """Return the node whose capacity a pod holds or has reserved, or an empty string."""
+    if pod.is_finished:
+        return ""
+    return assigned_node(pod) or ("" if _waits_for(pod) else pod.nominated_node)
+
+
+def assigned_node(pod: Pod) -> str:
     """Return the node that the pod occupies: where it is bound, or is being bound.
 
     A pod with a device allocation that is not bound yet holds it, unless the bind has failed or
@@ -162,9 +169,9 @@ def _assigned_node(pod: Pod) -> str:
     return "" if fell_back else pod.annotations.get(keys.NODE, "")
 
 
-def _nomination(pod: Pod, rows: Mapping[str, int]) -> str:
+def _nomination(pod: Pod, rows: Container[str]) -> str:
     """Return the pod's nominated node if that exists, or an empty string."""
-    exists = not _assigned_node(pod) and pod.nominated_node in rows
+    exists = not assigned_node(pod) and pod.nominated_node in rows
     return pod.nominated_node if exists else ""
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from math import inf
 
 from msgspec.structs import replace
 
@@ -10,6 +11,7 @@ from springtide.engine.devices.handshake import is_down
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
+from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.device_models import DeviceModelSelector
@@ -32,6 +34,20 @@ def close_stale_registrations(
             if stale:
                 problems.append(_remove_devices(ledger, row, family, stale))
     return problems
+
+
+def without_stale_registrations(node: Node, families: Mapping[str, DeviceFamily]) -> Node:
+    """Return a live node without the registrations of device plugins that have stopped."""
+    stale = {
+        kind.annotations[0]
+        for family in families.values()
+        for kind in family.registrations()
+        if kind.annotations[0] in node.annotations and is_down(kind, node, now_s=inf)
+    }
+    if not stale:
+        return node
+    annotations = {key: value for key, value in node.annotations.items() if key not in stale}
+    return replace(node, annotations=annotations)
 
 
 def _newest_s(pods: Iterable[Pod]) -> float:

@@ -67,7 +67,7 @@ class ObjectStore:
 
     def listed(self, place: GroupResource) -> list[Object]:
         """Return the objects of a kind, by namespace and name."""
-        return [each for _, each in sorted(self.objects[place].items())]
+        return [each for _, each in sorted(self.objects.get(place, {}).items())]
 
     def read(self, place: GroupResource, namespace: str, name: str) -> Object:
         found = self.objects[place].get((namespace, name))

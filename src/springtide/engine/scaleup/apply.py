@@ -6,10 +6,11 @@ therefore tried on all new nodes.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
 import msgspec
 
-from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.placement.tables import ClassTables
@@ -19,6 +20,8 @@ from springtide.engine.scaleup.estimator import NewNode
 from springtide.engine.scaleup.expander import ExpansionOption
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+
+_BULK_PODS_MIN: Final = 16
 
 
 class ApplyContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -140,16 +143,22 @@ def _place_on_existing(
 
 
 def _place_on_row(
-    pods: Iterable[Pod], row: int, picture: ApplyContext, *, is_own: bool
+    pods: Sequence[Pod], row: int, picture: ApplyContext, *, is_own: bool
 ) -> list[Pod]:
     """Place pods on a row and return those that fit.
 
     `is_own` marks a row of the estimated group, on which all pods are expected to fit.
     """
     tables = picture.tables
+    classes = list(map(picture.classifier.classify, pods))
+    if is_own and _is_bulk(classes, tables):
+        plain = Placement(row=row)
+        picture.overlay.hold_all(
+            [holding_of(pod.uid, each, plain) for pod, each in zip(pods, classes, strict=True)]
+        )
+        return list(pods)
     taken = []
-    for pod in pods:
-        pod_class = picture.classifier.classify(pod)
+    for pod, pod_class in zip(pods, classes, strict=True):
         # The estimate already ran the filters for its own group; only allocate devices.
         placement = (tables.allocate if is_own else tables.place)(pod_class, row)
         if not isinstance(placement, Placement):
@@ -160,6 +169,14 @@ def _place_on_row(
         picture.overlay.hold(holding_of(pod.uid, pod_class, placement))
         taken.append(pod)
     return taken
+
+
+def _is_bulk(classes: Sequence[PodClass], tables: ClassTables) -> bool:
+    """Return whether the pods need no devices and are alike enough to be held in bulk."""
+    distinct = set(classes)
+    return len(classes) >= _BULK_PODS_MIN * len(distinct) and not any(
+        each.asks or tables.claims_devices(each) for each in distinct
+    )
 
 
 def _fill_up(

@@ -19,9 +19,11 @@ from springtide.engine.scaleup.estimation_context import EstimationContext, prep
 from springtide.engine.scaleup.estimator import NodeEstimate, estimate
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
 from springtide.engine.scaleup.inputs import CandidateGroup, ScaleUpInput, build_limiter
+from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThreshold
 from springtide.engine.scaleup.min_size import CLUSTER_FULL
 from springtide.engine.scaleup.plan_state import PlanState
 from springtide.engine.scaleup.plan_types import PlanInput, SizedGroup
+from springtide.engine.scaleup.quotas import CapacityTracker
 from springtide.engine.scaleup.unschedulable import (
     LIMIT,
     GroupEvaluation,
@@ -104,11 +106,51 @@ class GroupEvaluator:
             candidates=self._candidates(),
             waiting=remaining,
             tracker=self._course.tracker,
-            node_count=self._overlay.ledger.count,
+            node_count=self._node_count(),
             estimator=self._estimate,
             bounds=self._situation.bounds,
             manner=self._situation.manner,
         )
+
+    def upcoming_input(self, remaining: Sequence[PodBatch]) -> ScaleUpInput:
+        """Return a choice among the unused upcoming nodes, to which no limit applies any more.
+
+        They are packed by the estimator that requested them, so the same pods need no further node.
+        """
+        candidates = [
+            replace(
+                self._candidate(item),
+                group=replace(item.group, min_size=0, max_size=item.size, is_zero_or_max=False),
+                closed=None,
+            )
+            for item in self._situation.groups
+            if self._course.sizes[item.group.name] < item.size
+        ]
+        return ScaleUpInput(
+            candidates=candidates,
+            waiting=remaining,
+            tracker=CapacityTracker(()),
+            node_count=0,
+            estimator=self._estimate_upcoming,
+        )
+
+    def _estimate_upcoming(
+        self, candidate: CandidateGroup, helped: Sequence[PodBatch], _: Sequence[CandidateGroup]
+    ) -> NodeEstimate:
+        unused = EstimationThreshold(candidate.group.max_size - candidate.size)
+        limiter = EstimationLimiter([unused], self._situation.clock)
+        with self._overlay.trial():
+            return estimate(helped, self.starts[candidate.group.name], limiter)
+
+    def _node_count(self) -> int:
+        """Return the size of the cluster, including requested nodes that are not in the ledger."""
+        ledger, sizes = self._overlay.ledger, self._course.sizes
+        requested = sum(
+            item.absent - item.upcoming + max(0, item.size - sizes[item.group.name])
+            for item in self._situation.groups
+            if item.absent
+        )
+        return ledger.count - len(ledger.vacant) + requested
 
     def _candidates(self) -> list[CandidateGroup]:
         return [self._candidate(item) for item in self._situation.groups]
@@ -120,6 +162,7 @@ class GroupEvaluator:
             size=self._course.sizes[item.group.name],
             template=item.template,
             verdicts={} if start is None else start.verdicts,
+            closed=item.closed,
         )
 
     def _estimate(
@@ -138,7 +181,7 @@ class GroupEvaluator:
         is_cacheable = not (bounds.nodes_total_max or self.is_moving or self.is_counted)
         if known is not None and is_cacheable:
             return known
-        count = self._overlay.ledger.count
+        count = self._node_count()
         bounded = build_limiter(
             candidate, similar, bounds=bounds, node_count=count, clock=self._situation.clock
         )
@@ -207,7 +250,7 @@ class GroupEvaluator:
         if skipped is not None:
             return skipped
         total_max = self._situation.bounds.nodes_total_max
-        if 0 < total_max <= self._overlay.ledger.count:
+        if 0 < total_max <= self._node_count():
             return CLUSTER_FULL
         reason = "time limit of the estimate reached"
         if self._course.is_cut_off:

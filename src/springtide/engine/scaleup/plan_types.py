@@ -21,11 +21,19 @@ from springtide.model.rejection import Rejection
 
 
 class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """A group, its current size, and its template or the reason why it has none."""
+    """A group, its current size, and its template or the reason why it has none.
+
+    `size` includes the `absent` nodes, which are requested but not in the ledger and count against
+    all limits. `upcoming` of them are expected to arrive, and are filled before any group scales up.
+    `closed` is why the group may not scale up now.
+    """
 
     group: NodeGroup
     size: int
     template: NodeTemplate | Rejection
+    absent: int = 0
+    upcoming: int = 0
+    closed: Rejection | None = None
 
 
 class PlanInput(msgspec.Struct, frozen=True, kw_only=True):

@@ -27,8 +27,9 @@ from springtide.engine.scaleup.apply import (
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
 from springtide.engine.scaleup.decision import GroupScaleUp, decide
 from springtide.engine.scaleup.estimator import NewNode, estimate
-from springtide.engine.scaleup.expander import Expander
+from springtide.engine.scaleup.expander import Expander, ExpansionOption, OptionVerdict
 from springtide.engine.scaleup.group_evaluation import ROUNDS_MAX, GroupEvaluator
+from springtide.engine.scaleup.inputs import ScaleUpInput
 from springtide.engine.scaleup.limits import EstimationLimiter
 from springtide.engine.scaleup.min_size import enforce_min_sizes, extend_to_min_size
 from springtide.engine.scaleup.plan_state import PlanState
@@ -58,6 +59,19 @@ def plan(situation: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
         return planner.run()
 
 
+class _FewestLeft:
+    """Orders upcoming nodes, so that flexible pods do not displace those that need one group."""
+
+    name = "upcoming"
+
+    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        fewest = min(len(each.estimate.left) for each in options)
+        return [
+            OptionVerdict(each, len(each.estimate.left) == fewest, "already requested")
+            for each in options
+        ]
+
+
 class _Planner:
     """Working state of one plan."""
 
@@ -71,8 +85,11 @@ class _Planner:
         self.course = PlanState(
             self.overlay,
             build_tracker(self.tables.ledger, (*situation.bounds.quotas, *shared)),
-            {item.group.name: item.size for item in situation.groups},
+            {item.group.name: item.size - item.upcoming for item in situation.groups},
         )
+        for item in situation.groups:
+            if item.absent and isinstance(item.template, NodeTemplate):
+                self.course.tracker.consume(item.template, item.absent)
         self.objected: GroupRejections | None = None
         self.short: tuple[tuple[str, Rejection], ...] = ()
         self.asking = GroupEvaluator(situation, self.overlay, self.course)
@@ -97,7 +114,7 @@ class _Planner:
             stuck=tuple(self.asking.stuck(batch, limits) for batch in remaining),
             objections=self.objected or (),
             sizes=tuple(
-                (item.group.name, item.size, self.course.sizes[item.group.name])
+                (item.group.name, item.size, max(item.size, self.course.sizes[item.group.name]))
                 for item in self.situation.groups
             ),
             short=self.short,
@@ -163,11 +180,18 @@ class _Planner:
         self, remaining: Sequence[PodBatch], domain: TopologyDomain | None
     ) -> set[str] | None:
         """Apply the best scale-up and return the UIDs it places, or None if none helps."""
-        inputs = self.asking.scene(remaining)
+        upcoming = self.asking.upcoming_input(remaining)
+        if upcoming.candidates and (done := self._apply_best(upcoming, (_FewestLeft(),), domain)):
+            return done
+        return self._apply_best(self.asking.scene(remaining), self.chain, domain)
+
+    def _apply_best(
+        self, inputs: ScaleUpInput, chain: Sequence[Expander], domain: TopologyDomain | None
+    ) -> set[str] | None:
         if domain is not None:
             inside = [each for each in inputs.candidates if each.group.name in domain.groups]
             inputs = replace(inputs, candidates=inside)
-        decision = decide(inputs, self.chain)
+        decision = decide(inputs, chain)
         choice = decision.choice
         if choice is None or choice.option is None or not decision.growths:
             self.course.rejected = {
@@ -179,7 +203,7 @@ class _Planner:
         growths = sorted(
             extend_to_min_size(decision.growths, inputs), key=lambda scale_up: scale_up.name != best
         )
-        waiting = [pod for batch in remaining for pod in batch.pods]
+        waiting = [pod for batch in inputs.waiting for pod in batch.pods]
         together = self.is_moving and len(growths) > 1
         self.overlay.fork()
         applied = apply_decision(growths, decision, waiting, self._picture(), together=together)
@@ -243,7 +267,8 @@ class _Planner:
     ) -> None:
         item = self._item(scale_up.name)
         assert isinstance(item.template, NodeTemplate)
-        self.course.tracker.consume(item.template, scale_up.count)
+        added = scale_up.size_after - max(item.size, scale_up.size_before)
+        self.course.tracker.consume(item.template, max(0, added))
         step = PlanStep(
             group=item.group,
             size_before=scale_up.size_before,

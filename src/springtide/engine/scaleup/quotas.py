@@ -155,7 +155,8 @@ def build_tracker(ledger: Ledger, quotas: Sequence[CapacityQuota]) -> CapacityTr
     tracker = CapacityTracker(quotas)
     if quotas:
         for row, node in enumerate(ledger.nodes):
-            tracker.count(node, node_inventories(ledger, row))
+            if row not in ledger.vacant:
+                tracker.count(node, node_inventories(ledger, row))
     return tracker
 
 

@@ -27,6 +27,13 @@ class PodsByNode:
         for row, on in self._on.items():
             self._lowest[row] = min(pod.spec.priority for pod in on)
 
+    def set(self, row: int, pods: list[Pod]) -> None:
+        """Replace the pods of a row."""
+        if row >= len(self._lowest):
+            self._lowest = np.pad(self._lowest, (0, row + 1), constant_values=NO_PODS)
+        self._on[row] = pods
+        self._lowest[row] = min((pod.spec.priority for pod in pods), default=NO_PODS)
+
     def on(self, row: int) -> Sequence[Pod]:
         return self._on.get(row, ())
 

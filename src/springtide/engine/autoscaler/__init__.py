@@ -1,0 +1,1 @@
+"""The decisions of the node autoscaler that span loops: readiness, health, backoff and repairs."""

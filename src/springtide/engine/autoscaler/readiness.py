@@ -1,0 +1,86 @@
+"""Decides when a new node has started: it is Ready, and it has the devices that were planned for.
+
+The kubelet reports Ready minutes before drivers and device plugins do. Until then the node counts
+as upcoming. Once a node has started, a restart of its device plugin changes nothing here.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.profiles.comparison import (
+    ComparisonOutcome,
+    RegisteredDevices,
+    compare_inventory,
+)
+from springtide.engine.profiles.node_status import expected_devices
+from springtide.engine.scheduler.dra.node_copy import are_complete
+from springtide.engine.templates.builder import NodeTemplate, is_node_ready
+from springtide.model.device_profile import DeviceProfile
+from springtide.model.node import Node
+from springtide.model.resource_slices import ResourceSlice
+
+_STARTUP_TAINT_PREFIXES: Final = (
+    "startup-taint.cluster-autoscaler.kubernetes.io/",
+    "ignore-taint.cluster-autoscaler.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/uninitialized",
+    "node.cluster.x-k8s.io/uninitialized",
+    "karpenter.sh/unregistered",
+)
+
+
+class DeviceCheck(msgspec.Struct, frozen=True):
+    """What a node still lacks, and how its registered devices differ from the expected ones."""
+
+    missing: str = ""
+    mismatch: str = ""
+
+
+def is_initialized(node: Node, startup_taints: Collection[str]) -> bool:
+    """Return whether a node is Ready and has no startup taint left."""
+    # A Node has no conditions until its kubelet first reports.
+    return (
+        "Ready" in node.conditions
+        and is_node_ready(node)
+        and not any(
+            each.key in startup_taints or each.key.startswith(_STARTUP_TAINT_PREFIXES)
+            for each in node.taints
+        )
+    )
+
+
+def extended_resources(node: Node) -> set[str]:
+    """Return the names of the extended resources that a node has."""
+    return {name for name, amount in node.allocatable if "/" in name and amount.nano}
+
+
+def check_devices(
+    node: Node,
+    registered: RegisteredDevices,
+    slices: Sequence[ResourceSlice],
+    *,
+    template: NodeTemplate,
+    profile: DeviceProfile | None,
+    families: Mapping[str, DeviceFamily],
+) -> DeviceCheck:
+    """Compare a node's HAMi devices, extended resources and DRA drivers with its group's."""
+    promised = (
+        expected_devices(profile)
+        if profile
+        else tuple((family, each.devices) for family, each in template.inventories)
+    )
+    comparison = compare_inventory(promised, registered)
+    if comparison.outcome is ComparisonOutcome.UNREGISTERED:
+        return DeviceCheck(missing=comparison.text)
+    missing = extended_resources(template.node) - extended_resources(node)
+    for family in families.values() if missing else ():
+        # The kubelet advertises only the device count, even if a template lists memory and cores.
+        missing -= set(family.resource_names()) - {each.count for each in family.registrations()}
+    drivers = {each.driver for each in slices} if are_complete(slices) else set()
+    missing |= {each.driver for each in template.node.device_slices} - drivers
+    if missing:
+        return DeviceCheck(missing=f"{', '.join(sorted(missing))} is not available")
+    is_bad = comparison.outcome in {ComparisonOutcome.MISMATCH, ComparisonOutcome.MALFORMED}
+    return DeviceCheck(mismatch=comparison.text if is_bad else "")

@@ -1,0 +1,326 @@
+"""Tracks scale-ups, health and backoff of node groups, as Cluster Autoscaler's state registry does.
+
+All times are Unix seconds and are passed in.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from springtide.base.durations import format_duration
+from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
+
+TIMEOUT: Final = "timeout"
+DEVICE_TIMEOUT: Final = "deviceRegistrationTimeout"
+_MESSAGES_MAX: Final = 3
+
+
+class RegistryOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """Timeouts and thresholds, with Cluster Autoscaler's defaults."""
+
+    provision_s: float = 900.0
+    startup_s: float = 900.0
+    unready_count_ok: int = 3
+    unready_pct_max: float = 45.0
+    backoff_s_initial: float = 300.0
+    backoff_s_max: float = 1800.0
+    backoff_reset_s: float = 10_800.0
+
+
+class NodeState(StrEnum):
+    """The state of a node, or of an instance without one. The values are metric labels."""
+
+    READY = "ready"
+    UNREADY = "unready"
+    NOT_STARTED = "notStarted"
+    SUSPENDED = "suspended"
+    DELETED = "beingDeleted"
+    UNREGISTERED = "unregistered"
+    LONG_UNREGISTERED = "longUnregistered"
+
+
+class NodeStatus(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A registered node. `awaits` names the devices that a node which is not ready still lacks."""
+
+    name: str
+    provider_id: str
+    group: str
+    created_s: float
+    is_ready: bool
+    is_deleted: bool = False
+    is_suspended: bool = False
+    awaits: str = ""
+
+
+class GroupBackoff(msgspec.Struct, frozen=True, kw_only=True):
+    """The latest failure of a group, which is not scaled up until `until_s`."""
+
+    failure: ScaleUpFailure
+    duration_s: float
+    until_s: float
+
+
+class FailedScaleUp(msgspec.Struct, frozen=True, kw_only=True):
+    """`count` nodes did not arrive. `reason` and `message` are those of the Kubernetes event."""
+
+    group: str
+    count: int
+    code: str
+    reason: str
+    message: str
+
+
+class IncorrectSize(msgspec.Struct, frozen=True):
+    """The registered nodes have differed from the target since `since_s`."""
+
+    current: int
+    expected: int
+    since_s: float
+
+
+class GroupState:
+    """One group at the latest update. `overdue` are instances that did not register in time."""
+
+    def __init__(self, provided: ProviderGroup) -> None:
+        self.provided = provided
+        self.target = provided.target
+        self.counts: Counter[NodeState] = Counter()
+        self.registered = 0
+        self.starting: list[NodeStatus] = []
+        self.overdue: list[str] = []
+        self.failed = {
+            each.id: each.failure
+            for each in provided.instances
+            if each.failure is not None and each.state is InstanceState.CREATING
+        }
+        self.incorrect_size: IncorrectSize | None = None
+
+    @property
+    def provisioned(self) -> int:
+        """Return the number of registered nodes that are past their start-up."""
+        return self.registered - len(self.starting)
+
+    @property
+    def missing(self) -> int:
+        """Return how many nodes of the target may still arrive."""
+        present = self.provisioned - self.counts[NodeState.DELETED]
+        return max(0, self.target - present - len(self.overdue))
+
+
+class _Request(msgspec.Struct):
+    count: int
+    since_s: float
+
+
+class ClusterRegistry:
+    """The state of all groups. `counts` covers the whole cluster."""
+
+    def __init__(self, options: RegistryOptions) -> None:
+        self.options = options
+        self.groups: dict[str, GroupState] = {}
+        self.counts: Counter[NodeState] = Counter()
+        self.registered = 0
+        self.backoffs: dict[str, GroupBackoff] = {}
+        self.unregistered_since_s: dict[str, float] = {}
+        self._requests: dict[str, _Request] = {}
+        self._previous: dict[str, GroupState] = {}
+
+    def register_scale_up(self, group: str, count: int, now_s: float) -> None:
+        """Expect more nodes, which restarts the timeout, or fewer with a negative count."""
+        request = self._requests.setdefault(group, _Request(0, now_s))
+        request.count += count
+        if count > 0:
+            request.since_s = now_s
+        if request.count <= 0:
+            del self._requests[group]
+
+    def back_off(self, group: str, failure: ScaleUpFailure, now_s: float) -> None:
+        """Block scale-ups of a group. A failure after an expired backoff doubles its duration."""
+        last = self.backoffs.get(group)
+        duration_s = self.options.backoff_s_initial if last is None else last.duration_s
+        if last is not None and last.until_s < now_s:
+            duration_s = min(2 * duration_s, self.options.backoff_s_max)
+        self.backoffs[group] = GroupBackoff(
+            failure=failure, duration_s=duration_s, until_s=now_s + duration_s
+        )
+
+    def update(
+        self, nodes: Sequence[NodeStatus], groups: Iterable[ProviderGroup], now_s: float
+    ) -> list[FailedScaleUp]:
+        """Take the current nodes and groups, and return the scale-ups that have failed since."""
+        self._previous, self.groups = self.groups, {each.name: GroupState(each) for each in groups}
+        self._count_nodes(nodes, now_s)
+        self._count_instances({node.provider_id for node in nodes}, now_s)
+        self.backoffs = {
+            name: each
+            for name, each in self.backoffs.items()
+            if each.until_s - each.duration_s + self.options.backoff_reset_s >= now_s
+        }
+        self._requests = {
+            name: each for name, each in self._requests.items() if self.is_scaling_up(name)
+        }
+        failures = []
+        for name in self.groups:
+            failures += [*self._expire(name, now_s), *self._creation_failures(name, now_s)]
+            self._check_size(name, now_s)
+        return failures
+
+    def adopt_scale_ups(self, now_s: float) -> None:
+        """Expect nodes that this process has not requested, for example before its restart."""
+        for name, group in self.groups.items():
+            before = self._previous.get(name)
+            if name in self._requests or group.missing <= (before.missing if before else 0):
+                continue
+            self.register_scale_up(name, group.missing - len(group.failed), now_s)
+            for failure in group.failed.values():
+                self.back_off(name, failure, now_s)
+
+    @property
+    def is_cluster_healthy(self) -> bool:
+        """Return whether few enough nodes are unready for autoscaling to make sense."""
+        return self._is_tolerable(self.counts[NodeState.UNREADY], self.registered)
+
+    def is_healthy(self, name: str) -> bool:
+        """Return whether a group has about as many ready nodes as it should have by now."""
+        group, request = self.groups[name], self._requests.get(name)
+        counts = group.counts
+        due = group.target - len(group.overdue) - (request.count if request else 0)
+        if not counts:
+            return group.target == 0 or due == 0
+        lacking = due - counts[NodeState.READY] - counts[NodeState.SUSPENDED]
+        return self._is_tolerable(lacking, group.registered - counts[NodeState.DELETED])
+
+    def is_scaling_up(self, name: str) -> bool:
+        """Return whether a group has an open request."""
+        group = self.groups.get(name)
+        return name in self._requests and group is not None and group.target > group.provisioned
+
+    def backoff(self, name: str, now_s: float) -> GroupBackoff | None:
+        """Return the active backoff of a group."""
+        found = self.backoffs.get(name)
+        return found if found is not None and found.until_s >= now_s else None
+
+    def upcoming(self, name: str, now_s: float) -> int:
+        """Return the number of upcoming nodes as Cluster Autoscaler counts it: none in backoff."""
+        is_expected = name in self._requests and self.backoff(name, now_s) is None
+        return self.groups[name].missing if is_expected else 0
+
+    def arriving(self, name: str, now_s: float) -> int:
+        """Return how many nodes to plan with. After a partial stock-out, the rest still arrive."""
+        group = self.groups[name]
+        booting = len(group.starting) + group.counts[NodeState.UNREGISTERED]
+        count = self.upcoming(name, now_s) or (booting if name in self._requests else 0)
+        return max(0, min(count, group.missing - len(group.failed)))
+
+    def unfulfilled(self, name: str) -> int:
+        """Return the part of the target that has no instance and is no longer waited for."""
+        group = self.groups[name]
+        if name in self._requests or group.target <= group.registered:
+            return 0
+        alive = sum(each.state is not InstanceState.DELETING for each in group.provided.instances)
+        return max(0, group.target - max(alive, group.provided.group.min_size))
+
+    def _is_tolerable(self, unready: int, total: int) -> bool:
+        options = self.options
+        return unready <= max(options.unready_count_ok, options.unready_pct_max / 100 * total)
+
+    def _provision_s(self, group: GroupState) -> float:
+        return group.provided.options.provision_s or self.options.provision_s
+
+    def _count_nodes(self, nodes: Sequence[NodeStatus], now_s: float) -> None:
+        found: dict[tuple[str, NodeState], list[NodeStatus]] = defaultdict(list)
+        for node in nodes:
+            found[node.group, self._state_of(node, now_s)].append(node)
+        self.counts, self.registered = Counter(), len(nodes)
+        for (name, state), members in found.items():
+            self.counts[state] += len(members)
+            if group := self.groups.get(name):
+                group.counts[state] = len(members)
+                group.registered += len(members)
+                if state is NodeState.NOT_STARTED:
+                    group.starting = members
+
+    def _state_of(self, node: NodeStatus, now_s: float) -> NodeState:
+        if node.is_deleted:
+            return NodeState.DELETED
+        if node.is_suspended:
+            return NodeState.SUSPENDED
+        if node.is_ready:
+            return NodeState.READY
+        is_young = node.created_s + self.options.startup_s > now_s
+        return NodeState.NOT_STARTED if is_young else NodeState.UNREADY
+
+    def _count_instances(self, registered: set[str], now_s: float) -> None:
+        known, self.unregistered_since_s = self.unregistered_since_s, {}
+        for group in self.groups.values():
+            for each in group.provided.instances:
+                if each.id in registered or each.failure or each.state is InstanceState.DELETING:
+                    continue
+                since_s = self.unregistered_since_s[each.id] = known.get(each.id, now_s)
+                state = NodeState.UNREGISTERED
+                if since_s + self._provision_s(group) < now_s:
+                    state = NodeState.LONG_UNREGISTERED
+                    group.overdue.append(each.id)
+                group.counts[state] += 1
+                self.counts[state] += 1
+
+    def _expire(self, name: str, now_s: float) -> Iterator[FailedScaleUp]:
+        group, request = self.groups[name], self._requests.get(name)
+        if request is None or request.since_s + self._provision_s(group) >= now_s:
+            return
+        del self._requests[name]
+        waited = format_duration(round(now_s - request.since_s) * 10**9)
+        cause = next(
+            (f": {each.name}: {each.awaits}" for each in group.starting if each.awaits), ""
+        )
+        code = DEVICE_TIMEOUT if cause else TIMEOUT
+        message = f"Scale-up timed out for node group {name} after {waited}{cause}"
+        self.back_off(name, ScaleUpFailure(code=code, message=message), now_s)
+        yield FailedScaleUp(
+            group=name,
+            count=request.count,
+            code=code,
+            reason="ScaleUpTimedOut",
+            message=f"Nodes added to group {name} failed to register within {waited}{cause}",
+        )
+
+    def _creation_failures(self, name: str, now_s: float) -> Iterator[FailedScaleUp]:
+        failed = self.groups[name].failed
+        before = self._previous[name].failed if name in self._previous else {}
+        new = Counter(
+            _kind(each)
+            for key, each in failed.items()
+            if key not in before or _kind(before[key]) != _kind(each)
+        )
+        for kind, count in new.items():
+            if not self.is_scaling_up(name):
+                return
+            alike = list(dict.fromkeys(each for each in failed.values() if _kind(each) == kind))
+            messages = ", ".join(each.message for each in alike[:_MESSAGES_MAX])
+            messages += ", ..." if len(alike) > _MESSAGES_MAX else ""
+            self.register_scale_up(name, -count, now_s)
+            self.back_off(name, msgspec.structs.replace(alike[0], message=messages), now_s)
+            yield FailedScaleUp(
+                group=name,
+                count=count,
+                code=alike[0].code,
+                reason="ScaleUpFailed",
+                message=f"Failed adding {count} nodes to group {name} due to {kind}; "
+                f"source errors: {messages}",
+            )
+
+    def _check_size(self, name: str, now_s: float) -> None:
+        group = self.groups[name]
+        if not group.counts or group.registered <= group.target <= group.counts.total():
+            return
+        last = self._previous[name].incorrect_size if name in self._previous else None
+        sizes = group.registered, group.target
+        is_same = last is not None and (last.current, last.expected) == sizes
+        group.incorrect_size = last if is_same else IncorrectSize(*sizes, now_s)
+
+
+def _kind(failure: ScaleUpFailure) -> str:
+    return f"{'OutOfResource' if failure.is_out_of_resources else 'Other'}.{failure.code}"

@@ -1,0 +1,325 @@
+"""Cluster state that is updated object by object, for processes that watch a cluster.
+
+The ledger lives as long as the cache. A changed pod costs one release and one hold, and `open` does
+no work for bound pods that have not changed. The cache does no I/O; `informers` feeds it.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.clock import Clock
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.classes import bound_holding
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scheduler.dra.node_copy import slices_by_node
+from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
+from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
+from springtide.engine.templates.builder import TemplateInputs
+from springtide.model.device import Inventory
+from springtide.model.ledger import Holding, Ledger
+from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
+from springtide.model.pod_label_index import to_indexed_pod
+from springtide.model.rejection import Rejection
+from springtide.state.assemble import queue_order
+from springtide.state.cluster_state import ClusterState, build_cluster_state
+from springtide.state.device_models import DeviceModelSelector
+from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.extenders.clients import open_extenders
+from springtide.state.gangs import collect_gangs
+from springtide.state.inputs import families_of
+from springtide.state.namespace_quotas import charges_of, quotas_of
+from springtide.state.node_groups import Registered, registered_on, sized_groups, usable_profiles
+from springtide.state.pods import assigned_node, occupied_node, partition_pods, shares_of
+from springtide.state.registrations import without_stale_registrations
+from springtide.state.registry import PlacementPolicies
+from springtide.state.snapshot import ClusterSnapshot
+from springtide.wire.documents import DecodedInput
+
+REBUILD_AFTER_NODES: Final = 50_000
+"""A ledger interns the labels, taints and devices of every node version; a rebuild frees them."""
+
+
+class ClusterCache:
+    """Nodes by name, pods by key, and all other `objects`. `version` grows with every change.
+
+    `registered` holds each node's devices. `raws` holds the JSON that HTTP extenders are sent.
+    """
+
+    def __init__(self, objects: DecodedInput, policies: PlacementPolicies) -> None:
+        self.version = 0
+        self.nodes: dict[str, Node] = {}
+        self.pods: dict[str, Pod] = {}
+        self.unbound: dict[str, Pod] = {}
+        self.registered: dict[str, Registered] = {}
+        self.raws: dict[str, msgspec.Raw] = {}
+        self.objects = replace(objects, has_all_kinds=True)
+        self._policies = policies
+        self.families = self._families_of(objects)
+        self._on: dict[str, dict[str, Pod]] = {}
+        self._gang_pods: dict[str, Pod] = {}
+        self._constrained: Counter[PodSpec] = Counter()
+        self._label_keys: frozenset[str] | None = None
+        self._reset_ledger()
+
+    def pods_on(self, node: str) -> Collection[Pod]:
+        """Return the unfinished pods that are bound, being bound or nominated to a node."""
+        return self._on.get(node, {}).values()
+
+    def input(self) -> DecodedInput:
+        """Return all objects, as the offline commands take them."""
+        return self._input(self.nodes.values(), self.pods.values())
+
+    def set_objects(self, objects: DecodedInput) -> None:
+        """Replace everything but nodes and pods. Raises for an invalid device configuration."""
+        objects = replace(objects, has_all_kinds=True)
+        if objects == self.objects:
+            return
+        is_reconfigured = objects.device_config != self.objects.device_config
+        if is_reconfigured:
+            self.families = self._families_of(objects)
+            self.registered = {name: self._devices_of(node) for name, node in self.nodes.items()}
+        self.objects = objects
+        self.version += 1
+        limits = quotas_of(objects.quotas, self.families, problems=[]).limits
+        if is_reconfigured or limits != self._ledger.quotas.limits:
+            self._reset_ledger()
+
+    def set_node(self, name: str, node: Node | None) -> None:
+        """Add or update a node, or remove it with None."""
+        old = self.nodes.get(name)
+        if node == old:
+            return
+        self.version += 1
+        if node is None:
+            del self.nodes[name], self.registered[name]
+            self._unload(name)
+            return
+        devices, row = self._devices_of(node), self._ledger.rows.get(name)
+        if (
+            old is not None
+            and row is not None
+            and devices == self.registered[name]
+            and replace(old, annotations=node.annotations) == node
+        ):
+            # HAMi's handshakes and node locks change annotations all the time.
+            self._ledger.nodes[row] = node
+        else:
+            self.registered[name] = devices
+            self._unload(name)
+        self.nodes[name] = node
+
+    def set_pod(self, key: str, pod: Pod | None) -> None:
+        """Add or update a pod, or remove it with None."""
+        old = self.pods.get(key)
+        if pod == old:
+            return
+        self.version += 1
+        if old is not None:
+            self._remove_pod(key, old)
+        if pod is None:
+            return
+        self.pods[key] = pod
+        if pod.gang_links:
+            self._gang_pods[key] = pod
+        if pod.spec.neighbours is not NO_INTER_POD_CONSTRAINTS:
+            self._constrained[pod.spec] += 1
+        if not pod.node_name and not pod.is_finished:
+            self.unbound[key] = pod
+        if node := occupied_node(pod):
+            self._on.setdefault(node, {})[key] = pod
+            self._touched.add(node)
+
+    def sized_groups(
+        self, groups: Sequence[NodeGroup], nodes: Collection[Node]
+    ) -> tuple[SizedGroup, ...]:
+        """Return the groups with templates that are built from their members among `nodes`."""
+        objects = self.objects
+        registered = {node.name: self.registered[node.name] for node in nodes}
+        for template in filter(None, (group.template for group in groups)):
+            registered[template.name] = registered_on(template, self.families)
+        inputs = TemplateInputs(
+            devices=objects.device_objects,
+            slices_on=slices_by_node(objects.device_objects.slices.values()),
+            registered=registered,
+            pods_on={node.name: list(self.pods_on(node.name)) for node in nodes},
+            daemons=objects.daemon_sets,
+            profiles=usable_profiles(objects.profiles, self.families, []),
+            families=tuple(self.families),
+        )
+        return sized_groups(replace(self._input(nodes, ()), groups=tuple(groups)), inputs, [])
+
+    @contextmanager
+    def open(
+        self,
+        *,
+        clock: Clock,
+        groups: Sequence[SizedGroup] | None = None,
+        calls: ExtenderCallOptions | None = None,
+    ) -> Iterator[ClusterState]:
+        """Yield the current state. The caller reverts its changes to the ledger before it leaves.
+
+        `groups` replaces the groups in `objects`. With `calls`, HTTP extenders are called. Objects
+        that an API server has accepted are not validated again.
+        """
+        if groups is None:
+            groups = self.sized_groups(self.objects.groups, self.nodes.values())
+        found = self._input(self.nodes.values(), ())
+        with ExitStack() as stack:
+            try:
+                yield build_cluster_state(
+                    replace(found, groups=tuple(each.group for each in groups)),
+                    policies=self._policies,
+                    take_snapshot=partial(self._snapshot, groups),
+                    connect=lambda _, snapshot, families: stack.enter_context(
+                        # Scale-down also asks extenders about bound pods.
+                        open_extenders(
+                            everything := self.input() if calls else found,
+                            replace(snapshot, waiting=everything.pods or snapshot.waiting),
+                            families,
+                            allowed=calls,
+                            clock=clock,
+                        )
+                    ),
+                )
+            except Exception:
+                self._reset_ledger()  # The caller may have left hypothetical changes in it.
+                raise
+
+    def _input(self, nodes: Iterable[Node], pods: Iterable[Pod]) -> DecodedInput:
+        return replace(self.objects, nodes=tuple(nodes), pods=tuple(pods), raws=self.raws)
+
+    def _snapshot(
+        self, groups: Sequence[SizedGroup], spreading: frozenset[str], selector: DeviceModelSelector
+    ) -> ClusterSnapshot:
+        objects = self.objects
+        unbound = queue_order(self.unbound.values(), ())
+        _, waiting, apart = partition_pods(unbound, self.nodes, objects.device_objects)
+        defaults = DefaultSelectors(objects.selecting, spreading) if spreading else None
+        keys = referenced_label_keys(
+            (*self._constrained, *(each.spec for each in objects.daemon_sets)),
+            () if defaults is None else filter(None, map(defaults.of, waiting)),
+        )
+        if keys is not None and (self._label_keys is None or not keys <= self._label_keys):
+            self._label_keys = keys.union(self._label_keys or ())
+            self._reset_ledger()
+        self.sync()
+        self._ledger.namespaces = objects.namespaces
+        self._ledger.hami_nodes = selector.nodes.with_templates(groups)
+        members = queue_order(self._gang_pods.values(), ())
+        placed, _, _ = partition_pods(members, self.nodes, objects.device_objects)
+        gangs = collect_gangs(members, objects.pod_groups, placed=placed, waiting=waiting)
+        return ClusterSnapshot(
+            ledger=self._ledger,
+            groups=tuple(groups),
+            waiting=tuple(waiting),
+            gangs=gangs.gangs,
+            apart=tuple(apart),
+            denied=(),
+            problems=gangs.problems,
+            read_keys=self._label_keys,
+            defaults=defaults,
+            evictable=EvictablePods(residents=self._residents, budgets=objects.budgets),
+        )
+
+    def sync(self) -> None:
+        """Bring the ledger up to date. `open` does so too."""
+        if self._loads > REBUILD_AFTER_NODES:
+            self._reset_ledger()
+        ledger = self._ledger
+        for name in sorted(self._unloaded.difference(self.nodes).intersection(ledger.rows)):
+            self._remove_row(name)
+        for name in sorted(self._unloaded.intersection(self.nodes)):
+            self._load(name, ledger.rows.get(name))
+        holdings = []
+        for name in self._touched.intersection(self.nodes):
+            row, pods = ledger.rows[name], self.pods_on(name)
+            holdings += [self._holding(pod, row) for pod in pods if pod.uid not in ledger.holdings]
+            self._residents.set(row, [pod for pod in pods if pod.node_name or assigned_node(pod)])
+        ledger.hold_all(holdings)
+        ledger.changes.forget(ledger.changes.position)
+        self._unloaded.clear()
+        self._touched.clear()
+
+    def _families_of(self, objects: DecodedInput) -> Mapping[str, DeviceFamily]:
+        is_plain = self._policies.device_model == "plain"
+        return {} if is_plain else families_of(objects, self._policies)
+
+    def _devices_of(self, node: Node) -> Registered:
+        return registered_on(without_stale_registrations(node, self.families), self.families)
+
+    def _reset_ledger(self) -> None:
+        self._ledger = Ledger()
+        self._ledger.quotas = quotas_of(self.objects.quotas, self.families, problems=[])
+        self._residents = PodsByNode()
+        self._loads = 0
+        # Nodes whose rows are out of date and hold nothing, and nodes whose pods have changed.
+        self._unloaded = set(self.nodes)
+        self._touched: set[str] = set()
+
+    def _remove_pod(self, key: str, pod: Pod) -> None:
+        del self.pods[key]
+        self.unbound.pop(key, None)
+        self._gang_pods.pop(key, None)
+        if (count := self._constrained.pop(pod.spec, 0)) > 1:
+            self._constrained[pod.spec] = count - 1
+        if node := occupied_node(pod):
+            self._release(pod)
+            self._touched.add(node)
+            del self._on[node][key]
+            if not self._on[node]:
+                del self._on[node]
+
+    def _release(self, pod: Pod) -> None:
+        if pod.uid in self._ledger.holdings:
+            row = self._ledger.release(pod.uid).row
+            for family, columns in self._ledger.devices.items():
+                if pod.uid in columns.closed.get(row, ()):
+                    self._ledger.reopen(row, family, pod.uid)
+
+    def _unload(self, name: str) -> None:
+        self._unloaded.add(name)
+        for pod in self.pods_on(name):
+            self._release(pod)
+
+    def _remove_row(self, name: str) -> None:
+        """Move the last row into the place of a deleted node, so that no row is vacant."""
+        ledger = self._ledger
+        row, last = ledger.rows[name], ledger.nodes[-1]
+        self._unload(last.name)
+        ledger.drop_last_node()
+        self._residents.set(ledger.count, [])
+        if last.name != name:
+            ledger.renew_node(row, last)
+
+    def _load(self, name: str, row: int | None) -> None:
+        registered = self.registered[name]
+        usable = {key: each for key, each in registered.items() if isinstance(each, Inventory)}
+        if row is None:
+            row = self._ledger.add_node(self.nodes[name], usable)
+        else:
+            self._ledger.renew_node(row, self.nodes[name], usable)
+        for family, each in registered.items():
+            if isinstance(each, Rejection):
+                self._ledger.close(row, family, "", each.text)
+        self._touched.add(name)
+        self._loads += 1
+
+    def _holding(self, pod: Pod, row: int) -> Holding:
+        keys = self._label_keys
+        return bound_holding(
+            pod,
+            row,
+            shares=shares_of(self._ledger, pod, row, self.families, []) if pod.annotations else (),
+            presence=None if keys is None else to_indexed_pod(pod, keys),
+            charges=charges_of(pod, self.families, quotas=self._ledger.quotas),
+        )

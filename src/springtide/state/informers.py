@@ -1,0 +1,274 @@
+"""Informers that feed a `ClusterCache`.
+
+Events are buffered until `flush`, so the cache does not change while a thread plans on it. Nodes and
+pods are applied one by one. The other kinds are decoded again, one API group at a time,
+when one of their objects has changed.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import Any, Final, Never
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.errors import SpringtideError
+from springtide.edge.cluster import (
+    NODES,
+    PODS,
+    Added,
+    Cluster,
+    Deleted,
+    GoneError,
+    InformerEvent,
+    Interrupted,
+    NotServedError,
+    Resumed,
+    Synced,
+    TypedResource,
+    Updated,
+    WatchScope,
+)
+from springtide.edge.json_log import Log
+from springtide.model.pod import Pod
+from springtide.state.cache import ClusterCache
+from springtide.state.extenders.classification import classify_extenders
+from springtide.state.registry import PlacementPolicies
+from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.decoders import decode_node, decode_pod
+from springtide.wire.k8s.kinds import CUSTOM_KINDS
+from springtide.wire.pools import POOL_KINDS
+from springtide.wire.source import InputSource
+
+_SELECTOR_KINDS: Final = frozenset(
+    {"ReplicationController", "ReplicaSet", "StatefulSet", "Service"}
+)
+_UNMERGED: Final = frozenset(
+    {"nodes", "pods", "manifests", "raws", "sources", "notes", "counts", "ignored"}
+)
+_EMPTY: Final = DecodedInput()
+_DEFAULT_POLICIES: Final = PlacementPolicies()
+_DECODES_PER_CACHE: Final = 200_000
+
+
+def watched_resources() -> tuple[ApiResource, ...]:
+    """Return the resources that planning reads, without workloads, pools and autoscaler status."""
+    return tuple(
+        each
+        for each in planning_resources()
+        if each not in QUEUED_WORKLOADS
+        and each.kind not in _SELECTOR_KINDS
+        and (each.group, each.kind) not in CUSTOM_KINDS | POOL_KINDS
+        and not each.field_selector
+    )
+
+
+class ClusterInformers:
+    """Watches a cluster. Configuration in `files` overrides that of the cluster.
+
+    `synced` is set once every kind has been listed, and `changed` by each event until `flush`.
+    `on_pod` is called at once for each added or updated pod. `keeps_raws` is set if
+    `calls_extenders` is and the scheduler configuration has an HTTP extender at start-up.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        files: DecodedInput = _EMPTY,
+        *,
+        log: Log,
+        policies: PlacementPolicies = _DEFAULT_POLICIES,
+        resources: Iterable[ApiResource] | None = None,
+        calls_extenders: bool = False,
+    ) -> None:
+        self.cache = ClusterCache(_merge([files]), policies)
+        self.synced = asyncio.Event()
+        self.changed = asyncio.Event()
+        self.on_pod: Callable[[Pod], None] = lambda _: None
+        self.keeps_raws = False
+        self._cluster = cluster
+        self._files = files
+        self._log = log
+        self._calls_extenders = calls_extenders
+        self._resources = tuple(watched_resources() if resources is None else resources)
+        self._stale = dict.fromkeys(self._resources, "not listed yet")
+        self._listing = set(self._resources)
+        self._unreadable: dict[str, str] = {}
+        self._buffers: dict[ApiResource, dict[str, Any]] = {each: {} for each in self._resources}
+        self._documents: dict[str, dict[tuple[ApiResource, str], bytes]] = {}
+        self._decoded: dict[str, DecodedInput] = {}
+        self._decode_cache, self._decodes = DecodeCache(), 0
+
+    @property
+    def is_stale(self) -> bool:
+        """Return whether a watch is interrupted or has not caught up."""
+        return bool(self._stale)
+
+    @property
+    def stale_reason(self) -> str:
+        """Return which watch is stale and why, or an empty string."""
+        return next((f"{each.name}: {why}" for each, why in self._stale.items()), "")
+
+    @property
+    def unreadable(self) -> Mapping[str, str]:
+        """Return the error for each object that is missing from the cache or out of date in it."""
+        return self._unreadable
+
+    async def run(self) -> Never:
+        """Watch until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            early = [each for each in self._resources if each.kind == "ConfigMap"]
+            for resource in early:
+                group.create_task(self._watch(resource))
+            # The scheduler configuration decides whether the JSON of nodes and pods is needed.
+            while self._calls_extenders and not self._listing.isdisjoint(early):
+                await self.changed.wait()
+                self.flush()
+            extenders = classify_extenders(self.cache.objects.scheduler, self.cache.families)
+            self.keeps_raws = self._calls_extenders and bool(extenders.others)
+            for resource in self._resources:
+                if resource not in early:
+                    group.create_task(self._watch(resource))
+        raise AssertionError("watches never end")
+
+    def flush(self) -> ClusterCache:
+        """Apply the buffered events and return the cache."""
+        self.changed.clear()
+        sections = set()
+        for resource, buffer in self._buffers.items():
+            if resource == NODES:
+                self._apply(buffer, "Node", self.cache.set_node)
+            elif resource == PODS:
+                self._apply(buffer, "Pod", self.cache.set_pod)
+            elif buffer:
+                sections.add(section := _section(resource))
+                documents = self._documents.setdefault(section, {})
+                for key, data in buffer.items():
+                    documents[resource, key] = data
+                    if data is None:
+                        del documents[resource, key]
+            buffer.clear()
+        for section in sorted(sections):
+            self._decode_section(section)
+        return self.cache
+
+    def _apply(self, buffer: Mapping[str, Any], kind: str, put: Callable[[str, Any], None]) -> None:
+        for key, entry in buffer.items():
+            record, raw = entry or (None, None)
+            put(key, record)
+            if raw is not None:
+                self.cache.raws[f"{kind}/{key}"] = raw
+            elif self.keeps_raws:
+                self.cache.raws.pop(f"{kind}/{key}", None)
+
+    def _decode_section(self, section: str) -> None:
+        items = b",".join(self._documents[section].values())
+        try:
+            found = decode([InputSource("the cluster", b'{"kind":"List","items":[%b]}' % items)])
+            decoded = self._decoded | {section: found}
+            self.cache.set_objects(_merge([self._files, *decoded.values()]))
+        except SpringtideError as error:
+            self._mark_unreadable(section, str(error))
+            return
+        self._decoded = decoded
+        blocking = (f"{each.object}: {each.message}" for each in found.problems if each.is_blocking)
+        self._mark_unreadable(section, next(blocking, ""))
+
+    def _mark_unreadable(self, name: str, why: str) -> None:
+        if why not in {self._unreadable.pop(name, ""), ""}:
+            self._log("skipped", level="warning", object=name, message=why)
+        if why:
+            self._unreadable[name] = why
+
+    async def _watch(self, resource: ApiResource) -> Never:
+        reader = {NODES: decode_node, PODS: decode_pod}.get(resource)
+        convert = partial(self._decode, reader) if reader else partial(_as_document, resource)
+        await self._cluster.follow(
+            TypedResource[Any](resource, convert),
+            partial(self._receive, resource, self._buffers[resource]),
+            scope=WatchScope(labels=resource.selector, fields=resource.field_selector),
+        )
+
+    def _decode(self, reader: Callable[..., object], data: msgspec.Raw) -> object:
+        self._decodes += 1
+        if not self._decodes % _DECODES_PER_CACHE:
+            self._decode_cache = DecodeCache()
+        try:
+            return reader(data, self._decode_cache), data.copy() if self.keeps_raws else None
+        except (SpringtideError, msgspec.MsgspecError) as error:
+            # Returned, not raised: an informer does not report the deletion of a skipped object.
+            return str(error)
+
+    async def _receive(
+        self, resource: ApiResource, buffer: dict[str, Any], event: InformerEvent[Any]
+    ) -> None:
+        self.changed.set()
+        if not isinstance(event, Added | Updated | Deleted):
+            self._track(resource, event)
+            return
+        entry = None if isinstance(event, Deleted) else event.record
+        error = entry if isinstance(entry, str) else ""
+        if error or self._unreadable:
+            self._mark_unreadable(f"{resource.kind}/{event.key}", error)
+        if not error:
+            buffer[event.key] = entry
+            if entry is not None and resource.kind == "Pod":
+                self.on_pod(entry[0])
+
+    def _track(self, resource: ApiResource, event: InformerEvent[Any]) -> None:
+        match event:
+            case Interrupted(fault=NotServedError()) if not resource.is_essential:
+                # The informer tries one API version after the other.
+                if event.failures >= len(resource.versions):
+                    self._stale.pop(resource, None)
+            case Interrupted(fault=error):
+                if self._stale.get(resource) != str(error):
+                    self._log("interrupted", level="error", kind=resource.name, message=str(error))
+                self._stale[resource] = str(error)
+                if isinstance(error, GoneError):
+                    self._listing.add(resource)
+            case Synced():
+                self._listing.discard(resource)
+                self._stale.pop(resource, None)
+            case Resumed() if resource not in self._listing:
+                self._stale.pop(resource, None)
+            case _:
+                pass
+        if not self._stale:
+            self.synced.set()
+
+
+def _section(resource: ApiResource) -> str:
+    """Return a name that is shared by the kinds that have to be decoded together."""
+    if resource.kind.startswith("PersistentVolume"):
+        return "storage.k8s.io"
+    if resource.kind in {"PriorityClass", "RuntimeClass"}:
+        return "apps"  # They apply to the pod templates of DaemonSets.
+    return resource.group or resource.plural
+
+
+def _as_document(resource: ApiResource, data: msgspec.Raw) -> bytes:
+    """Return an object with its kind, which the items of a list lack, and without managed fields."""
+    value = msgspec.json.decode(data)
+    value["metadata"].pop("managedFields", None)
+    version = f"{resource.group}/{resource.versions[0]}".removeprefix("/")
+    return msgspec.json.encode({"apiVersion": version, "kind": resource.kind, **value})
+
+
+def _merge(parts: Iterable[DecodedInput]) -> DecodedInput:
+    """Concatenate the lists of several inputs. Otherwise, and for equal names, the first wins."""
+    merged: dict[str, Any] = {}
+    for part in parts:
+        for field in set(DecodedInput.__struct_fields__) - _UNMERGED:
+            value = getattr(part, field)
+            if field in {"groups", "profiles"}:
+                names = {each.name for each in merged.get(field, ())}
+                value = tuple(each for each in value if each.name not in names)
+            if isinstance(value, tuple):
+                merged[field] = merged.get(field, ()) + value
+            elif value != getattr(_EMPTY, field):
+                merged.setdefault(field, value)
+    return replace(_EMPTY, **merged)

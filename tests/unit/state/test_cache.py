@@ -1,0 +1,141 @@
+"""The incremental cluster state agrees with one that is built from scratch."""
+
+import asyncio
+import random
+
+import pytest
+
+from springtide.edge.cluster import (
+    PODS,
+    ClusterUnreachableError,
+    GoneError,
+    Interrupted,
+    NotServedError,
+    Resumed,
+    Synced,
+)
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.informers import ClusterInformers
+from tests.support.builders import profiles
+from tests.support.builders.gpu_clusters import hami_node, stored
+from tests.support.builders.manifests import REQUIRED
+from tests.support.fakes import virtual_time
+from tests.support.fakes.memory_cluster import MemoryCluster
+from tests.support.fakes.object_store import ObjectStore
+
+NODE_KIND, POD_KIND = ("", "nodes"), ("", "pods")
+
+
+def watch(cluster, scenario):
+    async def main():
+        informers = ClusterInformers(cluster, log=lambda *_, **__: None)
+        task = asyncio.create_task(informers.run())
+        await informers.synced.wait()
+        await scenario(informers)
+        task.cancel()
+
+    virtual_time.run(main())
+
+
+def random_pod(rng, name):
+    node = rng.choice(["", "", "n-0", "n-1", "n-2", "n-3"])
+    requests = {"cpu": rng.choice([1, 20]), "nvidia.com/gpu": 1, "nvidia.com/gpumem": 15000}
+    pod = stored(name, requests, nodeName=node)
+    pod["metadata"]["labels"] = {"app": rng.choice("ab")}
+    if node:
+        allocation = rng.choice([f"GPU-{node}-0,NVIDIA,15000,0:;"] * 4 + ["a,NVIDIA,x,y:;"])
+        pod["metadata"]["annotations"] = {
+            "hami.io/vgpu-node": node,
+            "hami.io/vgpu-devices-allocated": allocation,
+        }
+    pod["status"] = rng.choice([{}, {}, {"phase": "Succeeded"}, {"nominatedNodeName": "n-1"}])
+    if rng.random() < 0.1:
+        term = {"topologyKey": "pool", "labelSelector": {"matchLabels": {"app": "a"}}}
+        pod["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [term]}}
+    return pod
+
+
+def summary(state):
+    ledger, residents = state.picture.ledger, state.picture.evictable.residents
+    ledger.check()
+    return (
+        {uid: (ledger.names[each.row], each.shares) for uid, each in ledger.holdings.items()},
+        {name: {pod.key for pod in residents.on(row)} for name, row in ledger.rows.items()},
+        {
+            pod.key: {
+                ledger.names[row] for row in state.tables.candidates(state.classifier.classify(pod))
+            }
+            for pod in state.picture.waiting
+        },
+    )
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_any_sequence_of_changes_gives_the_state_of_a_full_build(seed):
+    rng, store = random.Random(seed), ObjectStore()
+
+    def change():
+        if rng.random() < 0.3:
+            name = f"n-{rng.randrange(4)}"
+            kind, namespace, made = NODE_KIND, "", hami_node(name, rng.choice([1, 2]))
+        else:
+            name = f"p{rng.randrange(12)}"
+            kind, namespace, made = POD_KIND, "default", random_pod(rng, name)
+        if (namespace, name) in store.objects[kind]:
+            store.delete(kind, namespace, name, {})
+        if rng.random() < 0.7:
+            store.create(kind, namespace, made)
+
+    async def scenario(informers):
+        for _ in range(30):
+            for _ in range(rng.randrange(1, 8)):
+                change()
+            await asyncio.sleep(1)
+            cache = informers.flush()
+            with cache.open(clock=virtual_time.LoopClock()) as state:
+                assert summary(state) == summary(build_cluster_state(cache.input()))
+
+    watch(MemoryCluster(store), scenario)
+
+
+def test_unreadable_objects_are_reported_until_they_are_deleted():
+    store, kind = ObjectStore(), ("springtide.io", "deviceprofiles")
+    store.create(kind, "", profiles.document())
+    store.create(POD_KIND, "default", stored("bad", {"cpu": "much"}))
+
+    async def scenario(informers):
+        assert [each.name for each in informers.flush().objects.profiles] == ["a10"]
+        assert list(informers.unreadable) == ["Pod/default/bad"]
+
+        store.delete(POD_KIND, "default", "bad", {})
+        store.delete(kind, "", "a10", {})
+        await asyncio.sleep(1)
+
+        assert not informers.flush().objects.profiles
+        assert not informers.unreadable
+
+    watch(MemoryCluster(store), scenario)
+
+
+def test_a_watch_is_stale_until_it_has_caught_up_and_unserved_kinds_are_empty():
+    handlers = {}
+
+    class PartialCluster:
+        async def follow(self, kind, deliver, **_):
+            handlers[kind.resource] = deliver
+            is_served = kind.resource.is_essential
+            await deliver(Synced("1") if is_served else Interrupted(NotServedError("404"), 9))
+            await asyncio.Event().wait()
+
+    async def scenario(informers):
+        for event, reason in [
+            (Interrupted(ClusterUnreachableError("refused"), 1), "pods: refused"),
+            (Resumed(), ""),
+            (Interrupted(GoneError("too old"), 1), "pods: too old"),
+            (Resumed(), "pods: too old"),
+            (Synced("2"), ""),
+        ]:
+            await handlers[PODS](event)
+            assert informers.stale_reason == reason
+
+    watch(PartialCluster(), scenario)
