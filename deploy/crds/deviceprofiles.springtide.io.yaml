@@ -66,11 +66,11 @@ spec:
           metadata:
             type: object
           spec:
-            description: What the profile says.
+            description: The devices expected on the selected nodes.
             type: object
             properties:
               nodeSelector:
-                description: Which nodes and templates of nodes it describes.
+                description: Selects the nodes and node templates of this profile.
                 type: object
                 properties:
                   matchLabels:
@@ -79,30 +79,30 @@ spec:
                     x-kubernetes-validations:
                     - rule: self.all(each, each.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]$')
                         && each.size() <= 317 && each.indexOf('/') <= 253)
-                      message: a key is no name of a label; correct it.
+                      message: all keys must be valid label keys.
                     type: object
                     additionalProperties:
                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       maxLength: 63
                       type: string
                   matchExpressions:
-                    description: What else must be so of its labels.
+                    description: Requirements that a node's labels must all meet.
                     maxItems: 32
                     type: array
                     items:
-                      description: One of `matchExpressions`.
+                      description: A label selector requirement.
                       type: object
                       properties:
                         key:
-                          description: The label.
+                          description: Label key.
                           maxLength: 317
                           pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]$
                           x-kubernetes-validations:
                           - rule: self.indexOf('/') <= 253
-                            message: the prefix of the label is too long; correct it.
+                            message: the label key's prefix is too long; shorten it.
                           type: string
                         operator:
-                          description: What is asked of it.
+                          description: Relation of the label to the values.
                           enum:
                           - In
                           - NotIn
@@ -110,7 +110,7 @@ spec:
                           - DoesNotExist
                           type: string
                         values:
-                          description: Its values, for In and NotIn.
+                          description: Label values, for In and NotIn.
                           maxItems: 256
                           type: array
                           items:
@@ -123,22 +123,22 @@ spec:
                       x-kubernetes-validations:
                       - rule: (self.operator in ['In', 'NotIn']) == (has(self.values) && self.values.size()
                           > 0)
-                        message: In and NotIn need values, Exists and DoesNotExist have none.
+                        message: In and NotIn need values; Exists and DoesNotExist must not have any.
                         fieldPath: .values
                 x-kubernetes-validations:
                 - rule: (has(self.matchLabels) && self.matchLabels.size() > 0) || (has(self.matchExpressions)
                     && self.matchExpressions.size() > 0)
                   message: this selects every node; add matchLabels or matchExpressions.
               devices:
-                description: Equal devices, one entry each kind, in the order of registration.
+                description: Devices in registration order, one entry per set of identical devices.
                 maxItems: 64
                 x-kubernetes-validations:
                 - rule: self.map(each, each.count).sum() <= 1024
-                  message: a node has 1024 devices at most; correct the counts.
+                  message: a node can have at most 1024 devices; reduce the counts.
                 minItems: 1
                 type: array
                 items:
-                  description: Equal devices of one vendor.
+                  description: A set of identical devices.
                   type: object
                   properties:
                     vendor:
@@ -151,28 +151,28 @@ spec:
                       - DCU
                       - NVIDIA
                     count:
-                      description: How many such devices a node has.
+                      description: Number of these devices per node.
                       minimum: 1
                       maximum: 1024
                       type: integer
                     slots:
-                      description: How many containers may share one.
+                      description: Maximum number of containers that can share a device.
                       minimum: 0
                       maximum: 2147483647
                       type: integer
                     memoryMiB:
-                      description: Memory of one, in MiB.
+                      description: Memory per device, in MiB.
                       minimum: 0
                       maximum: 2147483647
                       type: integer
                     cores:
-                      description: Compute of one, in percent; of an NPU its AI cores.
+                      description: Compute per device in percent, or AI cores for an NPU.
                       minimum: 0
                       maximum: 2147483647
                       type: integer
                       default: 100
                     type:
-                      description: As the device plugin registers it.
+                      description: Device model, as registered by the device plugin.
                       minLength: 1
                       maxLength: 253
                       type: string
@@ -181,12 +181,10 @@ spec:
                       - hami-core
                       - mig
                       - mps
-                      description: How one is shared; without it, as the vendor's plugin does unless told
-                        otherwise.
+                      description: Sharing mode. Defaults to that of the vendor's device plugin.
                       type: string
                     numa:
-                      description: 'NUMA node: one value for all, or one a device; -1 where it is not
-                        known.'
+                      description: 'NUMA node: one value for all devices, or one per device; -1 if unknown.'
                       maxItems: 1024
                       type: array
                       items:
@@ -194,7 +192,7 @@ spec:
                         maximum: 2147483647
                         type: integer
                     network:
-                      description: 'Number of the fast network: one value for all, or one a device.'
+                      description: 'Interconnect ID: one value for all devices, or one per device.'
                       maxItems: 1024
                       type: array
                       items:
@@ -202,15 +200,15 @@ spec:
                         maximum: 2147483647
                         type: integer
                     migGeometries:
-                      description: The instance shapes of mode mig.
+                      description: Supported MIG profiles; required in mode mig.
                       maxItems: 64
                       type: array
                       items:
-                        description: One instance shape, in the words of the device plugin's registration.
+                        description: A MIG profile, with the field names that the device plugin registers.
                         type: object
                         properties:
                           name:
-                            description: Such as 1g.10gb.
+                            description: MIG profile name, such as 1g.10gb.
                             minLength: 1
                             maxLength: 253
                             type: string
@@ -225,17 +223,17 @@ spec:
                             maximum: 2147483647
                             type: integer
                           sliceCount:
-                            description: Slices of the device that an instance takes.
+                            description: Number of device slices per instance.
                             minimum: 1
                             maximum: 2147483647
                             type: integer
                           placements:
-                            description: Where instances may sit.
+                            description: Valid placements of an instance.
                             minItems: 1
                             maxItems: 64
                             type: array
                             items:
-                              description: 'Where an instance may sit: first slice and number of slices.'
+                              description: 'A valid MIG placement: first slice and slice count.'
                               type: object
                               properties:
                                 start:
@@ -258,7 +256,8 @@ spec:
                         - sliceCount
                         - placements
                     links:
-                      description: Scores between the devices, one row a device; the diagonal says nothing.
+                      description: Topology scores between devices, one row per device; the diagonal is
+                        ignored.
                       maxItems: 1024
                       type: array
                       items:
@@ -276,24 +275,22 @@ spec:
                   - type
                   x-kubernetes-validations:
                   - rule: '!has(self.numa) || self.numa.size() in [0, 1, self.count]'
-                    message: give one NUMA node a device, or one for all.
+                    message: specify one NUMA node per device, or one for all.
                     fieldPath: .numa
                   - rule: '!has(self.network) || self.network.size() in [0, 1, self.count]'
-                    message: give one network a device, or one for all.
+                    message: specify one network per device, or one for all.
                     fieldPath: .network
                   - rule: '!has(self.links) || self.links.size() == 0 || (self.links.size() == self.count
                       && self.links.all(row, row.size() == self.count))'
-                    message: make it a table of as many rows as there are devices, with as many scores
-                      each.
+                    message: must be a square matrix with one row and one column per device.
                     fieldPath: .links
                   - rule: (has(self.mode) && self.mode == 'mig') == (has(self.migGeometries) && self.migGeometries.size()
                       > 0)
-                    message: mode mig needs at least one instance shape, and shapes belong to mode mig.
+                    message: MIG profiles are required in mode mig and not allowed in other modes.
                     fieldPath: .migGeometries
               homogeneity:
-                description: 'What several nodes must agree on before one stands for all: Strict, everything;
-                  Minimum, the weakest device in each position; Majority, what more than half of them
-                  have.'
+                description: 'How differing nodes are combined: Strict requires identical devices, Minimum
+                  uses the weakest device per position, Majority the devices of most nodes.'
                 enum:
                 - Majority
                 - Minimum
@@ -301,8 +298,8 @@ spec:
                 default: Strict
                 type: string
               onMismatch:
-                description: 'What becomes of a node with fewer, weaker or other devices: Quarantine taints
-                  it, Report tells of it, Adopt takes what it registers for the truth.'
+                description: 'Action for a node with fewer, weaker or different devices: Quarantine taints
+                  it, Report only reports it, Adopt accepts its registered devices.'
                 enum:
                 - Adopt
                 - Quarantine
@@ -310,32 +307,32 @@ spec:
                 default: Quarantine
                 type: string
               registrationTimeout:
-                description: So long a node may be Ready without its devices registered.
+                description: How long a node may be Ready before it must have registered its devices.
                 maxLength: 64
                 x-kubernetes-validations:
                 - rule: duration(self) > duration('0s')
-                  message: this is not a duration above 0; write one like 10m.
+                  message: must be a positive duration, such as 10m.
                 type: string
                 default: 10m
             required:
             - nodeSelector
             - devices
           status:
-            description: What the controller has found out.
+            description: The state observed by the controller.
             type: object
             properties:
               observedGeneration:
-                description: The generation that it has looked at.
+                description: Generation last processed by the controller.
                 type: integer
               conditions:
-                description: Valid, Verified and Degraded, each with its reason.
+                description: The Valid, Verified and Degraded conditions.
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - type
                 maxItems: 16
                 type: array
                 items:
-                  description: One thing that is said of the profile.
+                  description: A status condition of the profile.
                   type: object
                   properties:
                     type:
@@ -343,76 +340,76 @@ spec:
                       maxLength: 316
                       type: string
                     status:
-                      description: Whether it is so.
+                      description: Status of the condition.
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     observedGeneration:
-                      description: The generation that it is about.
+                      description: Generation that the condition is based on.
                       minimum: 0
                       type: integer
                     lastTransitionTime:
-                      description: Since when its status is what it is.
+                      description: Time of the last status change.
                       format: date-time
                       type: string
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason.
                       maxLength: 1024
                       type: string
                     message:
-                      description: Why, in a sentence.
+                      description: Human-readable details.
                       maxLength: 32768
                       type: string
                   required:
                   - type
                   - status
               observedNodes:
-                description: How many nodes the profile describes.
+                description: Number of nodes that the profile selects.
                 type: integer
               verifiedNodes:
-                description: How many of them register what it promises.
+                description: Number of nodes that match the profile.
                 type: integer
               mismatchedNodes:
-                description: How many of them do not.
+                description: Number of nodes that do not match the profile.
                 type: integer
               mismatches:
-                description: The first of those, by name.
+                description: The first mismatched nodes, by name.
                 maxItems: 32
                 type: array
                 items:
-                  description: One node that is not as the profile promised.
+                  description: A node that does not match the profile.
                   type: object
                   properties:
                     node:
-                      description: Its name.
+                      description: Node name.
                       maxLength: 253
                       type: string
                     reason:
-                      description: Why, in one word.
+                      description: Machine-readable reason.
                       maxLength: 1024
                       type: string
                     message:
-                      description: What differs, in a sentence.
+                      description: Description of the mismatch.
                       maxLength: 32768
                       type: string
                   required:
                   - node
                   - reason
               lastVerified:
-                description: What new nodes are expected to register since it was seen on real ones.
+                description: Devices last observed on real nodes, and expected on new ones.
                 type: object
                 properties:
                   devices:
-                    description: Equal devices, one entry each kind, in the order of registration.
+                    description: Devices in registration order, one entry per set of identical devices.
                     maxItems: 64
                     x-kubernetes-validations:
                     - rule: self.map(each, each.count).sum() <= 1024
-                      message: a node has 1024 devices at most; correct the counts.
+                      message: a node can have at most 1024 devices; reduce the counts.
                     type: array
                     items:
-                      description: Equal devices of one vendor.
+                      description: A set of identical devices.
                       type: object
                       properties:
                         vendor:
@@ -425,28 +422,28 @@ spec:
                           - DCU
                           - NVIDIA
                         count:
-                          description: How many such devices a node has.
+                          description: Number of these devices per node.
                           minimum: 1
                           maximum: 1024
                           type: integer
                         slots:
-                          description: How many containers may share one.
+                          description: Maximum number of containers that can share a device.
                           minimum: 0
                           maximum: 2147483647
                           type: integer
                         memoryMiB:
-                          description: Memory of one, in MiB.
+                          description: Memory per device, in MiB.
                           minimum: 0
                           maximum: 2147483647
                           type: integer
                         cores:
-                          description: Compute of one, in percent; of an NPU its AI cores.
+                          description: Compute per device in percent, or AI cores for an NPU.
                           minimum: 0
                           maximum: 2147483647
                           type: integer
                           default: 100
                         type:
-                          description: As the device plugin registers it.
+                          description: Device model, as registered by the device plugin.
                           minLength: 1
                           maxLength: 253
                           type: string
@@ -455,12 +452,11 @@ spec:
                           - hami-core
                           - mig
                           - mps
-                          description: How one is shared; without it, as the vendor's plugin does unless
-                            told otherwise.
+                          description: Sharing mode. Defaults to that of the vendor's device plugin.
                           type: string
                         numa:
-                          description: 'NUMA node: one value for all, or one a device; -1 where it is
-                            not known.'
+                          description: 'NUMA node: one value for all devices, or one per device; -1 if
+                            unknown.'
                           maxItems: 1024
                           type: array
                           items:
@@ -468,7 +464,7 @@ spec:
                             maximum: 2147483647
                             type: integer
                         network:
-                          description: 'Number of the fast network: one value for all, or one a device.'
+                          description: 'Interconnect ID: one value for all devices, or one per device.'
                           maxItems: 1024
                           type: array
                           items:
@@ -476,15 +472,15 @@ spec:
                             maximum: 2147483647
                             type: integer
                         migGeometries:
-                          description: The instance shapes of mode mig.
+                          description: Supported MIG profiles; required in mode mig.
                           maxItems: 64
                           type: array
                           items:
-                            description: One instance shape, in the words of the device plugin's registration.
+                            description: A MIG profile, with the field names that the device plugin registers.
                             type: object
                             properties:
                               name:
-                                description: Such as 1g.10gb.
+                                description: MIG profile name, such as 1g.10gb.
                                 minLength: 1
                                 maxLength: 253
                                 type: string
@@ -499,17 +495,17 @@ spec:
                                 maximum: 2147483647
                                 type: integer
                               sliceCount:
-                                description: Slices of the device that an instance takes.
+                                description: Number of device slices per instance.
                                 minimum: 1
                                 maximum: 2147483647
                                 type: integer
                               placements:
-                                description: Where instances may sit.
+                                description: Valid placements of an instance.
                                 minItems: 1
                                 maxItems: 64
                                 type: array
                                 items:
-                                  description: 'Where an instance may sit: first slice and number of slices.'
+                                  description: 'A valid MIG placement: first slice and slice count.'
                                   type: object
                                   properties:
                                     start:
@@ -532,8 +528,8 @@ spec:
                             - sliceCount
                             - placements
                         links:
-                          description: Scores between the devices, one row a device; the diagonal says
-                            nothing.
+                          description: Topology scores between devices, one row per device; the diagonal
+                            is ignored.
                           maxItems: 1024
                           type: array
                           items:
@@ -551,22 +547,20 @@ spec:
                       - type
                       x-kubernetes-validations:
                       - rule: '!has(self.numa) || self.numa.size() in [0, 1, self.count]'
-                        message: give one NUMA node a device, or one for all.
+                        message: specify one NUMA node per device, or one for all.
                         fieldPath: .numa
                       - rule: '!has(self.network) || self.network.size() in [0, 1, self.count]'
-                        message: give one network a device, or one for all.
+                        message: specify one network per device, or one for all.
                         fieldPath: .network
                       - rule: '!has(self.links) || self.links.size() == 0 || (self.links.size() == self.count
                           && self.links.all(row, row.size() == self.count))'
-                        message: make it a table of as many rows as there are devices, with as many scores
-                          each.
+                        message: must be a square matrix with one row and one column per device.
                         fieldPath: .links
                       - rule: (has(self.mode) && self.mode == 'mig') == (has(self.migGeometries) && self.migGeometries.size()
                           > 0)
-                        message: mode mig needs at least one instance shape, and shapes belong to mode
-                          mig.
+                        message: MIG profiles are required in mode mig and not allowed in other modes.
                         fieldPath: .migGeometries
                   generation:
                     type: integer
-                    description: The generation of the profile that they were compared with.
+                    description: Profile generation that the devices were verified against.
                     minimum: 0

@@ -33,7 +33,7 @@ from springtide.replicas.store import (
     StatusWrite,
     StoreConflictError,
     StoreDeniedError,
-    StoreError,
+    StoreFault,
     StoreUnreachableError,
 )
 from springtide.replicas.store.memory import MemoryNotifier
@@ -72,7 +72,7 @@ class RemoteStore:
                 revision, wipes = found.revision, found.wipes
                 notifier.tell(found, now_s=self._clock.monotonic_s())
                 await asyncio.sleep(GATHER_S)
-            except StoreError as fault:
+            except StoreFault as fault:
                 notifier.away(str(fault))
                 await asyncio.sleep(PAUSE_S)
 

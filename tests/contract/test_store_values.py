@@ -8,7 +8,7 @@ from springtide.replicas.model.values import VALUE_BYTES_MAX, VALUES_MAX, ValueF
 from springtide.replicas.store import (
     Confirmed,
     Store,
-    StoreError,
+    StoreFault,
     StoreLimitError,
     StoreUnavailable,
     StoreUnreachableError,
@@ -249,7 +249,7 @@ async def _written(store: Store, key: ValueKey, text: str) -> None:
     for _ in range(50):
         try:
             await store.put_value(key, text)
-        except StoreError:
+        except StoreFault:
             await asyncio.sleep(0.2)
         else:
             return

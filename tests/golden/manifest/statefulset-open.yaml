@@ -140,68 +140,68 @@ spec:
         severity: warning
       annotations:
         summary: The metric {{ $labels.policy }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is unknown.
-        description: Nothing is scaled {{ $labels.direction }} by it, and nothing is scaled down at all while a metric that is required is unknown. Look at hpa_policy_unknown_total for the reason, and whether Prometheus answers and all members are scraped.
+        description: This metric cannot trigger a scale-{{ $labels.direction }}, and an unknown required metric blocks all scale-down. Check hpa_policy_unknown_total for the reason, and that Prometheus is up and scrapes all members.
     - alert: SpringtideReplicasStatusOld
       expr: max by (k8s_namespace_name, hpa_target_name) (hpa_status_age_seconds{k8s_namespace_name="game",hpa_target_name="chat"}) > 120
       labels:
         severity: warning
       annotations:
         summary: A member of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} has not seen the status for {{ $value | humanizeDuration }}.
-        description: It keeps its labels and follows no new round. Look at hpa_backend_errors_total of its pod, and whether it reaches the store.
+        description: It keeps its labels and misses new rounds. Check hpa_backend_errors_total for its pod, and its connection to the store.
     - alert: SpringtideReplicasNoLeader
       expr: sum by (k8s_namespace_name, hpa_target_name) (hpa_leader{k8s_namespace_name="game",hpa_target_name="chat"}) == 0
       for: 1m
       labels:
         severity: critical
       annotations:
-        summary: Nobody leads {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }}.
-        description: No number of replicas is decided until somebody does. Look whether the store answers, whether anybody holds the lock, and whether any member is neither stopping nor switched off.
+        summary: '{{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} has no leader.'
+        description: No scaling decisions are made. Check that the store is reachable, which member holds the lock, and that at least one member is enabled and not stopping.
     - alert: SpringtideReplicasTwoLeaders
       expr: sum by (k8s_namespace_name, hpa_target_name) (hpa_leader{k8s_namespace_name="game",hpa_target_name="chat"}) > 1
       for: 1m
       labels:
         severity: critical
       annotations:
-        summary: '{{ $value }} members of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} hold themselves for the leader.'
-        description: Only one of them can write, so nothing is decided twice, but a member is cut off or its clock stands. Restart the one whose hpa_status_age_seconds grows.
+        summary: '{{ $value }} members of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} claim to be the leader.'
+        description: Only one of them can write, but a member is partitioned or its clock has stalled. Restart the one whose hpa_status_age_seconds is increasing.
     - alert: SpringtideReplicasDrainOverdue
       expr: max by (k8s_namespace_name, hpa_target_name, instance) (hpa_drain_overdue_seconds{k8s_namespace_name="game",hpa_target_name="chat"}) > 300
       labels:
         severity: warning
       annotations:
-        summary: '{{ $labels.instance }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} has not handed over for {{ $value | humanizeDuration }}.'
-        description: It stays until it has, and so do all members below it. Look at what it still holds; if nothing can be saved any more, make its stateful check return false.
+        summary: The drain of {{ $labels.instance }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is overdue by {{ $value | humanizeDuration }}.
+        description: This member and all lower indexes stay until it drains. Check its remaining state; if that cannot be saved, make its stateful check return false.
     - alert: SpringtideReplicasIndexAboveLimit
       expr: max by (k8s_namespace_name, hpa_target_name) (hpa_stateful_index{k8s_namespace_name="game",hpa_target_name="chat"}) > on (k8s_namespace_name, hpa_target_name) (max by (k8s_namespace_name, hpa_target_name) (label_replace(label_replace(kube_horizontalpodautoscaler_spec_max_replicas{namespace="game",horizontalpodautoscaler="chat"}, "k8s_namespace_name", "$1", "namespace", "(.*)"), "hpa_target_name", "$1", "horizontalpodautoscaler", "(.*)")) or max by (k8s_namespace_name, hpa_target_name) (hpa_stateful_index{k8s_namespace_name="game",hpa_target_name="chat"}) * 0 + 40)
       labels:
         severity: critical
       annotations:
-        summary: Index {{ $value }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} holds state and is above the most replicas.
-        description: An autoscaler deletes whatever is above its limit at once. Raise maxReplicas of the autoscaler now, and lower it again when hpa_stateful_index has fallen.
+        summary: Index {{ $value }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} holds state and exceeds maxReplicas.
+        description: The HPA immediately deletes pods above its limit. Raise maxReplicas now, and lower it again after hpa_stateful_index has dropped.
     - alert: SpringtideReplicasNotFollowed
       expr: max by (k8s_namespace_name, hpa_target_name) (hpa_expect_replicas{k8s_namespace_name="game",hpa_target_name="chat"}) != on (k8s_namespace_name, hpa_target_name) max by (k8s_namespace_name, hpa_target_name) (label_replace(label_replace(kube_statefulset_replicas{namespace="game",statefulset="chat"}, "k8s_namespace_name", "$1", "namespace", "(.*)"), "hpa_target_name", "$1", "statefulset", "(.*)"))
       for: 15m
       labels:
         severity: warning
       annotations:
-        summary: '{{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} should have {{ $value }} replicas and has not.'
-        description: Look at the conditions of its autoscaler, whether the adapter answers, and whether a member with a higher hpa_stateful_index keeps the workload from shrinking.
+        summary: '{{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} has not reached its desired {{ $value }} replicas.'
+        description: Check the HPA's conditions and the adapter, and whether a member with a higher hpa_stateful_index blocks the scale-down.
     - alert: SpringtideReplicasNumberMissing
       expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{k8s_namespace_name="game",hpa_target_name="chat"})) unless on (k8s_namespace_name, hpa_target_name) hpa_expect_replicas{k8s_namespace_name="game",hpa_target_name="chat"}
       for: 5m
       labels:
         severity: critical
       annotations:
-        summary: No member of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} says how many replicas are wanted, though there are {{ $value }} pods.
-        description: The autoscaler holds meanwhile. Look whether the pods are scraped, whether hpa_expect_replicas is exported under this name, and whether there is a status.
+        summary: None of the {{ $value }} pods of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} exports a desired replica count.
+        description: The HPA holds its current count. Check that the pods are scraped, that hpa_expect_replicas is exported under this name, and that a status exists.
     - alert: SpringtideReplicasIndexMissing
       expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{k8s_namespace_name="game",hpa_target_name="chat"})) > on (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_stateful_index{k8s_namespace_name="game",hpa_target_name="chat"})) or count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (up{k8s_namespace_name="game",hpa_target_name="chat"})) * 0)
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: Not every one of the {{ $value }} pods of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} says whether it holds state.
-        description: The autoscaler may not shrink meanwhile. Look which pod is not scraped or exports no hpa_stateful_index.
+        summary: Some of the {{ $value }} pods of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} do not export a stateful index.
+        description: The HPA cannot scale down. Check which pod is not scraped or does not export hpa_stateful_index.
     - alert: SpringtideReplicasClockOff
       expr: max by (k8s_namespace_name, hpa_target_name, instance) (abs(hpa_clock_offset_seconds{k8s_namespace_name="game",hpa_target_name="chat"})) > 5
       for: 1m
@@ -209,15 +209,15 @@ spec:
         severity: warning
       annotations:
         summary: The clock of {{ $labels.instance }} of {{ $labels.k8s_namespace_name }}/{{ $labels.hpa_target_name }} is off by {{ $value | humanizeDuration }}.
-        description: It moves its labels earlier or later than the others by as much. Look whether its node keeps its time by NTP.
+        description: Its labels change that much earlier or later than those of its peers. Check NTP on its node.
     - alert: SpringtideAdapterErrors
       expr: sum by (metric) (rate(springtide_adapter_answers_total{metric=~"hpa_expect_replicas|hpa_stateful_index",reason!="answered"}[5m])) / sum by (metric) (rate(springtide_adapter_answers_total{metric=~"hpa_expect_replicas|hpa_stateful_index"}[5m])) > 0.05
       for: 1m
       labels:
         severity: warning
       annotations:
-        summary: '{{ $value | humanizePercentage }} of the questions for {{ $labels.metric }} are not answered.'
-        description: Autoscalers hold meanwhile. Look at springtide_adapter_answers_total for the reasons, and at springtide_adapter_queries_total for whether Prometheus answers.
+        summary: '{{ $value | humanizePercentage }} of the requests for {{ $labels.metric }} fail.'
+        description: HPAs hold their current count. Check springtide_adapter_answers_total for the reasons, and springtide_adapter_queries_total for Prometheus errors.
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

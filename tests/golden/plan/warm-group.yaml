@@ -21,39 +21,39 @@ groups:
   - rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
     count: 1
-    detail: 90000 MiB asked, 81920 MiB a card
+    detail: 90000 MiB requested, 81920 MiB per card
 - name: h100
   sizeBefore: 1
   sizeAfter: 1
   minSize: 0
   maxSize: 8
-  why: 'would help, but less well than a100-80g (least-waste: 41% of device memory, 37% of device cores, 78% of cpu and 72% of memory stay free)'
+  why: 'would help, but ranks below a100-80g (least-waste: 41% of device memory, 37% of device cores, 78% of cpu and 72% of memory stay free)'
   nodes: []
   objections:
   - rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
     count: 1
-    detail: 90000 MiB asked, 81559 MiB a card
+    detail: 90000 MiB requested, 81559 MiB per card
 - name: t4
   sizeBefore: 1
   sizeAfter: 1
   minSize: 0
   maxSize: 10
-  why: '8/8 CardInsufficientMemory: for example 73728 MiB asked, 15360 MiB a card'
+  why: '8/8 CardInsufficientMemory: for example 73728 MiB requested, 15360 MiB per card'
   nodes: []
   objections:
   - rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
     count: 2
-    detail: 73728 MiB asked, 15360 MiB a card
+    detail: 73728 MiB requested, 15360 MiB per card
   - rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
     count: 1
-    detail: 90000 MiB asked, 15360 MiB a card
+    detail: 90000 MiB requested, 15360 MiB per card
   - rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
     count: 1
-    detail: 65536 MiB asked, 15360 MiB a card
+    detail: 65536 MiB requested, 15360 MiB per card
 - name: cpu-large
   sizeBefore: 2
   sizeAfter: 2
@@ -75,17 +75,17 @@ stuck:
   closest:
     group: a100-80g
     reason: 8/8 CardInsufficientMemory
-    detail: 90000 MiB asked, 81920 MiB a card
+    detail: 90000 MiB requested, 81920 MiB per card
   groups:
   - group: a100-80g
     reason: 8/8 CardInsufficientMemory
-    detail: 90000 MiB asked, 81920 MiB a card
+    detail: 90000 MiB requested, 81920 MiB per card
   - group: h100
     reason: 4/4 CardInsufficientMemory
-    detail: 90000 MiB asked, 81559 MiB a card
+    detail: 90000 MiB requested, 81559 MiB per card
   - group: t4
     reason: 8/8 CardInsufficientMemory
-    detail: 90000 MiB asked, 15360 MiB a card
+    detail: 90000 MiB requested, 15360 MiB per card
   - group: cpu-large
     reason: node unregistered
     detail: none of its 2 nodes has registered devices of NVIDIA

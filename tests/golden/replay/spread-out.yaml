@@ -1,6 +1,6 @@
 apiVersion: springtide.io/v1alpha1
 kind: Replay
-summary: '6 of 10 pods differ between binpack/binpack and spread/spread: 2 placed only under binpack/binpack and 4 on another node. Under spread/spread, 2 pods fewer are placed and as many nodes are in use.'
+summary: '6 of 10 pods differ between binpack/binpack and spread/spread: 2 placed only under binpack/binpack and 4 on another node. Under spread/spread, 2 fewer pods are placed and as many nodes are in use.'
 isSame: false
 policy: binpack/binpack
 against: spread/spread
@@ -279,6 +279,6 @@ input:
   pods: 14
   skipped: 0
   notes:
-  - 3 pods are of DaemonSets or static and stay on their nodes.
-  - 1 pod is finished and is left out.
-  - '2 pods ask for no devices: binpack and spread go by devices and give such pods the first node that fits; --devices-only leaves them where they are.'
+  - 3 pods are DaemonSet or static pods and stay on their nodes.
+  - 1 pod is finished and is skipped.
+  - '2 pods request no devices: binpack and spread score only devices, so such pods get the first node that fits; --devices-only leaves them where they are.'

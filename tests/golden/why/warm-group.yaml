@@ -9,7 +9,7 @@ pods:
   fits: false
   node: ''
   answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered there; if it has some, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB asked; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then a new node of a100-80g takes it.'
+  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -19,7 +19,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1'
+    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 72 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1'
     devices: []
   - nodes:
     - cpu-large-1
@@ -27,21 +27,21 @@ pods:
     fits: false
     rule: NVIDIA
     reason: node unregistered
-    sentence: no NVIDIA device is registered there; if it has some, start its device plugin
+    sentence: no NVIDIA device is registered; if the node has any, start its device plugin
     devices: []
   - nodes:
     - gpu-h100-1
     fits: false
     rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
-    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB asked; devices held by team-d/finetune-0'
+    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 72 GiB requested; devices held by team-d/finetune-0'
     devices: []
   - nodes:
     - gpu-t4-1
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 15 GiB, 72 GiB asked'
+    sentence: 'all 8 devices lack memory: largest free is 15 GiB, 72 GiB requested'
     devices: []
   changes:
   - kind: AddNode
@@ -59,14 +59,14 @@ pods:
     node: a new node of h100
     pods: []
   - kind: AskLess
-    text: 'ask nvidia.com/gpumem: 15360 instead of 73728'
+    text: 'request nvidia.com/gpumem: 15360 instead of 73728'
     subject: nvidia.com/gpumem
     before: '73728'
     after: '15360'
     node: gpu-t4-1
     pods: []
   - kind: ReleaseDevices
-    text: end team-d/finetune-0 first, to free devices
+    text: stop team-d/finetune-0 to free devices
     subject: gpu-h100-1
     before: ''
     after: ''
@@ -76,7 +76,7 @@ pods:
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory
-    detail: 73728 MiB asked, 15360 MiB a card
+    detail: 73728 MiB requested, 15360 MiB per card
   - group: cpu-large
     reason: node unregistered
     detail: none of its 2 nodes has registered devices of NVIDIA
@@ -88,7 +88,7 @@ pods:
   fits: false
   node: ''
   answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB asked. On 2 nodes: no NVIDIA device is registered there; if it has some, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB asked. Smallest change: ask nvidia.com/gpumem: 81920 instead of 90000; then a new node of a100-80g takes it.'
+  chain: 'It fits on none of the 6 nodes. On 3 nodes: all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested. Smallest change: request nvidia.com/gpumem: 81920 instead of 90000; then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -99,7 +99,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 15 GiB, 90000 MiB asked'
+    sentence: 'all 8 devices lack memory: largest free is 15 GiB, 90000 MiB requested'
     devices: []
   - nodes:
     - cpu-large-1
@@ -107,25 +107,25 @@ pods:
     fits: false
     rule: NVIDIA
     reason: node unregistered
-    sentence: no NVIDIA device is registered there; if it has some, start its device plugin
+    sentence: no NVIDIA device is registered; if the node has any, start its device plugin
     devices: []
   - nodes:
     - gpu-h100-1
     fits: false
     rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
-    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB asked'
+    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 90000 MiB requested'
     devices: []
   changes:
   - kind: AskLess
-    text: 'ask nvidia.com/gpumem: 81920 instead of 90000'
+    text: 'request nvidia.com/gpumem: 81920 instead of 90000'
     subject: nvidia.com/gpumem
     before: '90000'
     after: '81920'
     node: a new node of a100-80g
     pods: []
   - kind: AskLess
-    text: 'ask nvidia.com/gpumem: 15360 instead of 90000'
+    text: 'request nvidia.com/gpumem: 15360 instead of 90000'
     subject: nvidia.com/gpumem
     before: '90000'
     after: '15360'
@@ -134,13 +134,13 @@ pods:
   groups:
   - group: a100-80g
     reason: 8/8 CardInsufficientMemory
-    detail: 90000 MiB asked, 81920 MiB a card
+    detail: 90000 MiB requested, 81920 MiB per card
   - group: h100
     reason: 4/4 CardInsufficientMemory
-    detail: 90000 MiB asked, 81559 MiB a card
+    detail: 90000 MiB requested, 81559 MiB per card
   - group: t4
     reason: 8/8 CardInsufficientMemory
-    detail: 90000 MiB asked, 15360 MiB a card
+    detail: 90000 MiB requested, 15360 MiB per card
   - group: cpu-large
     reason: node unregistered
     detail: none of its 2 nodes has registered devices of NVIDIA
@@ -152,7 +152,7 @@ pods:
   fits: false
   node: ''
   answer: It fits on none of the 6 nodes.
-  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered there; if it has some, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB asked; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then a new node of a100-80g takes it.'
+  chain: 'It fits on none of the 6 nodes. On 2 nodes: all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1. On 2 nodes: no NVIDIA device is registered; if the node has any, start its device plugin. On node gpu-h100-1: all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices held by team-d/finetune-0. There is 1 other reason. Smallest change: add 1 more node to group a100-80g (2 → 3); then it fits on a new node of a100-80g.'
   message: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory. preemption: 0/6 nodes are available: 6 No preemption victims found for incoming pod.'
   lastMessage: '0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory.'
   verdicts:
@@ -162,7 +162,7 @@ pods:
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB asked; devices held by team-c/pretrain-0, team-c/pretrain-1'
+    sentence: 'all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested; devices held by team-c/pretrain-0, team-c/pretrain-1'
     devices: []
   - nodes:
     - cpu-large-1
@@ -170,21 +170,21 @@ pods:
     fits: false
     rule: NVIDIA
     reason: node unregistered
-    sentence: no NVIDIA device is registered there; if it has some, start its device plugin
+    sentence: no NVIDIA device is registered; if the node has any, start its device plugin
     devices: []
   - nodes:
     - gpu-h100-1
     fits: false
     rule: NVIDIA
     reason: 4/4 CardInsufficientMemory
-    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB asked; devices held by team-d/finetune-0'
+    sentence: 'all 4 devices lack memory: largest free is 16023 MiB of 81559 MiB, 64 GiB requested; devices held by team-d/finetune-0'
     devices: []
   - nodes:
     - gpu-t4-1
     fits: false
     rule: NVIDIA
     reason: 8/8 CardInsufficientMemory
-    sentence: 'all 8 devices lack memory: largest free is 15 GiB, 64 GiB asked'
+    sentence: 'all 8 devices lack memory: largest free is 15 GiB, 64 GiB requested'
     devices: []
   changes:
   - kind: AddNode
@@ -202,14 +202,14 @@ pods:
     node: a new node of h100
     pods: []
   - kind: AskLess
-    text: 'ask nvidia.com/gpumem: 15360 instead of 65536'
+    text: 'request nvidia.com/gpumem: 15360 instead of 65536'
     subject: nvidia.com/gpumem
     before: '65536'
     after: '15360'
     node: gpu-t4-1
     pods: []
   - kind: ReleaseDevices
-    text: end team-d/finetune-0 first, to free devices
+    text: stop team-d/finetune-0 to free devices
     subject: gpu-h100-1
     before: ''
     after: ''
@@ -219,7 +219,7 @@ pods:
   groups:
   - group: t4
     reason: 8/8 CardInsufficientMemory
-    detail: 65536 MiB asked, 15360 MiB a card
+    detail: 65536 MiB requested, 15360 MiB per card
   - group: cpu-large
     reason: node unregistered
     detail: none of its 2 nodes has registered devices of NVIDIA

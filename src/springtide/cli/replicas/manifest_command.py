@@ -4,6 +4,7 @@ from typing import Any, Final
 
 import click
 
+from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import SuggestingChoice
 
 HELP: Final = """Generate a workload's Kubernetes objects from its ReplicasConfiguration.
@@ -35,7 +36,16 @@ PERIOD_S_MAX: Final = 1800
 REPLICAS_MAX: Final = 2**31 - 1
 
 
-@click.command("manifest", help=HELP, short_help="Generate a workload's Kubernetes objects.")
+@click.command(
+    "manifest",
+    help=HELP,
+    short_help="Generate a workload's Kubernetes objects.",
+    cls=SectionedCommand,
+    sections={
+        "Scale-down": "--allow-scale-down --scale-down-* --floor",
+        "Output": "--patch --check --without --output-dir",
+    },
+)
 @click.option("--config", required=True, metavar="FILE", help="ReplicasConfiguration file.")
 @click.option(
     "--workload",

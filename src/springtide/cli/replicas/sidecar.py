@@ -46,7 +46,7 @@ def run(config: str, here: PodEnvironment) -> None:
         raise CommandError(str(error), USAGE) from error
     except store.StoreDeniedError as error:
         raise CommandError(str(error), DENIED) from error
-    except store.StoreError as error:
+    except store.StoreFault as error:
         raise CommandError(str(error), UNREACHABLE) from error
     if not was_drained:
         raise CommandError(

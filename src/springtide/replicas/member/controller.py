@@ -27,7 +27,7 @@ from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.values import CUSTOM
-from springtide.replicas.store import Store, StoreError
+from springtide.replicas.store import Store, StoreFault
 
 ACTIVE_REFRESH_S: Final = 0.2
 """Snapshot interval during a round or a drain."""
@@ -331,7 +331,7 @@ class ReplicaController:
             async with asyncio.timeout(LEAVE_S_MAX):
                 await self._parts.electing.close()
                 await self._context.store.leave()
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("leave", str(error))
 
     def _call_hooks(self, hooks: dict[str, list[PolicyHook]]) -> None:

@@ -24,7 +24,7 @@ from springtide.replicas.store import (
     StatusRead,
     StatusWrite,
     StoreConflictError,
-    StoreError,
+    StoreFault,
 )
 
 STORE_S_MAX: Final = 10.0
@@ -70,7 +70,7 @@ class DecisionRunner:
         try:
             async with asyncio.timeout(STORE_S_MAX):
                 event = await self._context.store.read_status()
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("read_status", str(error))
             self.must_read = True
             return None
@@ -89,7 +89,7 @@ class DecisionRunner:
         try:
             async with asyncio.timeout(STORE_S_MAX):
                 return await self._context.store.replicas()
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("replicas", str(error))
             return None
 
@@ -105,7 +105,7 @@ class DecisionRunner:
         except StoreConflictError as error:
             self._context.log("status_not_written", why=str(error))
             return NotWritten(cause="conflict")
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("put_status", str(error))
             return NotWritten(cause="fault")
         self._context.log(

@@ -16,7 +16,7 @@ from springtide.replicas.engine.victims import (
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import STORE_S_MAX, DecisionRunner
 from springtide.replicas.model.member import Member
-from springtide.replicas.store import StoreError
+from springtide.replicas.store import StoreFault
 
 CHECK_INTERVAL_MS: Final = 5_000
 """Rate limit, because each check reads the workload's scale."""
@@ -74,7 +74,7 @@ class DeletionCoordinator:
         try:
             async with asyncio.timeout(STORE_S_MAX):
                 await self._context.store.set_cost(pod, cost)
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("set_cost", str(error))
         else:
             self._context.log("deletion_cost", pod=pod, cost=cost)

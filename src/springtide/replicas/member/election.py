@@ -23,7 +23,7 @@ from springtide.replicas.engine.leadership import (
     step,
 )
 from springtide.replicas.member.context import MemberContext
-from springtide.replicas.store import ABSENT, LockGrant, StoreConflictError, StoreError
+from springtide.replicas.store import ABSENT, LockGrant, StoreConflictError, StoreFault
 
 TICK_S_MAX: Final = 1.0
 RENEWALS: Final = 3
@@ -164,7 +164,7 @@ class MemberElector:
         try:
             async with asyncio.timeout(timing.renewed_ms_max / 1000):
                 grant = await self._lock.acquire(self._context.identity.name, ttl_ms=timing.ttl_ms)
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("acquire", str(error))
         if grant is None:
             self._apply(NotWon(cause="lock"))
@@ -183,7 +183,7 @@ class MemberElector:
         except StoreConflictError as error:
             self._context.log("lock_lost", why=str(error))
             self._apply(Deposed(token=token, cause="lock"))
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("renew", str(error))
         else:
             self._apply(Renewed(asked_ms=sent_ms, cause="lock"))
@@ -192,5 +192,5 @@ class MemberElector:
         try:
             async with asyncio.timeout(RELEASE_S_MAX):
                 await self._lock.release(token)
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("release", str(error))

@@ -80,7 +80,7 @@ async def open_controller(
     machine: SystemServices,
     origin: Origin,
 ) -> AsyncIterator[ReplicaController]:
-    """Yield a controller that is not yet started; raises `InvalidDocumentError` or StoreError."""
+    """Yield a controller that is not yet started; raises `InvalidDocumentError` or StoreFault."""
     async with AsyncExitStack() as stack:
         store, here = await _store(stack, document, settings, here, machine=machine, origin=origin)
         identity = resolve_identity(document, here, log=machine.log)

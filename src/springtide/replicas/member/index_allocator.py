@@ -14,7 +14,7 @@ from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.model.behavior import IndexAllocation
 from springtide.replicas.model.member import Member
-from springtide.replicas.store import StoreError
+from springtide.replicas.store import StoreFault
 
 CLAIM_S_MAX: Final = 10.0
 CLAIMS_MAX: Final = 64
@@ -80,7 +80,7 @@ class IndexAllocator:
                     if await self._context.store.claim_index(index):
                         return index
                     taken[index] = _OTHER_HOLDER
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("claim_index", str(error))
         return None
 

@@ -30,7 +30,7 @@ from springtide.replicas.engine.protection import ProtectionState
 from springtide.replicas.member import events
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL, Member, ProtectionRecord
-from springtide.replicas.store import StoreError
+from springtide.replicas.store import StoreFault
 
 POLL_S: Final = 1.0
 POLL_STOPPING_S: Final = 0.1
@@ -227,7 +227,7 @@ class LabelPublisher:
         while True:
             try:
                 return await do()
-            except StoreError as error:
+            except StoreFault as error:
                 self._context.count_backend_error(operation, str(error))
             may_give_up = not is_patient or self.state.plan.is_stopping
             if may_give_up and clock.monotonic_s() - started_s > LEAVING_S_MAX:
@@ -261,7 +261,7 @@ class LabelPublisher:
         try:
             async with asyncio.timeout(LEAVING_S_MAX):
                 await self._join()
-        except (StoreError, TimeoutError) as error:
+        except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("join", str(error))
 
     async def keep(self, commands: tuple[protection.Command, ...]) -> None:

@@ -11,7 +11,7 @@ from springtide.replicas.member.context import MemberContext
 from springtide.replicas.model.values import ValueKey, key_problem, size_problem
 from springtide.replicas.store import (
     StoreConflictError,
-    StoreError,
+    StoreFault,
     StoreLimitError,
     StoreUnreachableError,
 )
@@ -35,7 +35,7 @@ class Write:
         return self._done.done()
 
     async def durable(self) -> int:
-        """Wait for the write and return its revision, or raise StoreError."""
+        """Wait for the write and return its revision, or raise StoreFault."""
         return await asyncio.shield(self._done)
 
     def end(self, revision: int) -> None:
@@ -43,7 +43,7 @@ class Write:
         if not self._done.done():
             self._done.set_result(revision)
 
-    def fail(self, fault: StoreError) -> None:
+    def fail(self, fault: StoreFault) -> None:
         """Mark the write as failed or unknown, without a warning if it is never awaited."""
         if not self._done.done():
             self._done.set_exception(fault)
@@ -96,7 +96,7 @@ class ValueWriteQueue:
         try:
             async with asyncio.timeout(WRITE_S_MAX):
                 write.end(await self._context.store.put_value(write.key, write.text))
-        except StoreError as error:
+        except StoreFault as error:
             self._failed(write, error)
         except TimeoutError:
             self._failed(
@@ -106,7 +106,7 @@ class ValueWriteQueue:
             # This has an effect only after cancellation.
             write.fail(_closed_error(write.key))
 
-    def _failed(self, write: Write, error: StoreError) -> None:
+    def _failed(self, write: Write, error: StoreFault) -> None:
         self._context.count_backend_error("put_value", str(error))
         write.fail(error)
 

@@ -3,15 +3,15 @@
 from springtide.base.errors import SpringtideError
 
 
-class StoreError(SpringtideError):
+class StoreFault(SpringtideError):
     """Base class of store errors."""
 
 
-class StoreUnreachableError(StoreError):
+class StoreUnreachableError(StoreFault):
     """The store did not respond. The outcome is unknown, so read before retrying."""
 
 
-class StoreConflictError(StoreError):
+class StoreConflictError(StoreFault):
     """A precondition failed; read and decide again. `reason` is a short code."""
 
     def __init__(self, reason: str, why: str) -> None:
@@ -19,13 +19,13 @@ class StoreConflictError(StoreError):
         self.reason = reason
 
 
-class StoreDeniedError(StoreError):
+class StoreDeniedError(StoreFault):
     """The operation is not permitted; an operator must fix credentials or permissions."""
 
 
-class StoreLimitError(StoreError):
+class StoreLimitError(StoreFault):
     """A key is invalid, or a size or count limit was exceeded."""
 
 
-class StoreDataError(StoreError):
+class StoreDataError(StoreFault):
     """Stored data cannot be decoded. It is left in place for an operator to inspect."""

@@ -23,7 +23,7 @@ class LockGrant(msgspec.Struct, frozen=True, gc=False):
 class Store(Protocol):
     """One member's access to its workload's status, lock, members, records and values.
 
-    Methods return once the operation is complete, or raise StoreError without retrying.
+    Methods return once the operation is complete, or raise StoreFault without retrying.
     """
 
     async def follow(self, deliver: StoreEventHandler) -> Never:

@@ -24,7 +24,7 @@ from springtide.replicas.apps.sidecar.responses import to_member_page, to_status
 from springtide.replicas.member.configuration import redact
 from springtide.replicas.member.handlers import handle_prestop
 from springtide.replicas.model.limits import REPLICAS_MAX, RoundSchedule
-from springtide.replicas.store import StoreError
+from springtide.replicas.store import StoreFault
 from springtide.replicas.wire.sidecar_api import (
     OrderAsked,
     RecoveredAsked,
@@ -182,7 +182,7 @@ class SidecarHandlers:
                 return text_response(str(error), 400)
             except NotLeaderError as error:
                 return text_response(str(error), 409)
-            except StoreError as error:
+            except StoreFault as error:
                 return text_response(f"The store operation failed: {error}", 503)
             self._log("ordered", path=endpoint.path, message=message)
             return HttpResponse(body=msgspec.json.encode(Said(message=message)))

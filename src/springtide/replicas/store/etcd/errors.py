@@ -11,7 +11,7 @@ import msgspec
 from springtide.replicas.store.errors import (
     StoreDataError,
     StoreDeniedError,
-    StoreError,
+    StoreFault,
     StoreUnreachableError,
 )
 from springtide.replicas.store.etcd.api import GatewayStatus
@@ -34,7 +34,7 @@ class AuthTokenExpiredError(StoreDeniedError):
     """The token is missing or no longer valid; authenticate again."""
 
 
-class LeaseExpiredError(StoreError):
+class LeaseExpiredError(StoreFault):
     """The lease expired and its keys were deleted."""
 
 
@@ -57,7 +57,7 @@ _KNOWN: Final = (
 )
 
 
-def from_response(status: int, body: bytes, path: str, *, has_user: bool) -> StoreError:
+def from_response(status: int, body: bytes, path: str, *, has_user: bool) -> StoreFault:
     message = _error_message(body)
     if message is None:
         why = f"The response for {path} is not from etcd (HTTP {status}). Correct the endpoints."
@@ -65,11 +65,11 @@ def from_response(status: int, body: bytes, path: str, *, has_user: bool) -> Sto
     return _classify(status, message, has_user=has_user)
 
 
-def from_stream(words: str, *, has_user: bool) -> StoreError:
+def from_stream(words: str, *, has_user: bool) -> StoreFault:
     return _classify(0, words, has_user=has_user)
 
 
-def _classify(status: int, message: str, *, has_user: bool) -> StoreError:
+def _classify(status: int, message: str, *, has_user: bool) -> StoreFault:
     if any(each in message for each in _AUTH_REQUIRED) and has_user:
         return AuthTokenExpiredError(f"etcd rejected the auth token: {message}.")
     if any(each in message for each in _AUTH_REQUIRED):

@@ -14,7 +14,7 @@ import httpx2
 
 from springtide.edge.http import client_context
 from springtide.edge.http.client_factory import describe_error, new_client
-from springtide.replicas.store.errors import StoreDeniedError, StoreError, StoreUnreachableError
+from springtide.replicas.store.errors import StoreDeniedError, StoreFault, StoreUnreachableError
 from springtide.replicas.store.etcd import errors
 from springtide.replicas.store.etcd.api import (
     AuthenticateResponse,
@@ -93,7 +93,7 @@ class EtcdGateway:
         await self._client.aclose()
 
     async def ask(self, path: str, fields: Fields, kind: type[T]) -> T:
-        """Send a request and decode the response, or raise StoreError."""
+        """Send a request and decode the response, or raise StoreFault."""
         token = self._credentials.token
         try:
             return await self._request(path, fields, kind)
@@ -177,7 +177,7 @@ class EtcdGateway:
                 raise self._refused(response.status_code, await _read_body(response), path, at)
             yield response
 
-    def _refused(self, status: int, body: bytes, path: str, at: int) -> StoreError:
+    def _refused(self, status: int, body: bytes, path: str, at: int) -> StoreFault:
         error = errors.from_response(status, body, path, has_user=self.has_user)
         if isinstance(error, StoreUnreachableError):
             self._fail_over(at)

@@ -11,7 +11,7 @@ from springtide.replicas.model.workload import WorkloadIdentity
 from springtide.replicas.store.errors import (
     StoreDataError,
     StoreDeniedError,
-    StoreError,
+    StoreFault,
     StoreUnreachableError,
 )
 from springtide.replicas.store.etcd import api
@@ -147,7 +147,7 @@ class EtcdMembership:
         gone = [api.delete(key) for key in self._written if key not in wanted]
         try:
             response = await self._leases.ask(api.txn([*puts, *gone], compare=compare), TxnResponse)
-        except StoreError:
+        except StoreFault:
             # The outcome is unknown, so rewrite every key next time.
             self._written = {}
             raise

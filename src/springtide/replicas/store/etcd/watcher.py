@@ -12,7 +12,7 @@ from typing import Final, Never
 from springtide.base.backoff import backoff_delay
 from springtide.base.clock import Rng
 from springtide.replicas.model.values import ValueFolder
-from springtide.replicas.store.errors import StoreDataError, StoreError, StoreUnreachableError
+from springtide.replicas.store.errors import StoreDataError, StoreFault, StoreUnreachableError
 from springtide.replicas.store.etcd import errors
 from springtide.replicas.store.etcd.api import (
     ResponseHeader,
@@ -37,18 +37,18 @@ TXN: Final = "/v3/kv/txn"
 _JITTER_STEPS: Final = 1000
 
 
-class CompactedError(StoreError):
+class CompactedError(StoreFault):
     """The start revision was compacted; a full relist is required."""
 
 
-class WatchClosedError(StoreError):
+class WatchClosedError(StoreFault):
     """The watch ended and can be resumed without loss."""
 
 
 async def watch_ranges(
     gateway: EtcdGateway, looked_at: tuple[KeyRange, ...], seen: tuple[int, ...]
 ) -> AsyncGenerator[WatchResponse]:
-    """Yield watch responses after the revisions `seen`; raise StoreError when it ends."""
+    """Yield watch responses after the revisions `seen`; raise StoreFault when it ends."""
     async with gateway.stream(WATCH_PATH, watch_requests(looked_at, seen)) as parts:
         async for line in split_lines(parts):
             yield parse_watch_line(line, has_user=gateway.has_user)
@@ -136,7 +136,7 @@ class EtcdWatcher:
             self._cache.look_at({each: self._key_of(each) for each in sorted(watched)})
             try:
                 await self._catch_up()
-            except StoreError as error:
+            except StoreFault as error:
                 self._notifier.away(str(error))
             else:
                 await self._session_from(asyncio.get_running_loop().time(), watched)
@@ -170,7 +170,7 @@ class EtcdWatcher:
                     group.create_task(work)
         except* CompactedError:
             self._cache.forget()
-        except* StoreError:
+        except* StoreFault:
             # The next read shows whether the store is unavailable.
             pass
 

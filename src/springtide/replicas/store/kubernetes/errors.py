@@ -8,7 +8,7 @@ from springtide.replicas.store.errors import (
     StoreConflictError,
     StoreDataError,
     StoreDeniedError,
-    StoreError,
+    StoreFault,
     StoreUnreachableError,
 )
 from springtide.replicas.store.fencing import FenceReason
@@ -23,7 +23,7 @@ def translate_errors() -> Iterator[None]:
         raise to_store_error(error) from error
 
 
-def to_store_error(fault: cluster.ClusterError | DocumentError) -> StoreError:
+def to_store_error(fault: cluster.ClusterError | DocumentError) -> StoreFault:
     message = str(fault)
     match fault:
         case cluster.ConflictError():

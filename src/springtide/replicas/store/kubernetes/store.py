@@ -10,7 +10,7 @@ from springtide.edge.cluster import errors as cluster_errors
 from springtide.model.lease import Lease
 from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.values import ValueFolder, ValueKey
-from springtide.replicas.store.errors import StoreDeniedError, StoreError
+from springtide.replicas.store.errors import StoreDeniedError, StoreFault
 from springtide.replicas.store.events import StatusDamaged, StatusRead, StoreUnavailable
 from springtide.replicas.store.fencing import StatusWrite
 from springtide.replicas.store.kubernetes.config import KubernetesStoreConfig, validate_config
@@ -183,7 +183,7 @@ class KubernetesStore:
         while True:
             try:
                 return await self._indexing()
-            except StoreError as error:
+            except StoreFault as error:
                 if not is_reported:
                     is_reported = True
                     deliver(StoreUnavailable(str(error)))

@@ -24,7 +24,7 @@ from springtide.edge.cluster import (
 )
 from springtide.model.config_map import ConfigMap
 from springtide.model.lease import Lease
-from springtide.replicas.store.errors import StoreError
+from springtide.replicas.store.errors import StoreFault
 from springtide.replicas.store.kubernetes.config import KubernetesStoreConfig
 from springtide.replicas.store.kubernetes.errors import translate_errors
 from springtide.replicas.store.kubernetes.lock import FencedLeaseLock
@@ -190,7 +190,7 @@ class KubernetesWatcher:
             async with asyncio.timeout(limit_s):
                 with translate_errors():
                     await work()
-        except StoreError as error:
+        except StoreFault as error:
             return str(error)
         except TimeoutError:
             return f"The API server timed out after {limit_s:g} s."

@@ -5,7 +5,7 @@ import pytest
 from springtide.replicas.store import (
     StoreDataError,
     StoreDeniedError,
-    StoreError,
+    StoreFault,
     StoreUnreachableError,
 )
 from springtide.replicas.store.etcd import errors
@@ -46,7 +46,7 @@ from springtide.replicas.store.etcd.errors import (
         (502, b"<html>", StoreUnreachableError),
     ],
 )
-def test_what_is_not_done_has_a_kind(status: int, body: bytes, kind: type[StoreError]) -> None:
+def test_what_is_not_done_has_a_kind(status: int, body: bytes, kind: type[StoreFault]) -> None:
     assert type(from_response(status, body, "/v3/kv/txn", has_user=True)) is kind
 
 
