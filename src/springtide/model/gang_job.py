@@ -7,11 +7,13 @@ from typing import Final
 import msgspec
 
 from springtide.model.device import Allocation
+from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import PodGroup
 from springtide.model.ledger import Holding
 from springtide.model.npu import ChipGrant, NpuNode
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.model.queue import Queue
 
 NO_RANK: Final = -1
 DEFAULT_QUEUE: Final = "default"
@@ -30,6 +32,7 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
     prefer_previous_node: bool = True
     previous_node_ttl_s: float = 24 * 3600
     return_wait_s: float = 0
+    reservation_s: float = 300
     grace_s: int = 900
     super_pod_size: int = 48
     reserve_nodes: int = 2
@@ -123,6 +126,8 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     jobs: tuple[Job, ...] = ()
     npu_nodes: Mapping[str, NpuNode] = {}
     grants: Mapping[str, ChipGrant] = {}
+    queues: tuple[Queue, ...] = ()
+    budgets: tuple[DisruptionBudget, ...] = ()
     problems: tuple[InputProblem, ...] = ()
 
 
@@ -178,6 +183,8 @@ class WaitReason(StrEnum):
     NOT_ENOUGH_PODS = "NotEnoughPods"
     RESOURCES = "NotEnoughResources"
     TOPOLOGY = "Topology"
+    QUEUE = "Queue"
+    PREEMPTION = "WaitingForPreemption"
     RESTARTING = "Restarting"
     RETURN_WAIT = "WaitingForPreviousNode"
 

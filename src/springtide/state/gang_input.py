@@ -74,6 +74,8 @@ def build_gang_input(
         jobs=jobs,
         npu_nodes=nodes,
         grants=grants,
+        queues=found.queues,
+        budgets=found.budgets,
         problems=tuple(
             replace(each, source=found.sources.get(each.object, ""))
             for each in (*problems, *reports.problems)

@@ -20,6 +20,7 @@ from springtide.model.node_group import NodeGroup, PriorityRules
 from springtide.model.pod import Pod
 from springtide.model.pod_selectors import PodSelectors
 from springtide.model.problem import InputProblem
+from springtide.model.queue import Queue
 from springtide.model.quotas import NamespaceQuota
 from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
@@ -67,6 +68,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     budgets: tuple[DisruptionBudget, ...] = ()
     quotas: tuple[NamespaceQuota, ...] = ()
     pod_groups: tuple[PodGroup, ...] = ()
+    queues: tuple[Queue, ...] = ()
     groups: tuple[NodeGroup, ...] = ()
     pool_objects: tuple[pool_kinds.PoolObject, ...] = ()
     priorities: PriorityRules | None = None
@@ -143,6 +145,7 @@ class _InputDecoder:
             budgets=tuple(objects.budgets.values()),
             quotas=tuple(objects.quotas.values()),
             pod_groups=objects.pod_groups,
+            queues=tuple(objects.queues.values()),
             groups=tuple(custom.groups.values()),
             pool_objects=tuple(self._pool_objects),
             priorities=self._priorities,

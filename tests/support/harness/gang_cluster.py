@@ -1,6 +1,7 @@
 """A cluster of API objects on which tests run gang scheduling cycles."""
 
 import json
+from collections import Counter
 from itertools import count
 
 from springtide.engine.gang_scheduler.cycle import GangScheduler
@@ -105,6 +106,23 @@ class GangCluster:
             "status": {"phase": "Pending"},
         }
         return self.pods[name]
+
+    def add_queue(self, name, **spec):
+        self.others[name] = {
+            "apiVersion": "scheduling.volcano.sh/v1beta1",
+            "kind": "Queue",
+            "metadata": {"name": name},
+            "spec": spec,
+        }
+
+    def chip_users(self):
+        """Count the bound pods by node and chip."""
+        return Counter(
+            (pod["spec"]["nodeName"], chip)
+            for pod in self.pods.values()
+            if pod["spec"].get("nodeName")
+            for chip in pod["metadata"]["annotations"][self.resource].split(",")
+        )
 
     def delete_pods(self, job):
         self.pods = {name: pod for name, pod in self.pods.items() if _job_of(name) != job}

@@ -126,6 +126,7 @@ RESOURCES: Final = (
         versions=("v1beta1",),
         is_optional=True,
     ),
+    _custom("scheduling.volcano.sh", "Queue", ("v1beta1",)),
     ApiResource(
         kind="DeviceTaintRule",
         plural="devicetaintrules",

@@ -11,6 +11,7 @@ from springtide.wire.k8s.disruption import PodDisruptionBudget
 from springtide.wire.k8s.dra_schema import DeviceObject
 from springtide.wire.k8s.pod_groups import PodGroup, Workload
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
+from springtide.wire.k8s.queues import Queue
 from springtide.wire.k8s.resource_quotas import ResourceQuota
 from springtide.wire.k8s.storage_schema import StorageObject
 from springtide.wire.k8s.workloads import kind_of, namespace_of
@@ -22,6 +23,7 @@ Object: TypeAlias = (
     | PodDisruptionBudget
     | ResourceQuota
     | PodGroup
+    | Queue
     | Workload
 )
 
@@ -64,6 +66,7 @@ DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Object]]] = {
     (GangApi.WORKLOAD, "PodGroup"): msgspec.json.Decoder(PodGroup),
     (GangApi.COSCHEDULING, "PodGroup"): msgspec.json.Decoder(PodGroup),
     (GangApi.VOLCANO, "PodGroup"): msgspec.json.Decoder(PodGroup),
+    (GangApi.VOLCANO, "Queue"): msgspec.json.Decoder(Queue),
 }
 # Cluster-scoped kinds.
 _CLUSTER_WIDE: Final = frozenset(
@@ -71,6 +74,7 @@ _CLUSTER_WIDE: Final = frozenset(
         "Node",
         "Namespace",
         "PriorityClass",
+        "Queue",
         "RuntimeClass",
         "PersistentVolume",
         "StorageClass",

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.model import gang
+from springtide.model import gang, queue
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -43,6 +43,7 @@ from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pod_groups import PodGroup, PodGroupCollector, Workload
 from springtide.wire.k8s.pod_selectors import SelectorCollector
 from springtide.wire.k8s.pods import is_manifest, to_pod
+from springtide.wire.k8s.queues import Queue, to_queue
 from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
 from springtide.wire.k8s.storage import StorageCollector
 from springtide.wire.k8s.storage_schema import StorageObject
@@ -77,6 +78,7 @@ class ObjectCollector:
         self.manifests: dict[str, Pod] = {}
         self.daemon_sets: dict[str, DaemonSet] = {}
         self.namespaces: dict[str, Mapping[str, str]] = {}
+        self.queues: dict[str, queue.Queue] = {}
         self.budgets: dict[str, DisruptionBudget] = {}
         self.quotas: dict[str, NamespaceQuota] = {}
         self.sources: dict[str, str] = {}
@@ -333,8 +335,11 @@ class ObjectCollector:
 
     def _keep_other(
         self,
-        read: schema.Service | StorageObject | DeviceObject | PodGroup | Workload,
+        read: schema.Service | StorageObject | DeviceObject | PodGroup | Workload | Queue,
     ) -> bool:
+        if isinstance(read, Queue):
+            found = to_queue(read, self.parts)
+            return self.queues.setdefault(found.name, found) is found
         if isinstance(read, PodGroup | Workload):
             return self._gangs.keep(read)
         if isinstance(read, DeviceObject):

@@ -1,0 +1,207 @@
+"""The scheduling action for shared clusters: allocate by queue, then reclaim and preempt.
+
+Allocation uses the capacity that is free now. Evictions are planned on the cluster as it will be
+once terminating pods have left, so that capacity which is already being freed costs no victims.
+"""
+
+import heapq
+from collections import defaultdict, deque
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.base.formatting import join_truncated
+from springtide.engine.gang_scheduler.allocate import (
+    allocate_job,
+    explain_shortage,
+    missing_pods,
+    pending_jobs,
+)
+from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSearch
+from springtide.engine.gang_scheduler.queues import QueueAccount, QueueShares
+from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
+from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.victims import collect_victims
+from springtide.model.gang_job import (
+    Assignment,
+    Eviction,
+    EvictionReason,
+    Job,
+    Waiting,
+    WaitReason,
+)
+
+_SHORTAGES: Final = {WaitReason.RESOURCES, WaitReason.TOPOLOGY, WaitReason.QUEUE}
+
+
+class FairShare:
+    """An action that keeps reservations between cycles. `accounts` are those of the last one."""
+
+    def __init__(self, *, preempts: bool = True, reclaims: bool = True) -> None:
+        enabled = {EvictionReason.RECLAIM: reclaims, EvictionReason.PREEMPT: preempts}
+        self._reasons = [reason for reason, is_enabled in enabled.items() if is_enabled]
+        self.reservations = Reservations()
+        self.accounts: Sequence[QueueAccount] = ()
+
+    def __call__(self, session: Session) -> None:
+        """Add this cycle's assignments, evictions and reasons for waiting to the session."""
+        self.reservations.observe(session)
+        cycle = _Cycle(session, self.reservations, self._reasons)
+        cycle.allocate()
+        cycle.make_room()
+        self.accounts = cycle.shares.accounts[1:]
+
+
+class _Cycle:
+    def __init__(
+        self, session: Session, reservations: Reservations, reasons: Sequence[EvictionReason]
+    ) -> None:
+        self._session = session
+        self._reservations = reservations
+        self._reasons = reasons
+        pending = pending_jobs(session)
+        self.shares = QueueShares(session, pending)
+        self._jobs = []
+        for job in pending:
+            if problem := self.shares.problem(job):
+                session.waiting[job.key] = Waiting(WaitReason.QUEUE, problem)
+            else:
+                self._jobs.append(job)
+        self._withdrawn: list[str] = []
+        self._displaced: set[str] = set()
+        self._victims_on: dict[str, set[str]] = defaultdict(set)
+        for each in reservations.evictions.values():
+            self._victims_on[each.task.pod.node_name].add(each.job)
+        for each in session.evictions:
+            if each.reason is not EvictionReason.FAULT:
+                self.shares.charge(session.jobs[each.job], (each.task,), -1)
+
+    def allocate(self) -> None:
+        session, shares = self._session, self.shares
+        self._reservations.restore(session, self._jobs)
+        jobs = []
+        for job in self._jobs:
+            if job.key in self._reservations.plans:
+                self._start_early(job)
+            if (rest := unplaced(session, job)) is not job:
+                shares.charge(job, rest.running[len(job.running) :])
+            if rest.pending:
+                jobs.append(rest)
+        for job in self._in_order(jobs):
+            if waiting := self._allocate(job):
+                session.waiting[job.key] = waiting
+
+    def make_room(self) -> None:
+        session, reservations = self._session, self._reservations
+        jobs = [
+            unplaced(session, job)
+            for job in self._jobs
+            if job.key in session.waiting and session.waiting[job.key].reason in _SHORTAGES
+        ]
+        if jobs and self._reasons:
+            with session.trial():
+                for uid in reservations.leaving:
+                    session.release(uid)
+                self._plan_evictions(jobs)
+            for uid in self._withdrawn:
+                session.release(uid)
+        for key, plan in reservations.plans.items():
+            session.waiting[key] = self._describe(plan)
+
+    def _in_order(self, jobs: Iterable[Job]) -> Iterator[Job]:
+        """Yield the next job of the neediest queue, given what was charged for earlier jobs."""
+        queues: dict[str, deque[Job]] = defaultdict(deque)
+        for job in jobs:
+            queues[job.queue].append(job)
+        heap = sorted((self.shares.order(each[0]), name) for name, each in queues.items())
+        while heap:
+            _, name = heapq.heappop(heap)
+            yield queues[name].popleft()
+            if queues[name]:
+                heapq.heappush(heap, (self.shares.order(queues[name][0]), name))
+
+    def _allocate(self, job: Job) -> Waiting | None:
+        if job.minimum > 1 and job.key in self._reservations.plans:
+            return None  # Surplus pods must not start before the reserved minimum.
+        admitted, limit = self.shares.admit(job)
+        if limit and (not admitted.pending or missing_pods(job, admitted.pending)):
+            return Waiting(WaitReason.QUEUE, limit)
+        placed = allocate_job(self._session, admitted)
+        if isinstance(placed, Waiting):
+            return placed
+        self.shares.charge(job, [each.task for each in placed])
+        if len(placed) < len(admitted.pending):
+            return explain_shortage(self._session, job)
+        return Waiting(WaitReason.QUEUE, limit) if limit else None
+
+    def _start_early(self, job: Job) -> None:
+        """Trade a reservation for capacity that is free now, unless fewer ranks would return."""
+        session, plan = self._session, self._reservations.plans[job.key]
+        session.fork()
+        for each in plan:
+            session.release(each.task.pod.uid)
+        tasks = sorted((each.task for each in plan), key=lambda task: task.rank)
+        reserved = replace(unplaced(session, job), pending=tuple(tasks))
+        now = allocate_job(session, reserved, explain=False)
+        if isinstance(now, Waiting) or PreemptionPlan(now).quality < PreemptionPlan(plan).quality:
+            session.revert()
+        else:
+            session.commit()
+            del self._reservations.plans[job.key]
+
+    def _plan_evictions(self, jobs: Iterable[Job]) -> None:
+        session = self._session
+        excluded = {*self._reservations.since_s, *(e.task.pod.uid for e in session.evictions)}
+        search = VictimSearch(session, self.shares, collect_victims(session, excluded))
+        hopeless: set[Hashable] = set()
+        for job in self._in_order(jobs):
+            if job.key in self._displaced or (shape := self._shape(job)) in hopeless:
+                continue
+            is_freeing = self._reservations.leaving or self._displaced
+            best = search.attempt(job) if is_freeing else PreemptionPlan()
+            may_evict = all(task.pod.spec.may_preempt for task in job.pending)
+            for reason in self._reasons if may_evict else ():
+                if len(best.assignments) < len(job.pending):
+                    best = max(best, search.plan(job, reason), key=lambda p: len(p.assignments))
+            if best.assignments:
+                self._reserve(job, best, search)
+            else:
+                hopeless.add(shape)
+
+    def _shape(self, job: Job) -> Hashable:
+        """Return a key that is equal for jobs which the same evictions would help."""
+        if job.running or job.role_minimums:
+            return job.key
+        kinds = tuple([self._session.evaluate(job, task) for task in job.pending])
+        policy = repr(self._session.policy(job))
+        return job.queue, job.priority, job.minimum, job.pending[0].pod.spec, kinds, policy
+
+    def _reserve(self, job: Job, plan: PreemptionPlan, search: VictimSearch) -> None:
+        session, plans = self._session, self._reservations.plans
+        for victim, task in search.apply(job, plan):
+            reason, message = EvictionReason.PREEMPT, f"preempted by {job.key}"
+            if victim.queue != job.queue:
+                reason = EvictionReason.RECLAIM
+                message = f"reclaimed by queue {job.queue} for {job.key}"
+            self._displaced.add(victim.key)
+            if task.pod.node_name:
+                self._victims_on[task.pod.node_name].add(victim.key)
+                eviction = Eviction(job=victim.key, task=task, reason=reason, message=message)
+                self._reservations.evict(session, eviction)
+            else:
+                self._withdrawn.append(task.pod.uid)
+                plans.pop(victim.key, None)
+                session.waiting[victim.key] = Waiting(WaitReason.RESOURCES, message)
+        # Capacity that frees up by itself is not reserved: a restarting job may want it back.
+        if plan.victims or any(each.node in self._victims_on for each in plan.assignments):
+            plans[job.key] = (*plans.get(job.key, ()), *plan.assignments)
+        else:
+            session.waiting[job.key] = self._describe(plan.assignments)
+
+    def _describe(self, plan: Sequence[Assignment]) -> Waiting:
+        nodes = sorted({each.node for each in plan})
+        victims = sorted({key for node in nodes for key in self._victims_on.get(node, ())})
+        pods = f"the evicted pods of {join_truncated(victims)}" if victims else "other pods"
+        message = f"waiting for {pods} to leave {join_truncated(nodes)}"
+        return Waiting(WaitReason.PREEMPTION, message)

@@ -1,0 +1,207 @@
+"""Finds the victims whose eviction lets a job start: preempt within a queue, reclaim across.
+
+The job's own policy judges every trial, so topology and devices count as they do in allocation.
+Victims are added in order of cost until the job fits, and then spared where it still fits.
+"""
+
+from bisect import bisect_left
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from heapq import merge
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
+from springtide.engine.gang_scheduler.queues import QueueShares, requested, share_resource
+from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.victims import Victim, order_victims, tasks_of
+from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
+from springtide.model.gang_job import Assignment, EvictionReason, Job, Task, Waiting
+from springtide.model.pod import Pod
+
+_SPARING_PLACEMENTS_MAX: Final = 4096
+"""The limit on the pods placed in trials that spare single victims, per job."""
+_RETURN_COST_FACTOR: Final = 4
+"""To return to a previous node, a job may evict a gang this many times larger than the cheapest."""
+
+
+class PreemptionPlan(msgspec.Struct, frozen=True):
+    """Where a job's pods go once the victims have left."""
+
+    assignments: tuple[Assignment, ...] = ()
+    victims: Sequence[Victim] = ()
+
+    @property
+    def quality(self) -> tuple[int, int]:
+        """Return a key that is greater for more pods, then for more ranks that return."""
+        return len(self.assignments), -sum(each.miss is not None for each in self.assignments)
+
+
+class VictimSearch:
+    """Plans evictions in a session from which terminating pods have been released."""
+
+    def __init__(self, session: Session, shares: QueueShares, victims: Sequence[Victim]) -> None:
+        self._session = session
+        self._shares = shares
+        self._victims = victims
+        self._queues = {each.job.queue for each in victims}
+        self._on_row: dict[int, list[Victim]] = defaultdict(list)
+        for victim in victims:
+            for row in victim.rows:
+                self._on_row[row].append(victim)
+        self._orders: dict[Hashable, dict[Victim, None]] = {}
+        self._budgets = EvictionBudgets()
+        for budget in session.input.budgets:
+            self._budgets.update(budget)
+        self._evicted: list[Pod] = []
+
+    def plan(self, job: Job, reason: EvictionReason) -> PreemptionPlan:
+        """Return the plan that starts the most pods; it is empty if no eviction helps."""
+        if reason is EvictionReason.RECLAIM:
+            job = self._shares.entitled(job)
+        if not job.pending or missing_pods(job, job.pending):
+            return PreemptionPlan()
+        plan = self._search(job, self._candidates(job, reason))
+        # Limits apply last, or victims that turn out to be useless would use them up.
+        if len(list(self._permitted(job, plan.victims))) < len(plan.victims):
+            return self._search(job, self._permitted(job, self._candidates(job, reason)))
+        return plan
+
+    def attempt(self, job: Job, victims: Sequence[Victim] = ()) -> PreemptionPlan:
+        """Return the placement that a job would get without these victims. Changes nothing."""
+        with self._session.trial():
+            released = self._release(victims)
+            admitted, _ = self._shares.admit(job)
+            placed = (
+                allocate_job(self._session, admitted, explain=False) if admitted.pending else ()
+            )
+            for owner, task in released:
+                self._shares.charge(owner, (task,))
+        return PreemptionPlan() if isinstance(placed, Waiting) else PreemptionPlan(placed, victims)
+
+    def apply(self, job: Job, plan: PreemptionPlan) -> list[tuple[Job, Task]]:
+        """Give the victims' capacity to the job, and return the tasks that lose it."""
+        released = self._release(plan.victims)
+        for assignment in plan.assignments:
+            self._session.hold(assignment)
+        self._shares.charge(job, [each.task for each in plan.assignments])
+        self._evicted += self._budgeted(released)
+        for order in self._orders.values():
+            for victim in plan.victims:
+                order.pop(victim, None)
+        return released
+
+    def _search(self, job: Job, candidates: Iterator[Victim]) -> PreemptionPlan:
+        victims: list[Victim] = []
+        best, too_few = PreemptionPlan(), 0
+        while len(best.assignments) < len(job.pending):
+            tried = len(victims)
+            victims = [*victims, *islice(candidates, max(tried, 1))]
+            if len(victims) == tried:
+                break
+            plan = self.attempt(job, victims)
+            if len(plan.assignments) > len(best.assignments):
+                best, too_few = plan, tried
+        if len(best.victims) <= 1:
+            return best
+        enough = bisect_left(
+            range(len(best.victims)),
+            len(best.assignments),
+            lo=too_few + 1,
+            key=lambda count: len(self.attempt(job, victims[:count]).assignments),
+        )
+        return self._spare(job, self.attempt(job, victims[:enough]))
+
+    def _spare(self, job: Job, plan: PreemptionPlan) -> PreemptionPlan:
+        def without(spared: set[Victim]) -> PreemptionPlan:
+            smaller = self.attempt(job, [each for each in plan.victims if each not in spared])
+            return smaller if len(smaller.assignments) >= len(plan.assignments) else plan
+
+        rows = {each.holding.row for each in plan.assignments}
+        if elsewhere := {each for each in plan.victims if rows.isdisjoint(each.rows)}:
+            plan = without(elsewhere)
+        for victim in plan.victims[::-1][: _SPARING_PLACEMENTS_MAX // len(job.pending)]:
+            plan = without({victim})
+        return plan
+
+    def _candidates(self, job: Job, reason: EvictionReason) -> Iterator[Victim]:
+        session, task = self._session, job.pending[-1]
+        order = self._order(job, reason)
+        if not order:
+            return
+        rows = session.preference(job).rows
+        size_max = max(
+            _RETURN_COST_FACTOR * next(iter(order)).cost.accelerators,
+            sum(each.count for each in job.pending),
+        )
+        on_previous = [
+            victim
+            for each in job.pending
+            for victim in self._on_row.get(rows.get(each.rank, -1), ())
+            if victim in order and victim.cost.accelerators <= size_max
+        ]
+        on_previous.sort(key=lambda each: each.cost)
+        kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
+        seen = set()
+        for victim in merge(on_previous, order, key=lambda each: each.cost[:3]):
+            is_useful = any(not each.is_excluded(row) for row in victim.rows for each in kinds)
+            if is_useful and victim not in seen and any(self._placed([victim])):
+                seen.add(victim)
+                yield victim
+
+    def _order(self, job: Job, reason: EvictionReason) -> dict[Victim, None]:
+        resource = share_resource(job)
+        amount = requested(job.pending[-1:], resource)
+        queues, below = frozenset({job.queue}), float(job.priority)
+        if reason is EvictionReason.RECLAIM:
+            others, below = self._queues - queues, float("inf")
+            queues = frozenset(q for q in others if self._shares.borrowed(q, resource) > 0)
+        key = (queues, below, resource, amount)
+        if key not in self._orders:
+            victims = [
+                each
+                for each in self._victims
+                if each.job.queue in queues
+                and each.job.priority < below
+                and any(self._placed([each]))
+                and not self._exceeds_budgets([each])
+            ]
+            order = order_victims(self._session, victims, resource, amount)
+            self._orders[key] = dict.fromkeys(order)
+        return self._orders[key]
+
+    def _permitted(self, job: Job, victims: Iterable[Victim]) -> Iterator[Victim]:
+        """Skip victims once their queue is down to its fair share or a budget is used up."""
+        resource = share_resource(job)
+        taken: Counter[str] = Counter()
+        chosen: list[Victim] = []
+        for victim in victims:
+            queue = victim.job.queue
+            is_fair = queue == job.queue or taken[queue] < self._shares.borrowed(queue, resource)
+            if is_fair and not self._exceeds_budgets([*chosen, victim]):
+                taken[queue] += requested(victim.tasks, resource)
+                chosen.append(victim)
+                yield victim
+
+    def _exceeds_budgets(self, victims: Iterable[Victim]) -> bool:
+        if not self._session.input.budgets or not (pods := self._budgeted(self._placed(victims))):
+            return False
+        pods = self._evicted + pods
+        return len(self._budgets.permitted(pods)) < len(pods)
+
+    def _budgeted(self, tasks: Iterable[tuple[Job, Task]]) -> list[Pod]:
+        namespaces = {each.namespace for each in self._session.input.budgets}
+        return [t.pod for _, t in tasks if t.pod.node_name and t.pod.namespace in namespaces]
+
+    def _placed(self, victims: Iterable[Victim]) -> list[tuple[Job, Task]]:
+        holdings = self._session.ledger.holdings
+        return [each for uid, each in tasks_of(victims).items() if uid in holdings]
+
+    def _release(self, victims: Iterable[Victim]) -> list[tuple[Job, Task]]:
+        released = self._placed(victims)
+        for job, task in released:
+            self._session.release(task.pod.uid)
+            self._shares.charge(job, (task,), -1)
+        return released

@@ -1,0 +1,111 @@
+"""Which pods may be evicted together, and in which order they are considered.
+
+A gang is evicted whole, except for the pods that it runs beyond its minimum.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from springtide.engine.gang_scheduler.queues import requested
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang_job import Job, Task
+
+_PREEMPTABLE: Final = "volcano.sh/preemptable"
+_SYSTEM_CRITICAL_PRIORITY: Final = 2_000_000_000
+
+
+class EvictionCost(NamedTuple):
+    """Compared field by field. A placement that is not bound yet is the cheapest to take back."""
+
+    is_running: bool
+    priority: int
+    stops_job: bool
+    accelerators: int
+
+
+class Victim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
+    """Pods that can only be evicted together, with their tasks by row."""
+
+    job: Job
+    tasks: Sequence[Task]
+    rows: Mapping[int, Sequence[Task]]
+    cost: EvictionCost
+
+
+def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
+    """Return the possible victims, cheapest and then youngest first, without `excluded` uids."""
+    victims = []
+    for job in reversed(session.jobs.values()):
+        for tasks, stops_job in _eviction_sets(session, job):
+            if any(task.pod.uid in excluded or _is_protected(job, task) for task in tasks):
+                continue
+            rows = defaultdict(list)
+            for task in tasks:
+                rows[session.ledger.holdings[task.pod.uid].row].append(task)
+            is_running = any(task.pod.node_name for task in tasks)
+            cost = EvictionCost(is_running, job.priority, stops_job, sum(t.count for t in tasks))
+            victims.append(Victim(job=job, tasks=tasks, rows=rows, cost=cost))
+    return sorted(victims, key=lambda each: each.cost)
+
+
+def order_victims(
+    session: Session, victims: Sequence[Victim], resource: str, amount: int
+) -> list[Victim]:
+    """Order victims so that those which together free `amount` on one node are adjacent."""
+    resources = session.ledger.resources
+    index = resources.index(resource)
+    free = (resources.allocatable[index] - resources.used[index]) % max(amount, 1)
+    partial: dict[int, list[Victim]] = defaultdict(list)
+    bundles = []
+    for victim in victims:
+        for row, tasks in victim.rows.items():
+            if freed := requested(tasks, resource):
+                partial[row].append(victim)
+                free[row] += freed
+                if free[row] >= amount:
+                    free[row] -= amount
+                    bundles.append(partial.pop(row))
+    bundles.sort(key=_bundle_cost)
+    # The others may still be in the way through another resource, a port or anti-affinity.
+    return list(dict.fromkeys([*(each for bundle in bundles for each in bundle), *victims]))
+
+
+def tasks_of(victims: Iterable[Victim]) -> dict[str, tuple[Job, Task]]:
+    """Return the tasks by uid. A gang overlaps with its own surplus pods."""
+    return {task.pod.uid: (each.job, task) for each in victims for task in each.tasks}
+
+
+def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
+    costs = [each.cost for each in bundle]
+    stopped = sum(each.stops_job for each in costs)
+    return *costs[-1][:3], sum(each.accelerators for each in costs), stopped
+
+
+def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task], bool]]:
+    """Yield sets of tasks, and whether evicting one stops the job."""
+    placed = [task for task in job.tasks if session.row_of(task) is not None]
+    if job.minimum == 1 and not job.role_minimums:
+        yield from (((task,), len(placed) == 1) for task in reversed(placed))
+        return
+    surplus = len(placed) + job.succeeded - job.minimum
+    spare = Counter(task.role for task in placed) - Counter(dict(job.role_minimums))
+    for task in reversed(placed):
+        if surplus > 0 and spare[task.role]:
+            surplus -= 1
+            spare[task.role] -= 1
+            yield (task,), False
+    if placed:
+        yield placed, True
+
+
+def _is_protected(job: Job, task: Task) -> bool:
+    pod = task.pod
+    marks = (pod.annotations, pod.labels, job.annotations, job.labels)
+    return (
+        pod.namespace == "kube-system"
+        or pod.spec.priority >= _SYSTEM_CRITICAL_PRIORITY
+        or any(each.get(_PREEMPTABLE, "").lower() in {"false", "f", "0"} for each in marks)
+    )

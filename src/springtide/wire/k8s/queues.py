@@ -1,0 +1,62 @@
+"""Decodes Volcano's Queues."""
+
+import msgspec
+
+from springtide.model import queue
+from springtide.model.resources import Amounts, amounts
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.schema import ABSENT, ApiStruct, Metadata
+
+
+class _Guarantee(ApiStruct, frozen=True):
+    resource: msgspec.Raw = ABSENT
+
+
+class _Spec(ApiStruct, frozen=True):
+    parent: str = ""
+    weight: int = 1
+    priority: int = 0
+    reclaimable: bool = True
+    guarantee: _Guarantee = _Guarantee()
+    deserved: msgspec.Raw = ABSENT
+    capability: msgspec.Raw = ABSENT
+
+
+class _Status(ApiStruct, frozen=True):
+    state: str = ""
+
+
+class Queue(ApiStruct, frozen=True, tag="Queue", tag_field="kind"):
+    api_version: str = ""
+    metadata: Metadata = Metadata()
+    spec: _Spec = _Spec()
+    status: _Status = _Status()
+
+
+def to_queue(read: Queue, cache: DecodeCache) -> queue.Queue:
+    """Convert a Queue, or raise MalformedObjectError."""
+
+    def limits(raw: msgspec.Raw, path: str) -> Amounts:
+        found = amounts(cache.quantities(raw, path))
+        if min(found.values(), default=0) < 0:
+            raise MalformedObjectError(path, "an amount is negative; use 0 or more.")
+        return found
+
+    spec = read.spec
+    if not read.metadata.name:
+        raise MalformedObjectError("metadata.name", "the queue has no name; set one.")
+    if not 1 <= spec.weight < 2**31:
+        raise MalformedObjectError("spec.weight", f"must be a positive int32, got {spec.weight}.")
+    return queue.Queue(
+        name=read.metadata.name,
+        parent=spec.parent or queue.ROOT_QUEUE,
+        weight=spec.weight,
+        priority=spec.priority,
+        guarantee=limits(spec.guarantee.resource, "spec.guarantee.resource"),
+        deserved=limits(spec.deserved, "spec.deserved"),
+        capability=limits(spec.capability, "spec.capability"),
+        is_reclaimable=spec.reclaimable,
+        # Without Volcano's controller, a queue has no state.
+        is_open=read.status.state in {"", "Open"},
+    )
