@@ -7,8 +7,7 @@ step the cluster adopts the recorded decisions, and the next step starts from th
 import numpy as np
 
 from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.policy import GangPolicy
-from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.session import GangPolicy, Session
 from springtide.model.columns import Float64
 from springtide.model.gang_job import GangConfig, Job, Task
 from springtide.policies.gang.ordinary import OrdinaryPolicy

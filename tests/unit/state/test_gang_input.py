@@ -49,6 +49,16 @@ def test_a_pod_with_unknown_chips_closes_its_node(annotations):
     assert cluster.cycle().assignments[0].node == "b"
 
 
+def test_a_device_report_is_required_if_any_node_has_one():
+    cluster = GangCluster("a", "b")
+    cluster.add_job("j", 2)
+
+    del cluster.others["mindx-dl-deviceinfo-a"]
+    assert "no device report (1 node)" in cluster.decide().waiting["default/j"].message
+    cluster.others.clear()
+    assert len(cluster.decide().assignments) == 2
+
+
 def test_copied_pods_with_one_uid_keep_their_chips():
     cluster = GangCluster("a")
     for chip in range(2):

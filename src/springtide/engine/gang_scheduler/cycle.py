@@ -6,8 +6,7 @@ from contextlib import contextmanager
 from springtide.engine.gang_scheduler.allocate import allocate
 from springtide.engine.gang_scheduler.faults import reschedule_faults
 from springtide.engine.gang_scheduler.history import History
-from springtide.engine.gang_scheduler.policy import PolicyFactory
-from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.session import PolicyFactory, Session
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.gang_job import CycleResult, GangInput

@@ -1,16 +1,12 @@
-"""The interfaces of gang policies: nodes for a job, and chips within a node."""
+"""What a `session.GangPolicy` works with: previous nodes, and the rule for chips within a node."""
 
-from collections.abc import Callable, Collection, Hashable, Mapping
-from typing import TYPE_CHECKING, Final, Protocol
+from collections.abc import Collection, Hashable, Mapping
+from typing import Final, Protocol
 
 import msgspec
 
 from springtide.base.errors import SpringtideError
-from springtide.model.gang_job import GangConfig, Job
 from springtide.model.npu import ChipGrant, NpuNode
-
-if TYPE_CHECKING:
-    from springtide.engine.gang_scheduler.session import Session
 
 
 class InvalidJobError(SpringtideError):
@@ -45,29 +41,3 @@ class ChipRule(Hashable, Protocol):
 
     def fit(self, node: NpuNode, held: Collection[ChipGrant], count: int) -> ChipFit | str:
         """Return the chips for a request of `count`, or why the node has none."""
-
-
-class GangPolicy(Protocol):
-    """Chooses the nodes of one job."""
-
-    @property
-    def name(self) -> str:
-        """Return the name shown to users."""
-
-    @property
-    def chips(self) -> ChipRule | None:
-        """Return the rule within a node, or None if the scheduler chooses no NPU chips."""
-
-    @property
-    def restart_stages(self) -> tuple[tuple[int, int], ...]:
-        """Return (cycles, ranks): a replacement pending that long restarts a block of that size."""
-
-    def place(self, session: "Session", job: Job, preference: Preference) -> str:
-        """Allocate pending tasks that have a rank; return the unmet topology constraint, if any.
-
-        The caller checks the gang's minimum and reverts a failed attempt.
-        """
-
-
-PolicyFactory = Callable[[Job, GangConfig], GangPolicy]
-"""Returns a job's policy, or raises `InvalidJobError`."""

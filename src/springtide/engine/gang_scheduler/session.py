@@ -7,13 +7,14 @@ them together. Nodes are ledger rows, and none may be added while the session is
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cached_property, partial
+from typing import Protocol
 
 import numpy as np
 
 from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidates
 from springtide.engine.gang_scheduler.columns import NO_FIT
 from springtide.engine.gang_scheduler.history import History
-from springtide.engine.gang_scheduler.policy import GangPolicy, PolicyFactory, Preference
+from springtide.engine.gang_scheduler.policy import ChipRule, Preference
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.tables import ClassTables
@@ -23,6 +24,7 @@ from springtide.model.gang_job import (
     NO_RANK,
     Assignment,
     Eviction,
+    GangConfig,
     GangInput,
     Job,
     MissReason,
@@ -32,6 +34,32 @@ from springtide.model.gang_job import (
 from springtide.model.ledger import Holding
 from springtide.model.npu import ChipGrant, free_mask
 from springtide.model.overlay import Overlay
+
+
+class GangPolicy(Protocol):
+    """Chooses the nodes of one job."""
+
+    @property
+    def name(self) -> str:
+        """Return the name shown to users."""
+
+    @property
+    def chips(self) -> ChipRule | None:
+        """Return the rule within a node, or None if the scheduler chooses no NPU chips."""
+
+    @property
+    def restart_stages(self) -> tuple[tuple[int, int], ...]:
+        """Return (cycles, ranks): a replacement pending that long restarts a block of that size."""
+
+    def place(self, session: "Session", job: Job, preference: Preference) -> str:
+        """Allocate pending tasks that have a rank; return the unmet topology constraint, if any.
+
+        The caller checks the gang's minimum and reverts a failed attempt.
+        """
+
+
+PolicyFactory = Callable[[Job, GangConfig], GangPolicy]
+"""Returns a job's policy, or raises `InvalidJobError`."""
 
 
 class Session:

@@ -5,7 +5,8 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.gang_scheduler.policy import GangPolicy, InvalidJobError, PolicyFactory
+from springtide.engine.gang_scheduler.policy import InvalidJobError
+from springtide.engine.gang_scheduler.session import GangPolicy, PolicyFactory
 from springtide.model.gang_job import GangConfig, Job
 from springtide.model.npu import ASCEND_310, ASCEND_310P, ASCEND_950, CHIP_RESOURCES, NPU_CORE
 from springtide.policies.gang import chips

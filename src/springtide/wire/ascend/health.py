@@ -54,6 +54,7 @@ class HealthReports:
             for key in each.data.keys() & _PREFIX_BY_KEY.keys():
                 per_node[_PREFIX_BY_KEY[key] + node] = each.data[key]
         self._texts = per_node | aggregated if uses_clusterd else aggregated | per_node
+        self.has_devices = any(key.startswith(keys.DEVICE_INFO_PREFIX) for key in self._texts)
 
     def devices(self, node: str) -> DeviceReport:
         """Return a node's chip lists, or raise `MalformedObjectError`."""

@@ -7,8 +7,6 @@ DEVICE_INFO_PREFIX: Final = "mindx-dl-deviceinfo-"
 NODE_INFO_PREFIX: Final = "mindx-dl-nodeinfo-"
 SWITCH_INFO_PREFIX: Final = "mindx-dl-switchinfo-"
 CLUSTERD_PREFIXES: Final = ("cluster-info-device", "cluster-info-node", "cluster-info-switch")
-HEALTH_SELECTORS: Final = ("mx-consumer-cim=true", "mx-consumer-volcano=true")
-VOLCANO_CONFIG_MAP: Final = "volcano-scheduler-configmap"
 VOLCANO_CONFIG_KEY: Final = "volcano-scheduler.conf"
 
 CHIP_NAME_LABEL: Final = "node.kubernetes.io/npu.chip.name"

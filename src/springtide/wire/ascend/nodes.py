@@ -86,6 +86,7 @@ def read_npu_node(
         cores_per_chip=capacity.get(NPU_CORE, 0) // max(chips.bit_count(), 1),
         is_duo=node.labels.get("infer-card-type") == "card-300i-duo",
         shared_memory_mib=_shared_memory_mib(node.labels),
+        error="the node has no device report" if reports.has_devices and not lists else "",
     )
 
 

@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from springtide.wire.ascend.keys import HEALTH_SELECTORS, VOLCANO_CONFIG_MAP
 from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, TABLE
 from springtide.wire.k8s.kinds import is_supported_kind
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP, is_pool_kind
@@ -47,6 +46,8 @@ STORAGE: Final = "storage.k8s.io"
 CLAIMS: Final = "resource.k8s.io"
 CLAIM_VERSIONS: Final = ("v1", "v1beta2", "v1beta1")
 SPRINGTIDE_GROUP: Final = "springtide.io"
+MINDCLUSTER_SELECTORS: Final = ("mx-consumer-cim=true", "mx-consumer-volcano=true")
+VOLCANO_CONFIG_MAP: Final = "volcano-scheduler-configmap"
 HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 """The label on the scheduler's ConfigMaps in any release of HAMi's chart."""
 
@@ -135,7 +136,7 @@ RESOURCES: Final = (
     ),
     *(
         ApiResource(kind="ConfigMap", plural="configmaps", selector=each)
-        for each in (HAMI_SELECTOR, *HEALTH_SELECTORS)
+        for each in (HAMI_SELECTOR, *MINDCLUSTER_SELECTORS)
     ),
     *(
         ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={each}")
