@@ -17,7 +17,7 @@ from tests.support.harness.polling import consistently, eventually
 OUTAGE_S: Final = 33.0
 FORCED: Final = -9
 BY_HAND: Final = "chat-1"
-"""The only pod that somebody deletes while it serves."""
+"""The only pod that is deleted manually while serving."""
 
 pytestmark = pytest.mark.timeout(200)
 
@@ -52,7 +52,7 @@ class Stage(msgspec.Struct, frozen=True):
 
 
 def filmed(company: StackWorkload, pods: tuple[str, ...], *, until: int) -> list[Stage]:
-    """Return the stages of a shrinking to so many, each once."""
+    """Return the distinct stages of a scale-down."""
     film: list[Stage] = []
 
     def look() -> int:
@@ -96,7 +96,7 @@ def test_k_1_members_that_hold_state_outlive_a_smaller_number(
         ("chat-5", "T0R0 deleted"),
         ("chat-4", "T0R0 deleted"),
     ]
-    # Target goes first, then who holds nothing serves no more, and only then is the smaller number shown.
+    # Members leave the Target, then Ready once drained; only then does the metric fall.
     assert Stage(("T0R1", "T0R1"), "6", "6", 6) in film
     assert Stage(("T0R1", "T0R0"), "6", "5", 6) in film
     assert {each.expected for each in film} <= {"4", "6"}
@@ -142,14 +142,12 @@ def test_f_21_nobody_leaves_while_members_are_cut_off_and_all_is_compared_afterw
     )
     during = chat.replicas()
     chain.cut(is_cut=False)
-    why = eventually(
-        lambda: chat.leader()[1].get("why", ""), lambda said: "There was an outage" in said
-    )
+    why = eventually(lambda: chat.leader()[1].get("why", ""), lambda said: "an outage" in said)
     chat.settles(3)
 
     assert len(cut_off) == 4
     assert during == (4, 4, 4)
-    assert "The load needs 3, and 4 are expected." in why
+    assert "The load needs 3 replicas; the desired count was 4." in why
 
 
 def test_f_15_a_killed_member_keeps_its_place_until_it_drained_or_is_released(
@@ -180,11 +178,11 @@ def test_f_15_a_killed_member_keeps_its_place_until_it_drained_or_is_released(
     released = chat.command("release-protection", "3", "--operator=test")
     chat.settles(2)
 
-    assert "Number 3 is gone and may hold state: chat-2 did not drain." in [
+    assert "Index 3 was lost and may hold state: chat-2 did not drain." in [
         each["message"] for each in told
     ]
     assert floor == "3"
-    assert "test released number 3" in released
+    assert "test released index 3" in released
     assert codes[before:] == [FORCED, FORCED, 0]
 
 

@@ -19,7 +19,7 @@ from springtide.client import (
     ServiceUnreachableError,
     Session,
     SessionGoneError,
-    SimulationClientError,
+    SimulationFault,
     StaleRevisionError,
     copies_of,
 )
@@ -226,7 +226,7 @@ def test_who_cannot_be_reached_is_named(tmp_path: Path) -> None:
         async with simulator(tmp_path) as server:
             access = reached(server, tries_max=1)
         async with AsyncClient(access) as client:
-            with pytest.raises(ServiceUnreachableError, match="did not answer"):
+            with pytest.raises(ServiceUnreachableError, match="did not respond"):
                 await client.filter(pod(), [node("t")])
 
     run(work())
@@ -240,7 +240,7 @@ CLOSING: ApiCall[None] = ApiCall(method="DELETE", path="/v1/sessions/s")
 def tried(
     call: ApiCall[T], *outcomes: AttemptResult, timeout_s: float = 10.0
 ) -> tuple[list[float], object]:
-    """Return how long is waited between tries, and what comes of them all."""
+    """Return the retry delays and the final result."""
     steps = retry_steps(call, timeout_s=timeout_s, tries_max=3)
     waits, left = [], list(outcomes)
     step = next(steps)
@@ -254,7 +254,7 @@ def tried(
                 step = steps.send((left.pop(0), 0.0))
     except StopIteration as end:
         return waits, end.value
-    except SimulationClientError as fault:
+    except SimulationFault as fault:
         return waits, type(fault)
 
 
@@ -269,7 +269,7 @@ def tried(
     ],
 )
 def test_a_call_is_made_again_where_it_may_help(
-    outcomes: list[AttemptResult], waits: list[float], came: type[SimulationClientError]
+    outcomes: list[AttemptResult], waits: list[float], came: type[SimulationFault]
 ) -> None:
     assert tried(LOOK, *outcomes) == (waits, came)
 

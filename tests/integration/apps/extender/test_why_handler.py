@@ -27,7 +27,7 @@ HANDSHAKE = "hami.io/node-handshake"
 
 
 class Mute(MemoryCluster):
-    """A cluster that nothing is heard of."""
+    """A cluster that delivers no events."""
 
     async def follow(self, *_: object, **__: object) -> Never:
         """Wait for ever."""
@@ -36,7 +36,7 @@ class Mute(MemoryCluster):
 
 
 async def ask(extender: RunningExtender, query: str) -> RawResponse:
-    """Ask on the address on which schedulers call."""
+    """Query the scheduler-facing listener."""
     return await call(extender.calls, "GET", f"/v1/why?{query}")
 
 
@@ -66,7 +66,7 @@ def test_a_pod_that_fits_nowhere_is_told_why_and_what_would_help(query: str) -> 
             assert pod.pods == ("team/big",)
             assert not pod.fits
             assert pod.verdicts[0].reason == "2/2 CardInsufficientMemory"
-            assert pod.changes[0].text == "ask nvidia.com/gpumem: 24576 instead of 90000"
+            assert pod.changes[0].text == "request nvidia.com/gpumem: 24576 instead of 90000"
 
     run(work())
 
@@ -149,7 +149,7 @@ def test_it_is_answered_by_the_policies_and_resources_of_the_process() -> None:
         ) as extender:
             pod = await why(extender, "pod=team/train")
 
-            # Nobody has this resource: it is none that the process takes care of.
+            # No node has this resource, and the extender does not manage it.
             assert "Insufficient nvidia.com/gpu" in pod.verdicts[0].reason or pod.fits
 
     run(work())
@@ -158,9 +158,9 @@ def test_it_is_answered_by_the_policies_and_resources_of_the_process() -> None:
 @pytest.mark.parametrize(
     ("query", "status", "sentence"),
     [
-        ("", 400, "Name the pod"),
-        ("pod=", 400, "Name the pod"),
-        ("&".join(f"pod=p{each}" for each in range(17)), 400, "17 pods are named"),
+        ("", 400, "The pod parameter is required"),
+        ("pod=", 400, "The pod parameter is required"),
+        ("&".join(f"pod=p{each}" for each in range(17)), 400, "names 17 pods"),
         (
             "pod=team/nobody",
             404,
@@ -191,7 +191,7 @@ def test_before_the_cluster_is_known_there_is_no_answer() -> None:
             found = await ask(extender, "pod=team/train")
 
             assert found.status == 503
-            assert "still reading the cluster" in msgspec.json.decode(found.body)["error"]
+            assert "caches have not synced yet" in msgspec.json.decode(found.body)["error"]
 
     run(work())
 

@@ -37,13 +37,12 @@ def report(
 
 
 def only(answer: HeadroomReport) -> AskReport:
-    """Return the only ask."""
     (ask,) = answer.asks
     return ask
 
 
 def given(*nodes: Node, ask: str) -> AskReport:
-    """Return the answer for one ask."""
+    """Return the report for one request."""
     return only(report(*nodes, request=HeadroomRequest(asks=(ask,))))
 
 
@@ -59,7 +58,7 @@ def group_of(name: str, **labels: str) -> NodeGroup:
     return NodeGroup(name=name, max_size=9, selector=compile_selector(label_selector(labels)))
 
 
-# Asks of pods
+# Requests from pods
 
 
 def test_equal_asks_are_one_whoever_asks() -> None:
@@ -110,7 +109,7 @@ def test_pods_that_claim_devices_are_counted_and_not_asked_about() -> None:
     given_one = only(report(node(), manifests=[claiming]))
 
     assert answer.asks == ()
-    assert "1 pod claims devices (resourceClaims) and is not asked about." in answer.input.notes
+    assert "1 pod claims devices (resourceClaims) and is not evaluated." in answer.input.notes
     assert given_one.denied.startswith("it claims devices")
 
 
@@ -161,7 +160,7 @@ def test_without_devices_the_ladder_is_cpu_and_memory() -> None:
     assert [ask.more for ask in answer.asks] == [8, 4, 2, 1, 0]
 
 
-# Given asks
+# Explicit requests
 
 
 @pytest.mark.parametrize(
@@ -184,13 +183,13 @@ def test_an_ask_is_written_with_short_or_long_names(ask: str, more: int) -> None
 @pytest.mark.parametrize(
     ("ask", "message"),
     [
-        ("gpumm=1", "there is no resource gpumm. Did you mean gpumem?"),
-        ("cpu", "'cpu' is no NAME=AMOUNT, such as cpu=4."),
+        ("gpumm=1", "unknown resource gpumm. Did you mean gpumem?"),
+        ("cpu", "expected NAME=AMOUNT, such as cpu=4; got 'cpu'."),
         ("cpu=many", 'Quantity "many" is malformed'),
-        ("cpu=-1", "cpu=-1 is negative"),
-        ("", "asks for nothing"),
-        ("type=a10", "asks for nothing"),
-        ("gpu=1,type=h100", "no device has a type with 'h100'; there are NVIDIA-A10."),
+        ("cpu=-1", "cpu=-1 must not be negative"),
+        ("", "requests no resources"),
+        ("type=a10", "requests no resources"),
+        ("gpu=1,type=h100", "no device type contains 'h100'; available types: NVIDIA-A10."),
     ],
 )
 def test_an_ask_that_makes_no_sense_is_answered_with_the_remedy(ask: str, message: str) -> None:
@@ -204,7 +203,7 @@ def test_an_ask_that_admission_denies_is_told_so() -> None:
     ask = given(node(cards=cards(1)), ask="gpu=1,gpumem=16Gi")
 
     assert ask.more == 0
-    assert ask.denied.endswith("memory is counted in MiB: write 16384")
+    assert ask.denied.endswith("the unit is MiB; use 16384")
 
 
 def test_given_asks_are_answered_alone() -> None:

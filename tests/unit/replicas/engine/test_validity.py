@@ -40,7 +40,7 @@ def series(row: str, *values: str, at_ms: int = NOW_MS) -> TimeSeries:
 def answer(
     *values: str, count: str | None = "4", age: str | None = "5", warnings: tuple[str, ...] = ()
 ) -> QuerySucceeded:
-    """Return an answer whose count and age are fine unless said otherwise."""
+    """Return a query result with a valid count and age by default."""
     rows = [series("v", each) for each in values]
     rows += [series("n", count)] if count is not None else []
     rows += [series("age", age)] if age is not None else []
@@ -84,7 +84,7 @@ ROWS: dict[str, tuple[MetricPolicy, QueryResult, tuple[str, str]]] = {
     "Z-7": (POLICY, Unreadable("it is a page"), ("parse", "parse")),
     "Z-10": (POLICY, answer("6", warnings=("away",)), ("6", "warning")),
     "Z-11": (FOREIGN, answer("42", count=None, age=None), ("42", "42")),
-    "Z-12": (POLICY, Unreachable("no answer within 10 s"), ("transport", "transport")),
+    "Z-12": (POLICY, Unreachable("timed out after 10 s"), ("transport", "transport")),
     "a proxy": (POLICY, HttpFailed(502), ("http_502", "http_502")),
     "below its bound": (BOUNDED, answer("0"), ("bounds", "bounds")),
     "above its bound": (BOUNDED, answer("11"), ("bounds", "bounds")),

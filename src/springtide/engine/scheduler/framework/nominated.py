@@ -33,8 +33,6 @@ class NominatedPod(msgspec.Struct, frozen=True):
 
 
 class NominatedPods:
-    """Nominated pods by row."""
-
     def __init__(self, nominees: Iterable[NominatedPod] = ()) -> None:
         self._by_row: dict[int, list[NominatedPod]] = {}
         for each in nominees:
@@ -95,7 +93,7 @@ class FilterRunner:
 
     def verdicts_now(self, rows: Rows) -> FilterResults:
         """Filter rows in their current state. Several rows require `is_by_row`."""
-        assert self.is_by_row or len(rows) <= 1, "a trial on one row is seen from the others"
+        assert self.is_by_row or len(rows) <= 1, "these rows are not independent"
         return self._with_nominees(self._evaluate(self._now(), rows), rows)
 
     def told(self, verdicts: FilterResults, index: int) -> Rejection | None:

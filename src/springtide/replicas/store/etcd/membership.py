@@ -11,7 +11,7 @@ from springtide.replicas.model.workload import WorkloadIdentity
 from springtide.replicas.store.errors import (
     StoreDataError,
     StoreDeniedError,
-    StoreError,
+    StoreFault,
     StoreUnreachableError,
 )
 from springtide.replicas.store.etcd import api
@@ -62,12 +62,12 @@ class EtcdMembership:
 
     async def claim(self, key: str) -> bool:
         """Attach a key to this member's lease; return False if another member holds it."""
-        assert self._wanted is not None, "a member joins before it claims a number"
+        assert self._wanted is not None, "a member must join before it claims an index"
         own = self._wanted.name
         await self._write()
         lease = self._lease
         if not lease:
-            raise StoreUnreachableError("The lease of this member ran out; it is granted anew.")
+            raise StoreUnreachableError("This member's lease expired; it will register again.")
         put = api.put(key, own, lease=lease)
         txn = api.txn([put], compare=[api.is_absent(key)], otherwise=[api.get(key)])
         try:
@@ -79,7 +79,7 @@ class EtcdMembership:
         except LeaseExpiredError as error:
             self._forget(lease)
             raise StoreUnreachableError(
-                "The lease of this member ran out; it is granted anew."
+                "This member's lease expired; it will register again."
             ) from error
 
     async def _is_kept(self, key: str, put: api.Fields, existing: api.KeyValue) -> bool:
@@ -147,7 +147,7 @@ class EtcdMembership:
         gone = [api.delete(key) for key in self._written if key not in wanted]
         try:
             response = await self._leases.ask(api.txn([*puts, *gone], compare=compare), TxnResponse)
-        except StoreError:
+        except StoreFault:
             # The outcome is unknown, so rewrite every key next time.
             self._written = {}
             raise
