@@ -52,7 +52,7 @@ _UNTYPED: Final = word_set("""
     superPod hamiVnpuCore aiCore aiCPU knownMigGeometries allowedGeometries models
     hygon highestTierAllowed highestTierName subGroupSize topology
 """)
-_UNUSED: Final = word_set("tlsConfig clientConnection leaderElection message")
+_UNUSED: Final = word_set("tlsConfig clientConnection leaderElection message addresses address")
 
 ALLOWED: Final = (
     _UNTYPED

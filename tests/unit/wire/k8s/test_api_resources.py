@@ -19,10 +19,15 @@ def test_what_is_nobodys_business_is_not_asked_for(kind: str) -> None:
 
 
 def test_config_maps_are_chosen_by_their_label_or_name() -> None:
-    config_maps, status = (each for each in RESOURCES if each.kind == "ConfigMap")
+    config_maps = (each for each in RESOURCES if each.kind == "ConfigMap")
 
-    assert config_maps.selector == "app.kubernetes.io/component=hami-scheduler"
-    assert status.field_selector == "metadata.name=cluster-autoscaler-status"
+    assert [each.selector or each.field_selector for each in config_maps] == [
+        "app.kubernetes.io/component=hami-scheduler",
+        "mx-consumer-cim=true",
+        "mx-consumer-volcano=true",
+        "metadata.name=cluster-autoscaler-status",
+        "metadata.name=volcano-scheduler-configmap",
+    ]
 
 
 def test_a_plan_reads_only_what_it_judges() -> None:
