@@ -20,8 +20,15 @@ from springtide.client import AccessDeniedError, Client, Server, ServiceUnreacha
 from springtide.wire import yaml
 from springtide.wire.hami import register
 from tests.e2e.conftest import Planes
-from tests.e2e.simulation.test_profile_controller import MERGE, a_node, a_profile, cards
-from tests.e2e.simulation.test_profile_crd import DEFINITIONS, PROFILES, is_listed
+from tests.e2e.simulation.profiles import (
+    DEFINITIONS,
+    MERGE,
+    PROFILES,
+    a_node,
+    a_profile,
+    cards,
+    is_listed,
+)
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.extender_process import extender, extender_config, shared_gpu_pod
@@ -50,7 +57,7 @@ def half(name: str, pool: str) -> Object:
 
 
 def why(plane: ControlPlane, name: str) -> str:
-    """Return what kube-scheduler says of a pod that it has not placed."""
+    """Return kube-scheduler's message for an unschedulable pod."""
     conditions = plane.ask("GET", f"{PODS}/{name}")["status"].get("conditions", [])
     found: list[str] = [each.get("message", "") for each in conditions if each["status"] == "False"]
     return " ".join(found)
@@ -71,7 +78,7 @@ def state(plane: ControlPlane) -> list[Any]:
 
 @contextmanager
 def simulation(plane: ControlPlane, folder: Path, port: int) -> Iterator[Client]:
-    """Run the extender with a simulation beside it, and give an autoscaler its client."""
+    """Run the extender with a simulation subprocess and yield a client."""
     papers, simulated = SimulationPki(folder), free_port()
     files = papers.files
     options = (
@@ -124,7 +131,7 @@ def fits(client: Client, pod: Object, node: Object) -> bool:
 
 
 def registers(plane: ControlPlane, node: str) -> None:
-    """Let the plugin of a node come up."""
+    """Register a node's devices."""
     text = register.encode(cards(node, 1, memory_mib=MEMORY))
     said = {"metadata": {"annotations": {REGISTRATION: text}}}
     plane.ask("PATCH", f"{NODES}/{node}", said, content_type=MERGE)
@@ -204,7 +211,7 @@ def test_a_warm_group_and_a_cold_one_grow_as_it_was_simulated(
 
 
 def grant(plane: ControlPlane) -> None:
-    """Let a robot do what `deploy/simulation` grants, and nothing else."""
+    """Grant only the permissions of `deploy/simulation`."""
     documents: list[Any] = [
         each.value for each in yaml.load_documents(RIGHTS.read_bytes(), RIGHTS.name)
     ]
@@ -284,9 +291,9 @@ def test_tokens_are_reviewed_and_profiles_followed_with_the_rights_of_the_exampl
             PROFILES, a_profile("cold", devices=[{**CARDS, "count": 1, "memoryMiB": MEMORY}])
         )
         after = eventually(lambda: fits(known, pod, cold), bool)
-        with pytest.raises(AccessDeniedError, match=f"{ROBOT} may not call"):
+        with pytest.raises(AccessDeniedError, match=f"{ROBOT} is not authorized"):
             unlisted.filter(pod, [cold])
-        with pytest.raises(AccessDeniedError, match="not one that the API server knows"):
+        with pytest.raises(AccessDeniedError, match="rejected the bearer token"):
             unknown.filter(pod, [cold])
 
     assert (before, after) == (False, True)

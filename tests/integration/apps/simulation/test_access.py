@@ -72,7 +72,7 @@ def test_without_a_certificate_nothing_is_answered_but_whether_it_lives(
             assert answer.headers["www-authenticate"] == "Bearer"
             told = msgspec.json.decode(answer.body)
             why = told["Error"] if endpoint is FILTER else told["detail"]
-            assert "Show a client certificate" in why
+            assert "Present a client certificate" in why
 
     run(work())
 
@@ -146,7 +146,7 @@ def test_who_calls_too_often_is_told_when_to_try_again_and_others_are_not(tmp_pa
 
 
 class Api:
-    """Knows the user of one token, and counts what it is asked."""
+    """A TokenReview API that knows one token and counts requests."""
 
     def __init__(self) -> None:
         self.asked: list[str] = []

@@ -146,7 +146,7 @@ def test_a_drawing_names_axes_units_and_policies(tmp_path: Path) -> None:
     )
 
     text = path.read_text("utf-8")
-    words = ("allocated, % of all GPUs", "asked for by the pods so far", "fgd", "random", "pods: ")
+    words = ("allocated, % of all GPUs", "cumulative demand", "fgd", "random", "pods: ")
     assert all(word in text for word in words)
     assert path.read_bytes() == again.read_bytes()
 
@@ -182,21 +182,24 @@ def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> N
     [
         (["--policy", "fgdd"], "Did you mean fgd?"),
         (["--trace", "multigpu"], "Did you mean multigpu50?"),
-        (["--seeds", "51-42"], "'51-42' runs backwards; write 42-51."),
-        (["--seeds", "many"], "'many' names no seeds; write 42 or 42-51."),
-        (["--seeds", "0-10000"], "are more than 10,000 seeds"),
-        (["--seeds", str(2**63)], "a seed is at most"),
-        (["--tune", "nan", "--seeds", "1"], "The share of GPUs to ask for is no number"),
+        (["--seeds", "51-42"], "'51-42' is a descending range; use 42-51."),
+        (["--seeds", "many"], "'many' is not a seed or a range; use 42 or 42-51."),
+        (["--seeds", "0-10000"], "has more than 10,000 seeds"),
+        (["--seeds", str(2**63)], "a seed must not exceed"),
+        (
+            ["--tune", "nan", "--seeds", "1"],
+            "The target GPU demand (--tune) must be a finite number",
+        ),
         (["--tune", "-1"], "is not in the range x>=0"),
-        (["--plot", "a.pdf"], "'a.pdf' has no known format; let it end in .svg or .png."),
-        (["--trace", "default", "--pods", "a"], "--trace and --pods exclude each other"),
-        (["--seeds", "1", "--replay", "a"], "--seeds and --replay exclude each other"),
-        (["--tune", "1", "--replay", "a"], "--tune and --replay exclude each other"),
-        (["--dask", "tcp://a:1"], "--workers and --dask exclude each other"),
-        (["--placements", "a"], "--placements are of one trace and one order"),
-        (["--replay", "nowhere/a"], "nowhere/a_arrivals.csv: there is no such file"),
-        (["--pods", "none.csv"], "none.csv: there is no such file or folder"),
-        (["--json", "none/a"], "none/a: its folder does not exist. Make it"),
+        (["--plot", "a.pdf"], "'a.pdf' has an unsupported format; use the suffix .svg or .png."),
+        (["--trace", "default", "--pods", "a"], "--trace and --pods are mutually exclusive"),
+        (["--seeds", "1", "--replay", "a"], "--seeds and --replay are mutually exclusive"),
+        (["--tune", "1", "--replay", "a"], "--tune and --replay are mutually exclusive"),
+        (["--dask", "tcp://a:1"], "--workers and --dask are mutually exclusive"),
+        (["--placements", "a"], "--placements requires a single trace and arrival order"),
+        (["--replay", "nowhere/a"], "nowhere/a_arrivals.csv: no such file or directory"),
+        (["--pods", "none.csv"], "none.csv: no such file or directory"),
+        (["--json", "none/a"], "none/a: the directory does not exist. Create it"),
     ],
 )
 def test_what_makes_no_sense_is_told_with_what_to_do(
@@ -222,7 +225,7 @@ def test_a_scheduler_that_does_not_answer_ends_with_three(capsys: Captured) -> N
     code = run(["bench", "openb", *LISTS, "--seeds", "1", "--dask", "tcp://127.0.0.1:1"])
 
     assert code == 3
-    assert "the Dask scheduler at tcp://127.0.0.1:1 does not answer" in capsys.readouterr().err
+    assert "the Dask scheduler at tcp://127.0.0.1:1 is not responding" in capsys.readouterr().err
 
 
 def begun() -> subprocess.Popen[str]:
@@ -243,7 +246,7 @@ def begun() -> subprocess.Popen[str]:
 
 def test_an_interrupt_ends_it_without_a_trace(tmp_path: Path) -> None:
     with begun() as process:
-        # As a terminal does: everybody hears of it.
+        # Signal the whole process group, as a terminal does.
         os.killpg(process.pid, signal.SIGINT)
         # Ends when the last worker does, which has the same standard error.
         out, err = process.communicate()
@@ -270,9 +273,7 @@ def test_a_worker_that_dies_is_told_with_its_run() -> None:
         _, err = process.communicate()
 
     assert process.returncode == 3
-    assert re.search(
-        r"^Error: fgd on pods, seed \d+: the process that did it ended", err, re.MULTILINE
-    )
+    assert re.search(r"^Error: fgd on pods, seed \d+: the worker process exited", err, re.MULTILINE)
     assert "Use fewer --workers" in err
 
 
@@ -291,8 +292,9 @@ def test_an_installed_package_asks_for_the_lists_that_it_lacks(tmp_path: Path) -
 
     assert done.returncode == 2
     assert done.stderr == (
-        "Error: The public trace is not here: it comes with the source, in tests/recorded/openb, and "
-        "not with an installed package. Run springtide from a checkout, or name --nodes and --pods.\n"
+        "Error: The public trace was not found: it ships in tests/recorded/openb of the source "
+        "checkout, not with the installed package. Run springtide from a checkout, or pass --nodes "
+        "and --pods.\n"
     )
 
 

@@ -19,7 +19,6 @@ from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
-from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
 from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.rejection import Rejection
@@ -41,24 +40,7 @@ from tests.support.builders.records import (
     term,
 )
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
-
-
-def sized(
-    name: str,
-    of: NodeTemplate | Rejection,
-    *,
-    size: int = 0,
-    max_size: int = 10,
-    min_size: int = 0,
-    is_zero_or_max: bool = False,
-) -> SizedGroup:
-    asked = NodeGroup(
-        name=name, max_size=max_size, min_size=min_size, is_zero_or_max=is_zero_or_max
-    )
-    if isinstance(of, NodeTemplate):
-        named = replace(of.node, name=f"template-node-for-{name}")
-        of = replace(of, group=asked, node=named)
-    return SizedGroup(group=asked, size=size, template=of)
+from tests.unit.engine.scaleup.harness import sized
 
 
 def planned(
@@ -90,7 +72,7 @@ def planned(
 
 
 class Watching:
-    """Remembers what it is told."""
+    """Records planner events."""
 
     def __init__(self) -> None:
         self.begun: list[str] = []
@@ -132,7 +114,7 @@ def test_a_plan_says_how_far_it_is_and_answers_the_same() -> None:
     assert watching.begun == [
         "Planning: step 1",
         "Planning: step 2",
-        "Explaining what fits nowhere",
+        "Explaining unschedulable pods",
     ]
     assert watching.counts == [(1, 4), (2, 4), (2, 4), (3, 4)]
 
@@ -284,7 +266,7 @@ class HastyClock:
 def test_running_out_of_time_is_told_so() -> None:
     answer = planned([pod("p")], [sized("g", SMALL)], clock=HastyClock())
 
-    assert answer.stuck[0].on_groups[0][1].text == "time limit of the estimate reached"
+    assert answer.stuck[0].on_groups[0][1].text == "estimation time limit reached"
 
 
 def test_every_group_takes_what_only_it_can_take() -> None:
@@ -312,8 +294,8 @@ def test_objections_count_the_pods_that_a_group_refuses() -> None:
     ((name, found),) = answer.objections
     assert name == "g"
     assert [(refusal.text, refusal.detail, count) for refusal, count in found] == [
-        ("Insufficient cpu", "10 cpu asked, 4 free", 5),
-        ("Insufficient cpu", "9 cpu asked, 4 free", 3),
+        ("Insufficient cpu", "10 cpu requested, 4 free", 5),
+        ("Insufficient cpu", "9 cpu requested, 4 free", 3),
     ]
 
 
@@ -380,7 +362,7 @@ def test_groups_are_looked_up_by_their_first_of_equals() -> None:
     answer = planned([pod("p", cpu=4)], [sized("b", SMALL), sized("a", SMALL)])
 
     assert answer.sizes == (("b", 0, 1), ("a", 0, 0))
-    assert answer.steps[0].rejected == (("a", "as good as b, which is named first"),)
+    assert answer.steps[0].rejected == (("a", "tied with b, which is listed first"),)
 
 
 def test_without_groups_everything_is_stuck() -> None:
@@ -399,7 +381,7 @@ def test_similar_groups_grow_together() -> None:
     answer = planned(pending, groups, manner=BALANCING)
 
     assert answer.sizes == (("a", 0, 3), ("b", 1, 3))
-    assert answer.steps[1].why == "shares what a would get, being similar to it"
+    assert answer.steps[1].why == "balanced with similar group a"
     assert sum(len(each.pods) for step in answer.steps for each in step.nodes) == 5
     assert answer.stuck == ()
 
@@ -545,7 +527,7 @@ def test_new_nodes_may_let_pods_onto_nodes_that_are_there() -> None:
 
 
 def zones(*names: str, size: int = 4) -> list[SizedGroup]:
-    """Groups of nodes of so many cores, one in each zone."""
+    """Return one group per zone."""
     return [sized(f"in-{name}", template(node(cpu=size, labels={"zone": name}))) for name in names]
 
 
@@ -617,7 +599,7 @@ def test_nodes_that_shut_pods_out_once_they_are_there_together_are_not_planned()
 
     assert answer.sizes == (("g", 0, 0), ("h", 0, 0))
     assert {refusal.text for _, refusal in answer.stuck[0].on_groups} == {
-        "new nodes that come up together take none of the pods"
+        "no pod fits when the new nodes are added together"
     }
 
 
@@ -630,4 +612,4 @@ def test_a_plan_that_takes_too_many_steps_says_so() -> None:
 
     (left,) = answer.stuck
     assert len(left.pods) == 1
-    assert left.on_groups[0][1].text == f"a plan takes at most {ROUNDS_MAX} steps"
+    assert left.on_groups[0][1].text == f"plan limit of {ROUNDS_MAX} steps reached"
