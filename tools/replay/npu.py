@@ -12,6 +12,7 @@ from springtide.model.columns import Float64
 from springtide.model.gang_job import GangConfig, Job, Task
 from springtide.policies.gang.ordinary import OrdinaryPolicy
 from springtide.policies.gang.registry import policy_for
+from tools.replay import npu_topology
 from tools.replay.npu_comparison import Step, compare, skip_reason
 from tools.replay.npu_world import Json, World
 
@@ -67,7 +68,7 @@ def replay(case: Json) -> tuple[list[str], str]:
         decisions.update({each["pod"]: each for each in recorded.get("decisions", ())})
         result = scheduler.run_cycle(*snapshot, now_s=now_s)
         step = Step(case, index, world, gang_input, tables.ledger, result)
-        differences += compare(step)
+        differences += compare(step) or npu_topology.compare(step)
         if differences and not (skipped := skip_reason(step)):
             return [f"step {index}: {'; '.join(differences)}"], ""
         differences.clear()

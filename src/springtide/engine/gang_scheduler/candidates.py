@@ -9,10 +9,13 @@ import numpy as np
 from springtide.base.formatting import join_truncated
 from springtide.engine.gang_scheduler.columns import NO_FIT, ChipColumn, FilterColumn, RowChanges
 from springtide.engine.gang_scheduler.policy import ChipRule
-from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.headroom.compute import is_node_local
+from springtide.engine.headroom.exact import ExactHeadroom
+from springtide.engine.headroom.vectorized import vectorized_headroom
+from springtide.engine.placement.classes import PodClassifier, without_quota
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
-from springtide.model.columns import Float64
+from springtide.model.columns import Float64, Int64
 from springtide.model.gang_job import Job, SubhealthStrategy, Task
 from springtide.model.node import Node
 from springtide.model.npu import ChipGrant, NpuNode
@@ -41,6 +44,18 @@ class Candidates:
         """Return a new array of scores by row."""
         scores = self.filters.scores()
         return scores.copy() if self.chips is None else scores + self.chips.scores()
+
+    def slots(self, most: int) -> Int64:
+        """Return how many such tasks each row takes, up to `most`.
+
+        It is at most one for tasks with a chip rule or with constraints between pods.
+        """
+        slots = (self.scores() > NO_FIT).astype(np.int64)
+        pod_class, tables = without_quota(self.filters.pod_class), self._tables
+        if self.chips is None and is_node_local(pod_class, tables):
+            counts = vectorized_headroom(pod_class, tables, ExactHeadroom(tables)).counts
+            slots *= counts.clip(max=most)
+        return slots
 
     def fits(self, row: int) -> bool:
         """Return whether a row passes the filters and has the chips."""

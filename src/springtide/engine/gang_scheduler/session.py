@@ -150,6 +150,11 @@ class Session:
         return np.array(sorted(range(len(names)), key=names.__getitem__), np.intp)
 
     @cached_property
+    def subhealthy(self) -> frozenset[int]:
+        """Return the rows with a degraded chip or switch."""
+        return frozenset(row for row, node in enumerate(self.npu) if node and node.is_subhealthy)
+
+    @cached_property
     def wanted(self) -> Bool:
         """Return the rows to which a pending task wants to return."""
         wanted = np.zeros(self.ledger.count, np.bool_)

@@ -10,8 +10,10 @@ from springtide.engine.gang_scheduler.session import GangPolicy, PolicyFactory
 from springtide.model.gang_job import GangConfig, Job
 from springtide.model.npu import ASCEND_310, ASCEND_310P, ASCEND_950, CHIP_RESOURCES, NPU_CORE
 from springtide.policies.gang import chips
+from springtide.policies.gang.multilevel import multilevel
 from springtide.policies.gang.ordinary import OrdinaryPolicy
 from springtide.policies.gang.soft_share import SoftShare
+from springtide.policies.gang.super_pod import SuperPods
 from springtide.policies.gang.vnpu import dynamic_vnpu
 from springtide.wire.ascend.keys import POLICY_ANNOTATION
 from springtide.wire.ascend.pods import soft_quota
@@ -46,10 +48,7 @@ class NodeLevel(msgspec.Struct, frozen=True):
 
 
 def _soft_share(job: Job, _config: GangConfig) -> GangPolicy:
-    try:
-        return OrdinaryPolicy(policy_name(job), SoftShare(soft_quota(job.labels, "labels")))
-    except MalformedObjectError as error:
-        raise InvalidJobError(str(error)) from error
+    return OrdinaryPolicy(policy_name(job), SoftShare(soft_quota(job.labels, "labels")))
 
 
 def _static_vnpu(job: Job, _config: GangConfig) -> GangPolicy:
@@ -75,6 +74,11 @@ POLICIES: Final[Mapping[str, PolicyFactory]] = {
     "chip4-node16": NodeLevel(chips.meshes(16)),
     "chip8-node8": NodeLevel(chips.flat(8)),
     "chip8-node16": NodeLevel(chips.LINKED_RINGS_OF_8, chips.RINGS_OF_8),
+    "chip2-node8-sp": SuperPods("chip2-node8-sp", chips.dies(8)),
+    "chip2-node16-sp": SuperPods("chip2-node16-sp", chips.dies(16)),
+    "chip8-node8-sp": SuperPods("chip8-node8-sp", chips.flat(8)),
+    "chip8-node8-ra64-sp": SuperPods("chip8-node8-ra64-sp", chips.flat(8), has_racks=True),
+    "multilevel": multilevel,
 }
 """The values of the policy annotation."""
 
@@ -108,7 +112,10 @@ def policy_for(job: Job, config: GangConfig) -> GangPolicy:
     factory = POLICIES.get(name) or _IMPLIED.get(name)
     if factory is None:
         raise _unknown(POLICY_ANNOTATION, name, POLICIES)
-    return factory(job, config)
+    try:
+        return factory(job, config)
+    except MalformedObjectError as error:
+        raise InvalidJobError(str(error)) from error
 
 
 def policy_name(job: Job) -> str:

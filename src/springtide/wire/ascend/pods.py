@@ -65,7 +65,7 @@ def pod_annotations(
         written["distributed-job"] = str(job.is_distributed).lower()
     if npu is None or grant is None:
         return written
-    if assignment.block >= 0:
+    if assignment.block >= 0 and npu.resource != ASCEND_950:
         written |= {"super-pod-rank": str(assignment.block), "super-pod-id": str(npu.super_pod)}
     if job.resource == NPU_CORE:
         chips = ",".join(map(str, grant.chips))

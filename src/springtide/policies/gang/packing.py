@@ -1,0 +1,159 @@
+"""Which domains take new blocks. The orders are those of MindCluster's Volcano plugin.
+
+Each function is a `blocks.Packing` once its keyword arguments are bound. Equal domains keep their
+order.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby, islice, repeat
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.policies.gang.blocks import Domain, Path
+
+RACK_NODES: Final = 8
+_INNER_FRAGMENT_WEIGHT: Final = 10
+
+
+def smallest_first(domains: Sequence[Domain], _count: int) -> Iterator[Domain]:
+    """Fill the domains with the fewest free nodes."""
+    return _drain(sorted(domains, key=lambda each: each.free))
+
+
+def largest_first(domains: Sequence[Domain], _count: int) -> Iterator[Domain]:
+    """Fill the domains with the most free nodes."""
+    return _drain(sorted(domains, key=lambda each: -each.free))
+
+
+def keep_reserve(domains: Sequence[Domain], count: int, *, reserve: int) -> Iterator[Domain]:
+    """Fill super pods up to their reserve, best fit first; then draw on the reserves in turn."""
+    spare = {each: _spare(each, reserve) for each in domains}
+    by_remainder = sorted(domains, key=lambda each: spare[each][::-1])
+    larger: list[Domain] = []
+    for (blocks, _), equal in groupby(by_remainder, spare.__getitem__):
+        if blocks > count:
+            larger += equal
+            continue
+        for each in equal:
+            yield from repeat(each, blocks)
+            count -= blocks
+    if larger:
+        yield from repeat(min(larger, key=spare.__getitem__), count)
+    while remaining := [each for each in domains if each.capacity]:
+        yield from sorted(remaining, key=lambda each: (-spare[each][1], spare[each][0], -each.free))
+
+
+def split_blocks(
+    domains: Sequence[Domain], count: int, *, size: int, reserve: int
+) -> Iterator[Domain]:
+    """Place single ranks: in whole blocks of `size` while any fit, then in the largest remnants."""
+    whole = {replace(each, size=size, capacity=each.free // size): each for each in domains}
+    for each in islice(keep_reserve(list(whole), count // size, reserve=reserve), count // size):
+        each.take()
+        yield from repeat(whole[each], size)
+    yield from largest_first(domains, count)
+
+
+def near_service(
+    domains: Sequence[Domain], _count: int, *, peers: Collection[Path]
+) -> Iterator[Domain]:
+    """Prefer the super pods of an inference service's other pods, then the emptiest."""
+    return _repeat_best(domains, lambda each: (not (each.taken or each.path in peers), -each.free))
+
+
+def near_service_racks(
+    domains: Sequence[Domain],
+    _count: int,
+    *,
+    peers: Collection[Path],
+    super_pods: Mapping[Path, int],
+) -> Iterator[Domain]:
+    """Prefer a service's racks, then its super pods, then those with the most idle racks."""
+    while racks := [each for each in domains if each.capacity]:
+        used = {*peers, *(each.path for each in domains if each.taken)}
+        if shared := [each for each in racks if each.path in used]:
+            yield max(shared, key=lambda each: each.free)
+            continue
+        near = {super_pods[path] for path in used}
+        idle, free = Counter[int](), Counter[int]()
+        for each in domains:
+            idle[super_pods[each.path]] += each.free == RACK_NODES
+            free[super_pods[each.path]] += each.free
+        homes = {each: super_pods[each.path] for each in racks}
+        keys = {each: (at in near, idle[at], each.free, free[at]) for each, at in homes.items()}
+        yield max(keys, key=keys.__getitem__)
+
+
+def near_affine_pods(
+    domains: Sequence[Domain], _count: int, *, peers: Counter[Path], reserve: int, spreads: bool
+) -> Iterator[Domain]:
+    """Keep the reserve, then prefer many affine pods, then the fullest or emptiest super pod."""
+    return _repeat_best(
+        domains,
+        lambda each: (
+            each.free - reserve < each.size,
+            -peers[each.path] - each.taken * each.size,
+            -each.free if spreads else each.free,
+        ),
+    )
+
+
+def least_fragmented(
+    domains: Sequence[Domain], count: int, *, reserves: Mapping[int | str, int]
+) -> Iterator[Domain]:
+    """Use up the subtrees that leave the least behind, then the smallest that takes the rest.
+
+    Subtrees that already have blocks of the job come first. The reserved nodes of each level-1
+    group, given by tree name, are released one by one if the others do not suffice.
+    """
+    most = min(reserves[domains[0].path[0]], max(len(each.rows) for each in domains))
+    for reserve in range(most, -1, -1):
+        larger = []
+        sizes = {each: _measure(each, reserve) for each in domains}
+        for each in sorted(domains, key=lambda each: (not each.taken, sizes[each][::-1])):
+            blocks = sizes[each][0]
+            if blocks > count and not each.taken:
+                larger.append(each)
+            else:
+                yield from repeat(each, blocks)
+                count -= blocks
+        if larger:
+            yield from repeat(min(larger, key=sizes.__getitem__), count)
+
+
+def least_fragmented_tree(
+    domains: Sequence[Domain], _count: int, *, reserves: Mapping[int | str, int]
+) -> Iterator[Domain]:
+    """Choose the network tree with the fewest nodes outside whole blocks."""
+    return _repeat_best(domains, lambda each: _measure(each, reserves[each.path[0]])[1:])
+
+
+def _drain(domains: Iterable[Domain]) -> Iterator[Domain]:
+    for each in domains:
+        yield from repeat(each, each.capacity)
+
+
+def _repeat_best(
+    domains: Sequence[Domain], key: Callable[[Domain], tuple[int, ...]]
+) -> Iterator[Domain]:
+    while remaining := [each for each in domains if each.capacity]:
+        yield min(remaining, key=key)
+
+
+def _spare(domain: Domain, reserve: int) -> tuple[int, int]:
+    """Return the whole blocks and the further nodes that a super pod has beyond its reserve."""
+    if domain.free < reserve:
+        return 0, domain.free % domain.size
+    return divmod(domain.free - reserve, domain.size)
+
+
+def _measure(domain: Domain, reserve: int) -> tuple[int, int]:
+    """Return how many more blocks a subtree takes without its reserves, and its fragmentation."""
+    if not domain.children:
+        return divmod(max(domain.free - reserve, 0), domain.size)
+    inner = [_measure(child, reserve) for child in domain.children]
+    blocks, rest = divmod(sum(each for each, _ in inner) * domain.children[0].size, domain.size)
+    fragments = rest + _INNER_FRAGMENT_WEIGHT * sum(each for _, each in inner)
+    return max(blocks - domain.taken, 0), fragments
