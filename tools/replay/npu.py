@@ -68,8 +68,10 @@ def replay(case: Json) -> tuple[list[str], str]:
         decisions.update({each["pod"]: each for each in recorded.get("decisions", ())})
         result = scheduler.run_cycle(*snapshot, now_s=now_s)
         step = Step(case, index, world, gang_input, tables.ledger, result)
+        if violations := npu_topology.violations(step):
+            return violations, ""
         differences += compare(step) or npu_topology.compare(step)
-        if differences and not (skipped := skip_reason(step)):
+        if differences and not (skipped := skip_reason(step) or npu_topology.skip_reason(step)):
             return [f"step {index}: {'; '.join(differences)}"], ""
         differences.clear()
         world.adopt(recorded)
@@ -82,9 +84,9 @@ def _replay_victims(session: Session, name: str, recorded: Json) -> tuple[list[s
 
     We choose victims by gang instead of by card, so the sets themselves are not compared.
     """
-    if not recorded.get("chipsPerCard"):
-        return [], "the plugin cannot preempt for this policy"
     job = session.jobs[f"default/{name}"]
+    if not recorded.get("chipsPerCard") or not isinstance(session.policy(job), OrdinaryPolicy):
+        return [], "the plugin cannot preempt for this policy"
     pods = [task.pod for each in session.jobs.values() for task in each.running]
     candidates = session.evaluate(job, job.pending[0])
     differences, skipped = [], ""

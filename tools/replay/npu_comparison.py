@@ -81,6 +81,7 @@ def _compare_sets(step: Step) -> Iterator[str]:
     decisions = recorded.get("decisions", ())
     refused = {each["job"] for each in decisions}
     refused -= {each["job"] for each in decisions if "npuScores" in each}
+    refused |= {each["job"] for each in decisions if "no resource tree" in each.get("npuError", "")}
     for key, waiting in result.waiting.items():
         if key in recorded.get("invalid", ()):
             if waiting.reason not in _INVALID and "has no template" not in waiting.message:

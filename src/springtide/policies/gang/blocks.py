@@ -138,7 +138,9 @@ class BlockTree:
                 usable = _usable(self._domains[path]) if path in self._domains else 0
                 if (missing := count * level.size - usable) > 0:
                     where = f"{level.name} {path[-1]}"
-                    return f"needs {self._slots(missing)} more in {where} to join its running pods"
+                    return (
+                        f"needs {self._slots(missing)} more in {where}, where the job already runs"
+                    )
         return ""
 
     def _shortage(self) -> str:

@@ -57,7 +57,9 @@ def _trees(config: GangConfig, depth: int) -> Mapping[str, Sequence[ResourceLeve
     return {name: levels for name, levels in config.resource_levels.items() if len(levels) >= depth}
 
 
-def _arrangements(sizes: Sequence[int], session: Session, count: int) -> list[Arrangement]:
+def _arrangements(
+    sizes: Sequence[int], session: Session, _job: Job, count: int
+) -> list[Arrangement]:
     # A job that names only level 1 still stays in one level-2 group if it can.
     options = [[*sizes, count], sizes] if len(sizes) == 1 else [sizes]
     return [_arrangement(each, session, count) for each in options]

@@ -48,12 +48,18 @@ def keep_reserve(domains: Sequence[Domain], count: int, *, reserve: int) -> Iter
 def split_blocks(
     domains: Sequence[Domain], count: int, *, size: int, reserve: int
 ) -> Iterator[Domain]:
-    """Place single ranks: in whole blocks of `size` while any fit, then in the largest remnants."""
+    """Place single ranks: in whole blocks of `size` while any fit, then in what is left over."""
     whole = {replace(each, size=size, capacity=each.free // size): each for each in domains}
+    spare = {original: _spare(each, reserve) for each, original in whole.items()}
     for each in islice(keep_reserve(list(whole), count // size, reserve=reserve), count // size):
         each.take()
         yield from repeat(whole[each], size)
-    yield from largest_first(domains, count)
+
+    def order(each: Domain) -> tuple[int, ...]:
+        blocks, rest = spare[each]
+        return rest < reserve, rest if rest < reserve else -rest, blocks, -each.free
+
+    yield from _drain(sorted(domains, key=order))
 
 
 def near_service(

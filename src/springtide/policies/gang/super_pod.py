@@ -40,7 +40,13 @@ class SuperPods(msgspec.Struct, frozen=True):
         affinity = job.labels.get("super-pod-affinity", "hard")
         parse_choice(affinity, 'metadata.labels["super-pod-affinity"]', ("hard", "soft"))
         window = self._window_size(job, block, count) if self.has_racks else 1
-        blocks = _Blocks(job=job, size=block, window=window, is_soft=affinity == "soft")
+        blocks = _Blocks(
+            size=block,
+            window=window,
+            is_soft=affinity == "soft",
+            shares_memory=job.annotations.get(_UB_MEMORY) == "true",
+            service=job.labels.get(_SERVICE_LABEL, ""),
+        )
         # The parameter-plane network is used only between super pods.
         needs_network = count > (config.super_pod_size if self.has_racks else block)
         return TopologyPolicy(
@@ -51,6 +57,7 @@ class SuperPods(msgspec.Struct, frozen=True):
             arrange=blocks.in_racks if self.has_racks else blocks.in_super_pods,
             node_requirement=f"a SuperPodID{' and a RackID' * self.has_racks} in its device ConfigMap",
             has_super_pods=True,
+            confines_replacements=self.has_racks,
         )
 
     def _block_size(self, job: Job, config: GangConfig) -> int:
@@ -93,17 +100,18 @@ class SuperPods(msgspec.Struct, frozen=True):
 class _Blocks(msgspec.Struct, frozen=True, kw_only=True):
     """A job's logical super pods of `size` nodes, of which each `window` shares a rack."""
 
-    job: Job
     size: int
     window: int
     is_soft: bool
+    shares_memory: bool
+    service: str
 
-    def in_super_pods(self, session: Session, _count: int) -> list[Arrangement]:
+    def in_super_pods(self, session: Session, job: Job, _count: int) -> list[Arrangement]:
         def locate(row: int) -> Path | None:
             node = session.npu[row]
             return (node.super_pod,) if node and node.super_pod >= 0 else None
 
-        found = [Arrangement((Level("super pod", self.size, self._packing(session)),), locate)]
+        found = [Arrangement((Level("super pod", self.size, self._packing(session, job)),), locate)]
         if self.is_soft:
             split = partial(
                 packing.split_blocks, size=self.size, reserve=session.config.reserve_nodes
@@ -112,7 +120,7 @@ class _Blocks(msgspec.Struct, frozen=True, kw_only=True):
             found.append(Arrangement(levels, locate, needs_network=True, is_fallback=True))
         return found
 
-    def in_racks(self, session: Session, count: int) -> list[Arrangement]:
+    def in_racks(self, session: Session, _job: Job, count: int) -> list[Arrangement]:
         def locate(row: int) -> tuple[int, int] | None:
             node = session.npu[row]
             return (
@@ -126,12 +134,12 @@ class _Blocks(msgspec.Struct, frozen=True, kw_only=True):
         tight = partial(Level, packing=packing.smallest_first)
         whole, windows = tight("super pod", count), tight("rack", self.window)
         found = [Arrangement((whole, tight("rack", count)), locate)] * (count <= packing.RACK_NODES)
-        if self.job.annotations.get(_UB_MEMORY) == "true":
+        if self.shares_memory:
             return [
                 *found,
                 Arrangement((whole, tight("UB memory group", count), windows), locate_group),
             ]
-        if self.job.labels.get(_SERVICE_LABEL) and self.size <= packing.RACK_NODES:
+        if self.service and self.size <= packing.RACK_NODES:
             return [self._in_service_racks(session, count)]
         found.append(Arrangement((whole, windows), locate))
         if count > self.size:
@@ -158,12 +166,12 @@ class _Blocks(msgspec.Struct, frozen=True, kw_only=True):
         levels = (Level("rack", self.size, choose),)
         return Arrangement(levels, paths.get, needs_network=count > self.size)
 
-    def _packing(self, session: Session) -> Packing:
+    def _packing(self, session: Session, job: Job) -> Packing:
         def peers(matches: Callable[[Job], bool]) -> Counter[Path]:
             return Counter((node.super_pod,) for node in self._peers(session, matches))
 
-        job, reserve = self.job, session.config.reserve_nodes
-        if job.labels.get(_SERVICE_LABEL):
+        reserve = session.config.reserve_nodes
+        if self.service:
             return partial(packing.near_service, peers=peers(self._is_same_service))
         is_mindie = job.resource == ASCEND_910 and {"app", "jobID"} <= job.labels.keys()
         if not is_mindie:
@@ -177,12 +185,12 @@ class _Blocks(msgspec.Struct, frozen=True, kw_only=True):
         return partial(packing.near_affine_pods, peers=affine, reserve=reserve, spreads=spreads)
 
     def _is_same_service(self, other: Job) -> bool:
-        return other.labels.get(_SERVICE_LABEL) == self.job.labels[_SERVICE_LABEL]
+        return other.labels.get(_SERVICE_LABEL) == self.service
 
     def _peers(self, session: Session, matches: Callable[[Job], bool]) -> Iterator[NpuNode]:
-        """Yield the node of each NPU pod of the other jobs that match."""
+        """Yield the node of each NPU pod of the jobs that match."""
         for other in session.jobs.values():
-            if other.key != self.job.key and matches(other):
+            if matches(other):
                 for row in map(session.row_of, workers_of(other)):
                     if row is not None and (node := session.npu[row]):
                         yield node

@@ -7,7 +7,7 @@ return to their nodes wins. An elastic job starts with as many whole blocks as f
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import chain, groupby, islice
+from itertools import chain, groupby, islice, product
 from typing import Final
 
 import msgspec
@@ -17,7 +17,7 @@ from springtide.engine.gang_scheduler.allocate import missing_pods
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.columns import Int64
-from springtide.model.gang_job import Job, Task
+from springtide.model.gang_job import Job, RestartScope, Task
 from springtide.policies.gang.blocks import BlockTree, Demand, Level, Path
 
 _BACKUP_SOURCE: Final = "backupSourcePodName"
@@ -39,16 +39,19 @@ class Arrangement(msgspec.Struct, frozen=True):
 class TopologyPolicy(msgspec.Struct, frozen=True, kw_only=True):
     """Places blocks of `block_size` ranks. `arrange` lists the arrangements of so many ranks.
 
-    `node_requirement` names what a node needs to be part of the topology.
+    `node_requirement` names what a node needs to be part of the topology. With
+    `confines_replacements`, a faulty pod's replacement leaves its rack only at the first restart
+    stage, and its super pod at the second.
     """
 
     name: str
     chips: ChipRule | None
     restart_stages: tuple[tuple[int, int], ...]
     block_size: int
-    arrange: Callable[[Session, int], Sequence[Arrangement]]
+    arrange: Callable[[Session, Job, int], Sequence[Arrangement]]
     node_requirement: str
     has_super_pods: bool = False
+    confines_replacements: bool = False
 
     def place(self, session: Session, job: Job, preference: Preference) -> str:
         """Allocate whole blocks, or return the constraint that cannot be met."""
@@ -64,7 +67,7 @@ class TopologyPolicy(msgspec.Struct, frozen=True, kw_only=True):
                 started += block if len(unbound) < size else []
 
         def attempt(blocks: int) -> dict[str, int] | str:
-            tasks = sorted(chain(started, *new[:blocks]), key=lambda task: task.rank)
+            tasks = list(chain(started, *new[:blocks]))
             return _Search(self, session, job, tasks, preference).run()
 
         if not new and pending.isdisjoint(task.pod.uid for task in started):
@@ -112,8 +115,11 @@ class TopologyPolicy(msgspec.Struct, frozen=True, kw_only=True):
 
 def workers_of(job: Job) -> list[Task]:
     """Return the tasks with accelerators by rank. A hot-switch backup stands in for its source."""
-    sources = {task.pod.annotations.get(_BACKUP_SOURCE) for task in job.tasks}
-    return [task for task in job.tasks if task.count and task.pod.name not in sources]
+    workers = {task.pod.name: task for task in job.tasks if task.count}
+    for name, task in list(workers.items()):
+        if (source := task.pod.annotations.get(_BACKUP_SOURCE)) in workers and source != name:
+            workers[source] = workers.pop(name)
+    return list(workers.values())
 
 
 class _Search:
@@ -147,7 +153,7 @@ class _Search:
         slots = {each: each.slots(len(classes)) for each in dict.fromkeys(classes.values())}
         if not slots or not all(each.any() for each in slots.values()):
             return ""
-        arrangements = self._policy.arrange(self._session, len(self._tasks))
+        arrangements = self._policy.arrange(self._session, self._job, len(self._tasks))
         rows = self._best(arrangements, np.minimum.reduce(list(slots.values())), self._running)
         if isinstance(rows, str) and len(slots) > 1:
             by_task = {index: slots[each] for index, each in classes.items()}
@@ -195,10 +201,13 @@ class _Search:
         possible = sum(slots.item(row) > 0 for row in self._previous.values())
         best: list[int] | str = ""
         most = -1
-        for arrangement in arrangements:
+        # The node of a fault is used only if the job needs it, or other ranks can then return.
+        sound = [row for row in ranked if row not in self._preference.avoid]
+        options = product([ranked] if sound == ranked else [sound, ranked], arrangements)
+        for offered, arrangement in sorted(options, key=lambda each: each[1].is_fallback):
             if most == possible or (most >= 0 and arrangement.is_fallback):
                 break
-            rows = self._solve(arrangement, ranked, fixed)
+            rows = self._solve(arrangement, offered, fixed)
             if isinstance(rows, str):
                 best = rows if most < 0 else best
             elif (returned := sum(rows[i] == row for i, row in self._previous.items())) > most:
@@ -283,6 +292,12 @@ class _Search:
             for index in self._pending:
                 _, row = min((abs(other - index), row) for other, row in self._running.items())
                 yield index, (origins.get(index) or arrangement.locate(row) or ())[:1]
+        record = self._session.history.faults.get(self._job.key)
+        escalates = self._running and self._job.recovery.scope is RestartScope.ESCALATING
+        if self._policy.confines_replacements and escalates and record and record.faulty:
+            depth = sum(record.pending_cycles < cycles for cycles, _ in self._policy.restart_stages)
+            origins = self._origins(arrangement, self._session.preference(self._job))
+            yield from ((index, path[:depth]) for index, path in origins.items() if depth)
         rows = {task.pod.name: self._session.row_of(task) for task in self._job.running}
         for index, task in self._pending.items():
             if (source := rows.get(task.pod.annotations.get(_BACKUP_SOURCE, ""))) is not None:
