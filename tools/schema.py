@@ -13,6 +13,7 @@ import msgspec
 
 from springtide.apps.bench.report import BenchReport
 from springtide.apps.extender import endpoints as extender
+from springtide.apps.gang.report import GangPlanReport, GangSimulationReport
 from springtide.apps.headroom import HeadroomReport
 from springtide.apps.plan.report import API_VERSION, PlanReport
 from springtide.apps.profiles.report import ProfilesReport
@@ -26,6 +27,8 @@ REPORTS: Final[dict[str, type[msgspec.Struct]]] = {
     "why": WhyReport,
     "headroom": HeadroomReport,
     "bench": BenchReport,
+    "gang-plan": GangPlanReport,
+    "gang-simulate": GangSimulationReport,
     "replay": ReplayReport,
     "profile": ProfilesReport,
 }
@@ -40,7 +43,7 @@ COMMAND_NAMES: Final = {"bench": "bench openb", "profile": "profile check"}
 
 def schema(command: str) -> dict[str, object]:
     """Return a report's schema with sorted definitions."""
-    called = COMMAND_NAMES.get(command, command)
+    called = COMMAND_NAMES.get(command, command.replace("-", " "))
     made = msgspec.json.schema(REPORTS[command])
     definitions = {name: made["$defs"][name] for name in sorted(made["$defs"])}
     return {

@@ -22,13 +22,16 @@ def read_input(
     onlooker: Reporter,
     keeps_raws: bool = False,
     keeps_order: bool = False,
+    with_preferences: bool = False,
 ) -> DecodedInput:
     """Read and decode the input. Cluster errors become `CommandError`.
 
     Nodes and pods are sorted as kubectl lists them, so that file order breaks no ties.
     """
     started_s = clock.monotonic_s()
-    found = _read(paths, cluster, onlooker=onlooker, keeps_raws=keeps_raws)
+    found = _read(
+        paths, cluster, onlooker=onlooker, keeps_raws=keeps_raws, with_preferences=with_preferences
+    )
     onlooker.tell(
         LogLevel.DEBUG,
         "input_read",
@@ -51,13 +54,14 @@ def _read(
     *,
     onlooker: Reporter,
     keeps_raws: bool,
+    with_preferences: bool,
 ) -> DecodedInput:
     progress = onlooker.progress
     progress.begin(READING)
     sources = read(paths, sys.stdin.buffer)
     if cluster is None:
         progress.begin(reading_message(sources))
-        return decode(sources, keeps_raws=keeps_raws)
+        return decode(sources, keeps_raws=keeps_raws, with_preferences=with_preferences)
     # Imported late: the Kubernetes client is slow to load.
     from springtide.cli import cluster_input  # noqa: PLC0415
     from springtide.wire.k8s.api_resources import planning_resources  # noqa: PLC0415
@@ -65,7 +69,7 @@ def _read(
     dump = cluster_input.read(cluster, planning_resources(), onlooker=onlooker)
     sources = [*sources, *dump.sources]
     progress.begin(reading_message(sources))
-    found = decode(sources, keeps_raws=keeps_raws)
+    found = decode(sources, keeps_raws=keeps_raws, with_preferences=with_preferences)
     return replace(
         found,
         notes=(*found.notes, *cluster_input.notes(dump)),

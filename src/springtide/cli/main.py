@@ -19,6 +19,7 @@ from springtide.cli.completion.command import completion
 from springtide.cli.demo import demo
 from springtide.cli.exit_codes import BROKEN_PIPE, INTERNAL_ERROR, INTERRUPTED, USAGE, CommandError
 from springtide.cli.extender.command import extender
+from springtide.cli.gang.command import gang
 from springtide.cli.groups.command import groups
 from springtide.cli.headroom.command import headroom
 from springtide.cli.options import SuggestingGroup
@@ -59,6 +60,7 @@ springtide.add_command(plan)
 springtide.add_command(headroom)
 springtide.add_command(why)
 springtide.add_command(groups)
+springtide.add_command(gang)
 springtide.add_command(replay)
 springtide.add_command(profile)
 springtide.add_command(snapshot)

@@ -14,19 +14,19 @@ from springtide.policies.gang.chips import WHOLE_NODE, WholeChips
 from springtide.policies.gang.topology import Arrangement, TopologyPolicy, workers_of
 from springtide.wire.ascend.values import invalid_value, parse_integer
 
-_LEVELS_ANNOTATION: Final = "huawei.com/affinity-config"
+LEVELS_ANNOTATION: Final = "huawei.com/affinity-config"
 _TREE_LABEL: Final = "huawei.com/topotree"
-_FIELD: Final = f'metadata.annotations["{_LEVELS_ANNOTATION}"]'
+_FIELD: Final = f'metadata.annotations["{LEVELS_ANNOTATION}"]'
 _BLOCK_RESTART_CYCLES: Final = 6
 
 
 def multilevel(job: Job, config: GangConfig) -> GangPolicy:
     """Return the policy, or raise an error if the job's levels are invalid or match no tree."""
-    sizes = _block_sizes(job.annotations.get(_LEVELS_ANNOTATION, ""), len(workers_of(job)))
+    sizes = _block_sizes(job.annotations.get(LEVELS_ANNOTATION, ""), len(workers_of(job)))
     trees = _trees(config, len(sizes))
     if not trees:
         raise InvalidJobError(
-            f"{_LEVELS_ANNOTATION} uses level{len(sizes)}, which no network tree has; "
+            f"{LEVELS_ANNOTATION} uses level{len(sizes)}, which no network tree has; "
             "add the level to resource-level-config in init-params"
         )
     labels = " or ".join(", ".join(level.label for level in each) for each in trees.values())

@@ -1,0 +1,1 @@
+"""The gang scheduler offline: one cycle on a dump, or a simulation over days."""

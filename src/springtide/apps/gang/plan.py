@@ -1,0 +1,94 @@
+"""Runs one gang scheduling cycle on decoded input and reports its decisions."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from itertools import chain
+
+from springtide.apps.gang.report import EvictionReport, GangPlanReport, JobReport, RankReport
+from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.policy import InvalidJobError
+from springtide.model.gang_job import NO_RANK, Assignment, Job, Waiting
+from springtide.policies.gang.registry import policy_for, policy_name
+from springtide.state.cluster_state import build_cluster_state
+from springtide.state.completeness import is_complete, missing_objects, unplanned_pods
+from springtide.state.gang_input import build_gang_input
+from springtide.state.inputs import input_report
+from springtide.state.registry import PlacementPolicies
+from springtide.state.report import problem_reports
+from springtide.wire.documents import DecodedInput
+
+
+def plan_gangs(
+    found: DecodedInput, *, previous: DecodedInput, policies: PlacementPolicies
+) -> GangPlanReport:
+    """Return the plan. `previous` is an earlier state, which shows where ranks ran."""
+    action = FairShare()
+    scheduler = GangScheduler(policy_for, (action,))
+    state = build_cluster_state(found, policies=policies, with_preferences=True)
+    gang_input = build_gang_input(found, state)
+    earlier = build_cluster_state(previous, policies=policies)
+    scheduler.history.observe(build_gang_input(previous, earlier, config=gang_input.config), 0)
+    result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=0)
+    placed: dict[str, list[Assignment]] = defaultdict(list)
+    for each in chain(result.assignments, *action.reservations.plans.values()):
+        placed[each.job].append(each)
+    jobs = tuple(
+        _job_report(job, placed[job.key], result.waiting.get(job.key))
+        for job in gang_input.jobs
+        if job.pending
+    )
+    snapshot = state.picture
+    problems = (
+        *previous.problems,
+        *state.problems,
+        *gang_input.problems,
+        *unplanned_pods((*snapshot.apart, *snapshot.denied)),
+        *missing_objects(found, snapshot.waiting),
+    )
+    return GangPlanReport(
+        fits=is_complete(problems) and all(len(job.ranks) == job.pending for job in jobs),
+        jobs=jobs,
+        evictions=tuple(
+            EvictionReport(
+                pod=each.task.pod.key,
+                node=each.task.pod.node_name,
+                reason=each.reason,
+                message=each.message,
+            )
+            for each in result.evictions
+        ),
+        problems=problem_reports(problems),
+        input=input_report(found, snapshot.device_notes),
+    )
+
+
+def _job_report(job: Job, placed: Sequence[Assignment], waiting: Waiting | None) -> JobReport:
+    try:
+        policy = policy_name(job)
+    except InvalidJobError:
+        policy = ""
+    return JobReport(
+        job=job.key,
+        policy=policy,
+        pending=len(job.pending),
+        ranks=tuple(map(_rank_report, sorted(placed, key=lambda each: each.task.rank))),
+        reason=waiting.reason if waiting else None,
+        message=waiting.message if waiting else "",
+    )
+
+
+def _rank_report(each: Assignment) -> RankReport:
+    if grant := each.grant:
+        chips = [f"{chip}-{grant.template}".rstrip("-") for chip in grant.chips]
+    else:
+        chips = [share.device_id for held in each.allocations for share in chain(*held.containers)]
+    return RankReport(
+        pod=each.task.pod.name,
+        rank=None if each.task.rank == NO_RANK else each.task.rank,
+        node=each.node,
+        chips=tuple(chips),
+        block=None if each.block < 0 else each.block,
+        previous_node=each.previous_node,
+        miss=each.miss,
+    )

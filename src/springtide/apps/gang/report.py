@@ -1,0 +1,94 @@
+"""The results of `springtide gang plan` and `springtide gang simulate`. They are public API."""
+
+from typing import Literal
+
+import msgspec
+
+from springtide.model.gang_job import EvictionReason, MissReason, WaitReason
+from springtide.state.report import InputReport, ProblemReport
+
+
+class RankReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """Where a pod goes. One without accelerators has no rank.
+
+    `chips` are NPU ids, with a vNPU template if any, or HAMi device ids. `block` is the logical
+    super pod. `miss` is why the rank does not return to its `previous_node`.
+    """
+
+    pod: str
+    rank: int | None
+    node: str
+    chips: tuple[str, ...]
+    block: int | None
+    previous_node: str
+    miss: MissReason | None
+
+
+class JobReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A job with pending pods. `ranks` includes places that become free through evictions."""
+
+    job: str
+    policy: str
+    pending: int
+    ranks: tuple[RankReport, ...]
+    reason: WaitReason | None
+    message: str
+
+
+class EvictionReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A pod that the scheduler would remove."""
+
+    pod: str
+    node: str
+    reason: EvictionReason
+    message: str
+
+
+class GangPlanReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The decisions of one scheduling cycle. If `fits`, every pending pod has a place."""
+
+    api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
+    kind: Literal["GangPlan"] = "GangPlan"
+    fits: bool
+    jobs: tuple[JobReport, ...]
+    evictions: tuple[EvictionReport, ...]
+    problems: tuple[ProblemReport, ...]
+    input: InputReport
+
+
+class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """Counts of pods, without background pods. A pod is rescheduled if its rank ran before.
+
+    `pulls` and `pull_seconds` are those of rescheduled pods. `hit_rate` is 1 if there are none.
+    """
+
+    hit_rate: float
+    rescheduled: int
+    returned: int
+    evictions: int
+    pulls: int
+    pull_seconds: int
+    pending_pod_hours: int
+
+
+class RunComparison(msgspec.Struct, frozen=True, kw_only=True):
+    """The same demand with the preference for previous nodes, and without it."""
+
+    preferred: RunTotals
+    baseline: RunTotals
+
+
+class GangSimulationReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """A simulation. `timeline` has the totals up to the end of each hour."""
+
+    api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
+    kind: Literal["GangSimulation"] = "GangSimulation"
+    hit_rate: float
+    baseline_hit_rate: float
+    churn: float
+    seed: int
+    total: RunComparison
+    policies: dict[str, RunComparison]
+    timeline: tuple[RunComparison, ...]
+    problems: tuple[ProblemReport, ...]
+    input: InputReport

@@ -1,0 +1,165 @@
+"""The `springtide gang` group, and the options of its offline commands."""
+
+import math
+import os
+from typing import Final, Literal
+
+import click
+
+from springtide.cli.exit_codes import INCOMPLETE
+from springtide.cli.options import (
+    ClusterOptions,
+    DurationParam,
+    SuggestingChoice,
+    SuggestingGroup,
+    filename_option,
+    policy_options,
+    resolve_inputs,
+    whole_cluster_options,
+)
+
+_PATHS: Final = click.argument(
+    "paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]..."
+)
+_OUTPUT: Final = click.option(
+    "-o",
+    "--output",
+    type=SuggestingChoice(("table", "json", "yaml")),
+    default="table",
+    show_default=True,
+    help="Output format.",
+)
+
+
+@click.group(cls=SuggestingGroup)
+def gang() -> None:
+    """Schedule gangs by topology and return them to their nodes."""
+    # BLAS is unused, and its thread pool is slow to start.
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+
+
+@gang.command(short_help="Show the node and chips of each pending rank.")
+@_PATHS
+@filename_option
+@click.option(
+    "--previous",
+    multiple=True,
+    type=click.Path(),
+    help="Earlier dump of pods and pod groups that shows where ranks ran. May be repeated.",
+)
+@_OUTPUT
+@policy_options
+@whole_cluster_options
+@click.pass_context
+def plan(
+    ctx: click.Context,
+    *,
+    paths: tuple[str, ...],
+    filenames: tuple[str, ...],
+    previous: tuple[str, ...],
+    output: str,
+    node_policy: str,
+    device_policy: str,
+    strict_hami: bool,
+    device_model: Literal["auto", "hami", "plain"],
+    cluster: ClusterOptions,
+) -> None:
+    """Show what one cycle of the gang scheduler would decide. Read-only.
+
+    Prints the node and chips of each pending rank, why a rank does not return to its previous node,
+    why a job waits, and which pods would be evicted. Accepts the same input as 'springtide plan'.
+
+    \b
+      springtide gang plan examples/super-pod
+      springtide gang plan -A --previous yesterday.json
+
+    Exit codes: 0 every pending pod has a place, 1 some do not or the result is incomplete, 2 invalid
+    usage or input, 3 cluster unreachable, 4 access denied.
+    """
+    # Imported late to keep --help fast.
+    from springtide.cli.gang import run  # noqa: PLC0415
+    from springtide.state.registry import PlacementPolicies  # noqa: PLC0415
+
+    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
+    policies = PlacementPolicies(
+        node=node_policy, device=device_policy, is_strict=strict_hami, device_model=device_model
+    )
+    if not run.print_plan(to_read, live, previous=previous, policies=policies, output=output).fits:
+        ctx.exit(INCOMPLETE)
+
+
+@gang.command(short_help="Measure what returning to previous nodes saves.")
+@_PATHS
+@filename_option
+@click.option(
+    "--churn",
+    type=click.FloatRange(0, 1),
+    default=0.0,
+    show_default=True,
+    metavar="FRACTION",
+    help="Short-lived background pods, as a fraction of the number of nodes.",
+)
+@click.option("--seed", default=0, show_default=True, help="Seed of the background pods.")
+@click.option(
+    "--days", type=click.IntRange(1, 90), default=3, show_default=True, help="Days to simulate."
+)
+@click.option(
+    "--cached-images",
+    type=click.IntRange(min=1),
+    default=3,
+    show_default=True,
+    help="Number of workload images that fit a node's disk.",
+)
+@click.option(
+    "--pull-time",
+    type=DurationParam(),
+    default="10m",
+    show_default=True,
+    help="Time to pull one workload's images, at most 24h.",
+)
+@_OUTPUT
+@click.option("--svg", type=click.Path(dir_okay=False), help="Plot the timeline to this SVG file.")
+@whole_cluster_options
+@click.pass_context
+def simulate(
+    ctx: click.Context,
+    *,
+    paths: tuple[str, ...],
+    filenames: tuple[str, ...],
+    churn: float,
+    seed: int,
+    days: int,
+    cached_images: int,
+    pull_time: float,
+    output: str,
+    svg: str | None,
+    cluster: ClusterOptions,
+) -> None:
+    """Simulate daily inference peaks against training jobs. Read-only.
+
+    Runs the gang scheduler with and without the preference for previous nodes, and compares hit
+    rate, evictions and image pull time. The pod annotation springtide.io/daily-replicas gives a
+    workload's replicas over a day, such as "1,4,8,2".
+
+    \b
+      springtide gang simulate examples/tidal
+      springtide gang simulate examples/tidal --churn 0.2 --svg tidal.svg
+
+    Exit codes: 0 success, 1 a job never started or the result is incomplete, 2 invalid usage or
+    input, 3 cluster unreachable, 4 access denied.
+    """
+    if math.isnan(churn):
+        ctx.fail("--churn must be a number from 0 to 1.")
+    if pull_time > 24 * 3600:
+        ctx.fail("--pull-time must be at most 24h.")
+    # Imported late to keep --help fast.
+    from springtide.apps.gang.simulation import SimulationOptions  # noqa: PLC0415
+    from springtide.cli.gang import run  # noqa: PLC0415
+
+    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
+    options = SimulationOptions(
+        days=days, churn=churn, seed=seed, cached_images=cached_images, pull_s=pull_time
+    )
+    report = run.print_simulation(to_read, live, options, output=output, svg=svg)
+    if any(problem.is_blocking for problem in report.problems):
+        ctx.exit(INCOMPLETE)

@@ -1,0 +1,78 @@
+"""Plots of a gang simulation: bars for the terminal, and the timeline as SVG."""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from springtide.apps.gang.report import GangSimulationReport, RunComparison, RunTotals
+
+_BAR_COLUMNS: Final = 30
+_PANEL_WIDTH, _PANEL_HEIGHT, _MARGIN = 380, 160, 70
+_COLOURS: Final = {"preferred": "#0969da", "baseline": "#bc4c00"}
+
+
+class Metric(NamedTuple):
+    """A figure of a run, and its format."""
+
+    name: str
+    value: Callable[[RunTotals], float]
+    template: str
+
+    def text(self, totals: RunTotals) -> str:
+        """Return the formatted figure."""
+        return self.template.format(self.value(totals))
+
+
+METRICS: Final = (
+    Metric("Hit rate", lambda totals: totals.hit_rate, "{:.0%}"),
+    Metric("Evictions", lambda totals: totals.evictions, "{:,.0f}"),
+    Metric("Pull time", lambda totals: totals.pull_seconds / 3600, "{:,.1f} h"),
+    Metric("Pending time", lambda totals: totals.pending_pod_hours, "{:,.0f} h"),
+)
+
+
+def bar_rows(total: RunComparison) -> Iterator[tuple[str, ...]]:
+    """Yield two table rows with a bar for each metric."""
+    for metric in METRICS:
+        top = _maximum(metric, [total])
+        for name, mode, run in ((metric.name, "on", total.preferred), ("", "off", total.baseline)):
+            yield name, mode, metric.text(run), "█" * round(_BAR_COLUMNS * metric.value(run) / top)
+
+
+def timeline_svg(report: GangSimulationReport) -> str:
+    """Return one line chart per metric, of its total up to each hour."""
+    across, down = _PANEL_WIDTH + _MARGIN, _PANEL_HEIGHT + _MARGIN
+    lines = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {2 * across + 30} {2 * down + 50}"',
+        ' role="img" font-family="system-ui, sans-serif" font-size="13">',
+        "<title>Return to previous nodes</title>",
+        '<rect width="100%" height="100%" fill="white"/>',
+        f'<text x="{_MARGIN}" y="26">Running totals at {report.churn:.0%} churn:',
+        f'<tspan fill="{_COLOURS["preferred"]}">with the preference (solid)</tspan> and',
+        f'<tspan fill="{_COLOURS["baseline"]}">without it (dashed)</tspan></text>',
+    ]
+    for index, metric in enumerate(METRICS):
+        x, y = _MARGIN + index % 2 * across, _MARGIN + index // 2 * down
+        lines += [f'<g transform="translate({x} {y})">', *_panel(metric, report.timeline), "</g>"]
+    return "\n".join([*lines, "</svg>", ""])
+
+
+def _maximum(metric: Metric, points: Sequence[RunComparison]) -> float:
+    return max(metric.value(run) for each in points for run in (each.preferred, each.baseline)) or 1
+
+
+def _panel(metric: Metric, timeline: Sequence[RunComparison]) -> Iterator[str]:
+    top, hours = _maximum(metric, timeline), len(timeline)
+    yield f'<text y="-12" font-weight="600">{metric.name}</text>'
+    for part in (0, 0.5, 1):
+        x, y = _PANEL_WIDTH * part, _PANEL_HEIGHT * (1 - part)
+        yield f'<path d="M0 {y}h{_PANEL_WIDTH}" stroke="#d0d7de"/>'
+        yield f'<text x="-6" y="{y + 4}" text-anchor="end">{metric.template.format(top * part)}</text>'
+        yield f'<text x="{x}" y="{_PANEL_HEIGHT + 20}" text-anchor="middle">{hours * part:g} h</text>'
+    for run, colour in _COLOURS.items():
+        heights = (1 - metric.value(getattr(each, run)) / top for each in timeline)
+        points = " ".join(
+            f"{_PANEL_WIDTH * hour / hours:.1f},{_PANEL_HEIGHT * height:.1f}"
+            for hour, height in enumerate(heights, 1)
+        )
+        dashes = ' stroke-dasharray="6 4"' * (run == "baseline")
+        yield f'<polyline points="{points}" fill="none" stroke="{colour}" stroke-width="2"{dashes}/>'
