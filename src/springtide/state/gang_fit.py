@@ -4,40 +4,73 @@ A pod that fits does not start while its gang is below its minimum.
 """
 
 from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
 
 from springtide.engine.gang.shortfall import shortfall
 from springtide.engine.gang.target import ExistingNodes
 from springtide.model.gang import Gang
 from springtide.model.pod import Pod
+from springtide.state.cluster_state import ClusterState
 from springtide.state.report import GangPlaces
+from springtide.wire.ascend.keys import names_policy
+from springtide.wire.documents import DecodedInput
+
+if TYPE_CHECKING:
+    from springtide.state.policy_jobs import PolicyJobs
+
+
+def find_policy_jobs(found: DecodedInput, state: ClusterState) -> "PolicyJobs | None":
+    """Return the jobs with gang policies, or None if the input uses none."""
+    if not (
+        found.config_maps
+        or any(names_policy(each.annotations) for each in found.pod_groups)
+        or any(names_policy(pod.annotations) for pod in state.picture.waiting)
+    ):
+        return None
+    # Imported late to keep start-up fast.
+    from springtide.state.policy_jobs import PolicyJobs  # noqa: PLC0415
+
+    return PolicyJobs(found, state)
 
 
 class GangFitCache:
     """Places each gang at most once and caches the result."""
 
-    def __init__(self, gangs: Iterable[Gang], ground: ExistingNodes) -> None:
+    def __init__(
+        self, gangs: Iterable[Gang], ground: ExistingNodes, policies: "PolicyJobs | None" = None
+    ) -> None:
+        self._policies = policies
         self._gangs = tuple(gangs)
         self._by_uid = {pod.uid: gang for gang in self._gangs for pod in gang.pods}
         self._ground = ground
         self._known: dict[tuple[str, str, str], GangPlaces] = {}
 
     def of(self, pod: Pod) -> GangPlaces | None:
-        """Return the result for the pod's gang, or None if it has no gang."""
+        """Return the result for the pod's gang. Without one, only a policy's rejection is returned."""
         gang = self._by_uid.get(pod.uid)
-        return None if gang is None else self._placed(gang)
+        if gang is not None:
+            return self._placed(gang)
+        places = self._by_policy(pod)
+        return places if places and places.short_by else None
 
     def all(self) -> Iterator[GangPlaces]:
         """Yield the result for every gang with pending pods, in input order."""
         return map(self._placed, self._gangs)
 
+    def _by_policy(self, pod: Pod) -> GangPlaces | None:
+        return None if self._policies is None else self._policies.places(pod)
+
     def _placed(self, gang: Gang) -> GangPlaces:
         known = self._known.get(gang.identity)
         if known is None:
-            known = self._known[gang.identity] = _place_gang(gang, self._ground)
+            known = self._by_policy(gang.waiting[0].pod) or _place_gang(gang, self._ground)
+            self._known[gang.identity] = known
         return known
 
 
 def describe_gang(gang: GangPlaces) -> str:
+    if gang.constraint:
+        return f"Its job {gang.name} cannot be placed: {gang.constraint}."
     places = f"{gang.running} of at least {gang.minimum} pods fit the existing nodes"
     if not gang.short_by:
         return f"In its gang {gang.name}, {places}."

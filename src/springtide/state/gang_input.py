@@ -39,9 +39,9 @@ def build_gang_input(
     problems: list[InputProblem] = []
     config = config or _read_config(found.config_maps, problems)
     # Pending manifests are taken from the snapshot, where admission has filled in defaults.
-    waiting = {pod.key: pod for pod in state.picture.waiting}
+    waiting = {pod.uid: pod for pod in state.picture.waiting}
     pods = [
-        pod if pod.node_name else waiting.get(pod.key, pod)
+        pod if pod.node_name else waiting.get(pod.uid, pod)
         for pod in with_unique_uids([*found.pods, *found.manifests], [])
     ]
     jobs = collect_jobs(
@@ -51,7 +51,7 @@ def build_gang_input(
             if scheduler_name in {"", pod.spec.scheduler_name} and not pod.is_daemon
         ),
         found.pod_groups,
-        schedulable={pod.uid for pod in waiting.values()},
+        schedulable=waiting,
         classifier=state.classifier,
     )
     pods_on: dict[str, list[Pod]] = defaultdict(list)

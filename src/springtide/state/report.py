@@ -27,16 +27,17 @@ class GroupVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     detail: str = ""
 
 
-class GangPlaces(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class GangPlaces(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """How many pods of a gang fit the existing nodes, ignoring other pending pods.
 
-    If `short_by` is positive, none of them starts.
+    If `short_by` is positive, none of them starts. `constraint` is the gang policy's reason.
     """
 
     name: str
     minimum: int
     running: int
     short_by: int
+    constraint: str = ""
 
 
 class ApartPod(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

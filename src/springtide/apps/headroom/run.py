@@ -24,7 +24,7 @@ from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, open_cluster_state
 from springtide.state.completeness import missing_objects
 from springtide.state.device_problems import device_problems
-from springtide.state.gang_fit import GangFitCache
+from springtide.state.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.inputs import input_report
 from springtide.state.reporter import NULL_REPORTER, Reporter
 from springtide.state.schedulers import scheduler_notes
@@ -58,8 +58,13 @@ def run(
         selected = select_queries(request, sources, state.families, state.classifier)
         queries = _with_progress(selected.asks, onlooker.progress)
         results = list(_evaluate(queries, state.classifier, state.tables))
+        if jobs := find_policy_jobs(whole, state):
+            results = [
+                replace(each, room=each.room and jobs.limit_headroom(each.asked.pod, each.room))
+                for each in results
+            ]
         ground = ExistingNodes(state.tables, Overlay(snapshot.ledger), state.classifier)
-        gangs = tuple(GangFitCache(snapshot.gangs, ground).all())
+        gangs = tuple(GangFitCache(snapshot.gangs, ground, jobs).all())
         account = state.heard.account()
     _log_results(results, onlooker.tell)
     waiting = [each.pod for each in selected.asks if each.source != "Ladder"]
@@ -78,6 +83,7 @@ def run(
         read=input_report(found, notes),
         problems=(
             *state.problems,
+            *(jobs.problems if jobs else ()),
             *missing_objects(found, (each.pod for each in selected.asks if each.source == "Given")),
             *device_problems(waiting, found, state.device_models),
         ),

@@ -87,7 +87,7 @@ def _why_short(answer: GangResult, remedy: str) -> str:
     if remedy:
         return f"{'; '.join(parts)}. {remedy}"
     obstacle = _too_few(answer.gang) if answer.obstacle is None else _describe_obstacle(answer)
-    return "; ".join([*parts, obstacle])
+    return "; ".join([*parts, answer.constraint or obstacle])
 
 
 def _too_few(gang: Gang) -> str:

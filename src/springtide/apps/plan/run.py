@@ -27,6 +27,7 @@ from springtide.state.cluster_state import ClusterState, open_cluster_state
 from springtide.state.completeness import missing_objects, scope_problems, unplanned_pods
 from springtide.state.device_problems import device_problems, webhook_remedies
 from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.gang_fit import find_policy_jobs
 from springtide.state.inputs import InvalidInputError, input_report
 from springtide.state.namespace_quotas import exceeded_quota_notes
 from springtide.state.registry import PlacementPolicies
@@ -79,10 +80,15 @@ def run(
     ) as state:
         onlooker.progress.begin("Planning: existing nodes")
         prices = PriceModel(cluster_size=state.picture.ledger.count)
-        result = plan(
-            replace(_plan_input(state, request, clock), progress=onlooker.progress),
-            build_expanders(request.expanders, prices=prices, rng=rng),
-        )
+        inputs = replace(_plan_input(state, request, clock), progress=onlooker.progress)
+        chain = build_expanders(request.expanders, prices=prices, rng=rng)
+        if jobs := find_policy_jobs(found, state):
+            # Imported late to keep start-up fast.
+            from springtide.apps.plan.gang_policies import plan_with_policies  # noqa: PLC0415
+
+            result = plan_with_policies(inputs, chain, jobs)
+        else:
+            result = plan(inputs, chain)
     log_plan(result, state.picture, onlooker.tell)
     snapshot, frameworks, account = state.picture, state.judges, state.heard.account()
     notes = (
@@ -99,6 +105,7 @@ def run(
         read=input_report(found, notes),
         problems=(
             *scope_problems(state.problems, lambda each: request.namespace in {"", each}),
+            *(jobs.problems if jobs else ()),
             *unplanned_pods(snapshot.apart),
             *missing_objects(found, snapshot.waiting),
             *device_problems(snapshot.waiting, found, state.device_models),

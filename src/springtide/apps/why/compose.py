@@ -54,7 +54,7 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     def about(self, who: SelectedPod, gang: GangPlaces | None) -> PodWhy:
         """Return the entry for one pod, with its gang if it has one."""
         of_gang = [] if gang is None else [sentence_of(gang)]
-        result = " ".join([*_state(who), self._answer(who.state), *of_gang])
+        result = " ".join([*_state(who), self._answer(who.state, gang), *of_gang])
         is_held = who.state is State.GATED or (gang is not None and gang.short_by > 0)
         return PodWhy(
             pods=(who.pod.key,),
@@ -72,10 +72,11 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             gang=gang,
         )
 
-    def _answer(self, state: State) -> str:
+    def _answer(self, state: State, gang: GangPlaces | None) -> str:
         if not self.fits:
             return _NOWHERE.get(self.nodes, f"It fits on none of the {self.nodes} nodes.")
-        would = "Without them it would fit" if state is State.GATED else "It fits"
+        fits = "It passes the Kubernetes filters" if gang and gang.constraint else "It fits"
+        would = "Without them it would fit" if state is State.GATED else fits
         which = join_truncated(list(self.names[:NODES_MAX]), most=NODES_MAX)
         more = len(self.names) - NODES_MAX
         rest = f" and {more} more" if more > 0 else ""

@@ -20,7 +20,7 @@ from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, open_cluster_state
 from springtide.state.completeness import is_complete, missing_objects, scope_problems
 from springtide.state.device_problems import device_problems, webhook_remedy
-from springtide.state.gang_fit import GangFitCache
+from springtide.state.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.inputs import input_report
 from springtide.state.registry import PlacementPolicies
 from springtide.state.remedies import config_remedy
@@ -54,7 +54,10 @@ def run(
         found, policies=policies, calls=None, clock=clock, onlooker=onlooker
     ) as stage:
         pods = select_pods(found, stage.picture, names)
-        explainer = _PodExplainer(stage, request, clock)
+        jobs = find_policy_jobs(found, stage)
+        ground = ExistingNodes(stage.tables, Overlay(stage.picture.ledger), stage.classifier)
+        gangs = GangFitCache(stage.picture.gangs, ground, jobs)
+        explainer = _PodExplainer(stage, request, clock, gangs)
         entries = _merge_equal(map(explainer.answer, _with_progress(pods, onlooker.progress)))
     _log_results(entries, onlooker.tell)
     account = stage.heard.account()
@@ -68,6 +71,7 @@ def run(
         *scope_problems(
             stage.problems, lambda each: not names.pods and names.namespace in {"", each}
         ),
+        *(jobs.problems if jobs else ()),
         *missing_objects(found, evaluated),
         *device_problems(evaluated, found, stage.device_models),
     )
@@ -106,7 +110,9 @@ def _with_progress(
 class _PodExplainer:
     """Explains pods, caching the result per pod class and state."""
 
-    def __init__(self, stage: ClusterState, request: WhyRequest, clock: Clock) -> None:
+    def __init__(
+        self, stage: ClusterState, request: WhyRequest, clock: Clock, gangs: GangFitCache
+    ) -> None:
         self._stage = stage
         self._request = request
         self._overlay = Overlay(stage.picture.ledger)
@@ -118,8 +124,7 @@ class _PodExplainer:
             groups=stage.picture.groups,
             clock=clock,
         )
-        ground = ExistingNodes(stage.tables, self._overlay, stage.classifier)
-        self._gangs = GangFitCache(stage.picture.gangs, ground)
+        self._gangs = gangs
         self._known: dict[tuple[PodClass, State], ClassExplanation] = {}
 
     def answer(self, who: SelectedPod) -> PodWhy:

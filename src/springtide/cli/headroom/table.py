@@ -77,7 +77,7 @@ def _gangs(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
             each.name,
             str(each.minimum),
             str(each.running),
-            f"short by {each.short_by}" if each.short_by else "schedulable",
+            each.constraint or (f"short by {each.short_by}" if each.short_by else "schedulable"),
         )
         for each in shown
     ]

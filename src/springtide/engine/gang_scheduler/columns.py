@@ -205,6 +205,15 @@ class ChipColumn:
             self._rule.fit(node, (), self._count), str
         )
 
+    def capacity(self, row: int, most: int) -> int:
+        """Return how many such requests the chips of a row can serve, up to `most`."""
+        node, held = self._nodes[row], list(self._grants[row].values())
+        for count in range(most):
+            if node is None or isinstance(fit := self._rule.fit(node, held, self._count), str):
+                return count
+            held.append(fit.grant)
+        return most
+
     def _evaluate(self, row: int) -> None:
         node, score = self._nodes[row], NO_FIT
         fit: ChipFit | str

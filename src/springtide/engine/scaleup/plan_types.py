@@ -67,7 +67,7 @@ class GangResult(msgspec.Struct, frozen=True, kw_only=True):
     If `is_met`, `tally` counts the pods that will run. Otherwise no pod is placed, `tally` counts
     those that would fit, and `obstacle` explains the next required pod (None if the gang has too
     few pods). If only a limit blocks the closest group, `nodes_allowed` of `nodes_needed` new nodes
-    are possible; otherwise both are 0.
+    are possible; otherwise both are 0. `constraint` is why a gang policy rejects the gang.
     """
 
     gang: Gang
@@ -76,6 +76,7 @@ class GangResult(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: UnschedulablePods | None = None
     nodes_needed: int = 0
     nodes_allowed: int = 0
+    constraint: str = ""
 
 
 class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):

@@ -20,6 +20,11 @@ RANK_ANNOTATION: Final = "hccl/rankIndex"
 REAL_CHIPS_ANNOTATION: Final = "huawei.com/AscendReal"
 
 
+def names_policy(annotations: Mapping[str, str]) -> bool:
+    """Return whether annotations select a gang policy."""
+    return POLICY_ANNOTATION in annotations or "sp-block" in annotations
+
+
 def is_gang_config_map(value: Mapping[str, object]) -> bool:
     """Return whether an undecoded object holds health reports or Volcano's configuration."""
     match value:

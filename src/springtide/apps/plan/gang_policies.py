@@ -1,0 +1,151 @@
+"""Plans with gang policies: their jobs take existing nodes first, and the planner does the rest.
+
+Pods that only need connected chips can use new nodes. Jobs with constraints between nodes cannot,
+because the place of a new node in the network is unknown.
+"""
+
+from collections import Counter
+from collections.abc import Container, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.engine.gang.tally import tally
+from springtide.engine.gang_scheduler.allocate import allocate_job
+from springtide.engine.scaleup.expander import Expander
+from springtide.engine.scaleup.plan_types import GangResult, PlanInput, ScaleUpPlan
+from springtide.engine.scaleup.planner import plan
+from springtide.engine.scaleup.unschedulable import UnschedulablePods
+from springtide.model.gang import Gang
+from springtide.model.gang_job import Job, Task, Waiting, WaitReason
+from springtide.model.ledger import Holding
+from springtide.model.overlay import Overlay
+from springtide.state.policy_jobs import PolicyJobs, describe_waiting
+
+_NO_SCALE_UP: Final = "No nodes are added for it, because their place in the network is unknown"
+
+
+def plan_with_policies(
+    inputs: PlanInput, chain: Sequence[Expander], policies: PolicyJobs
+) -> ScaleUpPlan:
+    """Compute a scale-up plan, leaving the ledger unchanged."""
+    planner = _PolicyPlanner(inputs, policies)
+    with policies.session.trial(), planner.overlay.trial():
+        planner.allocate()
+        return planner.complete(plan(planner.remainder(), chain))
+
+
+class _PolicyPlanner:
+    """Places policy jobs, and merges their results with the plan for the other pods."""
+
+    def __init__(self, inputs: PlanInput, policies: PolicyJobs) -> None:
+        self.overlay = Overlay(inputs.tables.ledger)
+        self._inputs = inputs
+        self._policies = policies
+        self._session = policies.session
+        minimums = {task.pod.uid: job.minimum for job in policies.jobs for task in job.pending}
+        self._gangs = [
+            replace(gang, minimum=minimums.get(gang.waiting[0].pod.uid, gang.minimum))
+            for gang in inputs.gangs
+        ]
+        # By uid: why pods cannot be planned for, and why others need new nodes.
+        self._blocked: dict[str, str] = {}
+        self._causes: dict[str, str] = {}
+
+    def allocate(self) -> None:
+        """Place whole jobs, then the parts of those that new nodes may complete."""
+        session, policies = self._session, self._policies
+        jobs = sorted(
+            (job for job in policies.jobs if job.pending),
+            key=lambda job: (-job.priority, not job.created),
+        )
+        results = [(job, allocate_job(session, job)) for job in jobs]
+        for job, result in results:
+            if not policies.is_node_level(job):
+                self._block(job, result if isinstance(result, Waiting) else None)
+            elif isinstance(result, Waiting):
+                policies.allocate_partly(job)
+        unusable: set[tuple[int, str]] = set()
+        for job in filter(policies.is_node_level, jobs):
+            left = {
+                task.pod.uid: session.evaluate(job, task) for task in self._left(job) if task.count
+            }
+            for candidates in set(left.values()):
+                if rows := self._inputs.tables.candidates(candidates.filters.pod_class).tolist():
+                    unusable.update((row, job.resource) for row in rows)
+                    self._causes |= dict.fromkeys(left, f"{candidates.summary()}.")
+        # The planner only counts resources, so it must not see the chips that policies rejected.
+        for row, resource in unusable:
+            amounts = ((resource, session.ledger.resources.free(row)[resource]),)
+            self.overlay.hold(Holding(uid=f"unusable {resource} {row}", row=row, amounts=amounts))
+
+    def remainder(self) -> PlanInput:
+        """Return the input without the pods that are placed or blocked."""
+        placed = self._session.assignments
+        done = placed.keys() | self._blocked.keys()
+        return replace(
+            self._inputs,
+            pending=[pod for pod in self._inputs.pending if pod.uid not in done],
+            gangs=[
+                _with_placed(gang, placed)
+                for gang in self._gangs
+                if any(pod.uid not in done for pod in gang.pods)
+            ],
+        )
+
+    def complete(self, rest: ScaleUpPlan) -> ScaleUpPlan:
+        """Add the policy jobs to the plan for the remainder."""
+        planned = {each.gang.identity: each for each in rest.gangs}
+        gangs = tuple(self._result(gang, planned.get(gang.identity)) for gang in self._gangs)
+        unmet = {pod.uid for each in gangs if not each.is_met for pod in each.gang.pods}
+        assignments = self._session.assignments.items()
+        fitting = [(each.task.pod, each.node) for uid, each in assignments if uid not in unmet]
+        stuck = [self._with_cause(each) for each in rest.stuck]
+        stuck += [
+            UnschedulablePods(
+                pods=(pod,),
+                pod_class=self._inputs.classifier.classify(pod),
+                on_nodes=(),
+                message=f"{self._blocked[pod.uid]}.",
+                on_groups=(),
+                closest="",
+            )
+            for pod in self._inputs.pending
+            if pod.uid in self._blocked and pod.uid not in unmet
+        ]
+        return replace(rest, fitting=(*fitting, *rest.fitting), stuck=tuple(stuck), gangs=gangs)
+
+    def _left(self, job: Job) -> list[Task]:
+        return [task for task in job.pending if task.pod.uid not in self._session.assignments]
+
+    def _block(self, job: Job, waiting: Waiting | None) -> None:
+        waiting = waiting or Waiting(WaitReason.TOPOLOGY, "no further block of the job fits")
+        message = describe_waiting(waiting)
+        if self._inputs.groups and waiting.reason is not WaitReason.INVALID:
+            message += f". {_NO_SCALE_UP}"
+        self._blocked |= {task.pod.uid: message for task in self._left(job)}
+
+    def _with_cause(self, pods: UnschedulablePods) -> UnschedulablePods:
+        cause = self._causes.get(pods.pods[0].uid)
+        return replace(pods, message=cause, causes=()) if cause else pods
+
+    def _result(self, gang: Gang, planned: GangResult | None) -> GangResult:
+        if planned is not None:
+            obstacle = planned.obstacle and self._with_cause(planned.obstacle)
+            return replace(planned, gang=gang, obstacle=obstacle)
+        constraint = next(filter(None, (self._blocked.get(pod.uid) for pod in gang.pods)), "")
+        counts = tally(gang, self._blocked)
+        return GangResult(gang=gang, tally=counts, is_met=not counts.missing, constraint=constraint)
+
+
+def _with_placed(gang: Gang, placed: Container[str]) -> Gang:
+    """Return a gang whose placed pods count as running."""
+    counts = Counter(each.task for each in gang.waiting if each.pod.uid in placed)
+    return replace(
+        gang,
+        standing=gang.standing + counts.total(),
+        tasks=tuple(
+            replace(each, standing=each.standing + counts[each.name]) for each in gang.tasks
+        ),
+        waiting=tuple(each for each in gang.waiting if each.pod.uid not in placed),
+    )

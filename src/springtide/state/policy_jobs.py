@@ -1,0 +1,122 @@
+"""Applies gang policies in `plan`, `why` and `headroom`.
+
+A policy applies to a job that names one, and to NPU jobs if the input has MindCluster's reports.
+Other pods are evaluated by the Kubernetes filters and device families alone.
+"""
+
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods, validate_job
+from springtide.engine.gang_scheduler.history import History
+from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.headroom.result import ClassHeadroom
+from springtide.model.gang_job import Assignment, Job, Waiting, WaitReason
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.model.rejection import Rejection
+from springtide.policies.gang.ordinary import OrdinaryPolicy
+from springtide.policies.gang.registry import policy_for
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_input import build_gang_input
+from springtide.state.report import GangPlaces
+from springtide.wire.ascend.keys import is_health_config_map, names_policy
+from springtide.wire.documents import DecodedInput
+
+_NO_CHIPS: Final = Rejection(rule="NPU", reasons=("too few usable NPU chips",))
+
+
+class PolicyJobs:
+    """The `jobs` to which a policy applies, and a `session` in which to try them."""
+
+    def __init__(self, found: DecodedInput, state: ClusterState) -> None:
+        gang_input = build_gang_input(found, state)
+        self.session = Session(
+            gang_input,
+            state.tables,
+            state.classifier,
+            policy_for=policy_for,
+            history=History(),
+            now_s=0,
+        )
+        has_reports = any(
+            is_health_config_map(each.namespace, each.name) for each in found.config_maps
+        )
+        selected = [
+            job
+            for job in gang_input.jobs
+            if (job.is_npu and has_reports) or (job.resource and names_policy(job.annotations))
+        ]
+        self.jobs = [
+            job for job in selected if not job.error and not missing_pods(job, job.pending)
+        ]
+        self.problems = (
+            *gang_input.problems,
+            *(_not_applied(job, found) for job in selected if job.error and job.pending),
+        )
+        self._tasks = {task.pod.uid: (job, task) for job in self.jobs for task in job.tasks}
+        self._places: dict[str, GangPlaces] = {}
+
+    def places(self, pod: Pod) -> GangPlaces | None:
+        """Return how much of a pod's job fits on its own, or None if no policy applies."""
+        job, _ = self._tasks.get(pod.uid, (None, None))
+        if job is None or not job.pending:
+            return None
+        if job.key not in self._places:
+            with self.session.trial():
+                self._places[job.key] = self._place(job)
+        return self._places[job.key]
+
+    def is_node_level(self, job: Job) -> bool:
+        """Return whether a job is valid and has no constraints between nodes."""
+        if validate_job(self.session, job):
+            return False
+        return isinstance(self.session.policy(job), OrdinaryPolicy)
+
+    def allocate_partly(self, job: Job) -> tuple[Assignment, ...]:
+        """Place the pods of a node-level job that fit, regardless of its minimum."""
+        result = allocate_job(self.session, replace(job, minimum=0, role_minimums=()))
+        return () if isinstance(result, Waiting) else result
+
+    def limit_headroom(self, pod: Pod, headroom: ClassHeadroom) -> ClassHeadroom:
+        """Return a pod's headroom, reduced to what its policy's chip rule allows."""
+        job, task = self._tasks.get(pod.uid, (None, None))
+        if not (job and task and task.count and job.is_npu) or validate_job(self.session, job):
+            return headroom
+        candidates = self.session.evaluate(job, replace(task, pod=pod))
+        counts = headroom.counts * np.isfinite(candidates.scores())
+        if candidates.chips is not None:
+            for row in np.flatnonzero(counts).tolist():
+                counts[row] = candidates.chips.capacity(row, counts.item(row))
+        is_reduced = counts < headroom.counts
+        rejections = [(each, rows[~is_reduced[rows]]) for each, rows in headroom.refusals]
+        rejections.append((_NO_CHIPS, np.flatnonzero(is_reduced)))
+        return replace(headroom, counts=counts, refusals=rejections)
+
+    def _place(self, job: Job) -> GangPlaces:
+        result, short_by, constraint = allocate_job(self.session, job), 0, ""
+        if isinstance(result, Waiting):
+            constraint = describe_waiting(result)
+            result = self.allocate_partly(job) if self.is_node_level(job) else ()
+            short_by = max(missing_pods(job, [each.task for each in result]), 1)
+        return GangPlaces(
+            name=job.key,
+            minimum=job.minimum,
+            running=len(job.running) + job.succeeded + len(result),
+            short_by=short_by,
+            constraint=constraint,
+        )
+
+
+def describe_waiting(waiting: Waiting) -> str:
+    """Return why a job waits, as a clause."""
+    prefix = "the job is invalid: " if waiting.reason is WaitReason.INVALID else ""
+    return prefix + waiting.message.rstrip(".")
+
+
+def _not_applied(job: Job, found: DecodedInput) -> InputProblem:
+    name = f"Pod/{job.pending[0].pod.key}"
+    message = f"{job.error} The topology of {job.key} is not evaluated."
+    return InputProblem(source=found.sources.get(name, ""), object=name, message=message)

@@ -1,0 +1,121 @@
+"""`plan`, `why` and `headroom` apply gang policies."""
+
+import pytest
+
+from springtide.apps.headroom.query_selection import HeadroomRequest
+from springtide.apps.headroom.run import run as run_headroom
+from springtide.apps.plan.run import PlanRequest
+from springtide.apps.plan.run import run as run_plan
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.run import run as run_why
+from springtide.wire.documents import decode
+from springtide.wire.source import InputSource
+from tests.support.fakes.clock import FirstRng, FixedClock
+from tests.support.harness.gang_cluster import GangCluster
+
+CONSTRAINT = "needs 8 nodes in one super pod; the best has 6"
+
+
+def reports(cluster, *, max_size=20):
+    group = {"name": "npu", "nodeSelector": {"matchLabels": {"pool": "npu"}}, "maxSize": max_size}
+    cluster.others["groups"] = {
+        "apiVersion": "springtide.io/v1alpha1",
+        "kind": "NodeGroups",
+        "groups": [group],
+    }
+    for node in cluster.nodes.values():
+        node["metadata"]["labels"]["pool"] = "npu"
+    found, clock = decode([InputSource("dump", cluster.dump().encode())]), FixedClock()
+    return (
+        run_plan(found, PlanRequest(), clock=clock, rng=FirstRng()),
+        run_why(found, WhyRequest(), clock=clock),
+        run_headroom(found, HeadroomRequest(), clock=clock),
+    )
+
+
+def super_pod_job(size, block, **group):
+    """Return a job on super pods of 6 and 4 nodes."""
+    cluster = GangCluster()
+    for index in range(10):
+        cluster.add_node(f"n{index}", super_pod=index // 6)
+    annotations = {"huawei.com/schedule_policy": "chip2-node8-sp", "sp-block": str(8 * block)}
+    cluster.add_job("j", size, annotations=annotations, **group)
+    return cluster
+
+
+def broken_rings():
+    """Return an intact node and one with three healthy chips in each ring."""
+    cluster = GangCluster("a", "b")
+    cluster.set_health("b", unhealthy=[0, 4])
+    return cluster
+
+
+def test_all_commands_name_the_unmet_constraint():
+    plan, why, headroom = reports(super_pod_job(8, 8))
+
+    assert (plan.is_satisfied, plan.fitting, plan.groups[0].size_after) == (False, (), 10)
+    assert CONSTRAINT in plan.gangs[0].why
+    assert not why.fits
+    assert CONSTRAINT in why.pods[0].answer
+    assert headroom.gangs[0].constraint == CONSTRAINT
+
+
+def test_blocks_that_fit_stay_within_super_pods():
+    plan, why, headroom = reports(super_pod_job(8, 4))
+
+    in_first = [each.node < "n6" for each in plan.fitting]
+    assert {tuple(in_first[:4]), tuple(in_first[4:])} == {(True,) * 4, (False,) * 4}
+    assert (plan.is_satisfied, why.fits, headroom.gangs[0].short_by) == (True, True, 0)
+
+
+def test_the_surplus_blocks_of_an_elastic_job_are_reported():
+    plan, _, _ = reports(super_pod_job(10, 5, minMember=5))
+
+    assert plan.gangs[0].is_met
+    assert (len(plan.fitting), len(plan.stuck[0].pods)) == (5, 5)
+
+
+@pytest.mark.parametrize(("max_size", "nodes"), [(9, ["a", "a"]), (2, [])])
+def test_a_gang_gets_a_new_node_instead_of_broken_rings(max_size, nodes):
+    cluster = broken_rings()
+    cluster.add_job("j", 3, chips=4)
+
+    plan, why, headroom = reports(cluster, max_size=max_size)
+
+    assert [each.node for each in plan.fitting] == nodes
+    assert (plan.is_satisfied, plan.groups[0].size_after) == (bool(nodes), 2 + bool(nodes))
+    assert len(plan.gangs[0].pods) == 3
+    assert (why.pods[0].gang.running, why.pods[0].gang.short_by) == (2, 1)
+    assert headroom.asks[0].more == 2
+
+
+@pytest.mark.parametrize(
+    ("chips", "text"), [(4, "no ring or card has 4"), (3, "allows 1, 2, 4, 8")]
+)
+def test_a_pod_without_a_gang_is_checked_too(chips, text):
+    cluster = broken_rings()
+    del cluster.nodes["a"]
+    cluster.add_pod("p", chips)
+
+    plan, why, _ = reports(cluster, max_size=1)
+
+    assert text in plan.stuck[0].message
+    assert text in why.pods[0].answer
+
+
+def test_without_mindcluster_npus_are_only_counted():
+    cluster = GangCluster("a")
+    cluster.others.clear()
+    cluster.add_pod("p", 3)
+
+    assert reports(cluster)[0].is_satisfied
+
+
+def test_a_policy_that_cannot_be_applied_is_reported():
+    cluster = super_pod_job(8, 8)
+    cluster.groups.clear()
+
+    for report in reports(cluster):
+        assert any(
+            "topology of default/j is not evaluated" in each.message for each in report.problems
+        )
