@@ -1,21 +1,29 @@
 apiVersion: v1
 kind: NodeList
 items:
-  - metadata: {name: sp0-n0, labels: {pool: a3}}
+  - metadata:
+      name: sp0-n0
+      labels: {pool: a3}
+      annotations: &a3-chips
+        baseDeviceInfos: >-
+          {"Ascend910-0":{}, "Ascend910-1":{}, "Ascend910-2":{}, "Ascend910-3":{}, "Ascend910-4":{},
+          "Ascend910-5":{}, "Ascend910-6":{}, "Ascend910-7":{}, "Ascend910-8":{}, "Ascend910-9":{},
+          "Ascend910-10":{}, "Ascend910-11":{}, "Ascend910-12":{}, "Ascend910-13":{},
+          "Ascend910-14":{}, "Ascend910-15":{}}
     status: &a3
       capacity: &a3-size {cpu: 192, memory: 1536Gi, pods: 110, huawei.com/Ascend910: 16}
       allocatable: *a3-size
-  - {metadata: {name: sp0-n1, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp0-n2, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp0-n3, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp0-n4, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp0-n5, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp1-n0, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp1-n1, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp1-n2, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp1-n3, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp1-n4, labels: {pool: a3}}, status: *a3}
-  - {metadata: {name: sp1-n5, labels: {pool: a3}}, status: *a3}
+  - {metadata: {name: sp0-n1, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp0-n2, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp0-n3, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp0-n4, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp0-n5, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp1-n0, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp1-n1, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp1-n2, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp1-n3, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp1-n4, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
+  - {metadata: {name: sp1-n5, labels: {pool: a3}, annotations: *a3-chips}, status: *a3}
 ---
 # ClusterD's device report, shortened to health and network position.
 apiVersion: v1

@@ -5,10 +5,10 @@ metadata:
   annotations:
     huawei.com/schedule_policy: "chip8-node8"
 spec:
-  minAvailable: 8
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 8
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -24,10 +24,10 @@ metadata:
   annotations:
     huawei.com/schedule_policy: "chip8-node8"
 spec:
-  minAvailable: 4
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 4
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -44,10 +44,10 @@ metadata:
     huawei.com/schedule_policy: "chip2-node16-sp"
     sp-block: "32"
 spec:
-  minAvailable: 8
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 8
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -64,10 +64,10 @@ metadata:
     huawei.com/schedule_policy: "chip2-node16-sp"
     sp-block: "32"
 spec:
-  minAvailable: 4
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 4
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -84,10 +84,10 @@ metadata:
     huawei.com/schedule_policy: "chip8-node8-sp"
     sp-block: "16"
 spec:
-  minAvailable: 8
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 8
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -104,10 +104,10 @@ metadata:
     huawei.com/schedule_policy: "chip8-node8-sp"
     sp-block: "16"
 spec:
-  minAvailable: 4
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 4
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -122,13 +122,13 @@ metadata:
   name: pretrain-a950
   annotations:
     huawei.com/schedule_policy: "chip8-node8-ra64-sp"
-    sp-block: "32"
+    sp-block: "48"
     ra-block: "16"
 spec:
-  minAvailable: 8
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 8
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -143,13 +143,13 @@ metadata:
   name: tune-a950
   annotations:
     huawei.com/schedule_policy: "chip8-node8-ra64-sp"
-    sp-block: "32"
+    sp-block: "48"
     ra-block: "16"
 spec:
-  minAvailable: 4
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 4
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -164,12 +164,12 @@ metadata:
   name: pretrain-tree
   annotations:
     huawei.com/schedule_policy: "multilevel"
-    huawei.com/affinity-config: "level1=2,level2=4"
+    huawei.com/affinity-config: "level1=2,level2=6"
 spec:
-  minAvailable: 8
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 8
+      replicas: 6
       template:
         spec:
           schedulerName: volcano
@@ -184,12 +184,12 @@ metadata:
   name: tune-tree
   annotations:
     huawei.com/schedule_policy: "multilevel"
-    huawei.com/affinity-config: "level1=2,level2=4"
+    huawei.com/affinity-config: "level1=2,level2=6"
 spec:
-  minAvailable: 4
+  minAvailable: 6
   tasks:
     - name: worker
-      replicas: 4
+      replicas: 6
       template:
         spec:
           schedulerName: volcano

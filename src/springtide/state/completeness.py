@@ -57,6 +57,12 @@ def unplanned_pods(apart: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]:
         yield InputProblem(source="", object=f"Pod/{pod.key}", message=message, is_blocking=True)
 
 
+def denied_pods(denied: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]:
+    """Yield a blocking problem for each pod that admission would reject."""
+    for pod, reason in denied:
+        yield InputProblem(source="", object=f"Pod/{pod.key}", message=reason, is_blocking=True)
+
+
 def missing_objects(found: DecodedInput, pods: Iterable[Pod]) -> Iterator[InputProblem]:
     """Yield a blocking problem for each set of objects that is needed to evaluate `pods`."""
     has_pods = bool(found.pods or found.manifests)

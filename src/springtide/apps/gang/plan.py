@@ -11,7 +11,7 @@ from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.model.gang_job import NO_RANK, Assignment, Job, Waiting
 from springtide.policies.gang.registry import policy_for, policy_name
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.completeness import is_complete, missing_objects, unplanned_pods
+from springtide.state.completeness import denied_pods, is_complete, missing_objects, unplanned_pods
 from springtide.state.gang_input import build_gang_input
 from springtide.state.inputs import input_report
 from springtide.state.registry import PlacementPolicies
@@ -43,7 +43,8 @@ def plan_gangs(
         *previous.problems,
         *state.problems,
         *gang_input.problems,
-        *unplanned_pods((*snapshot.apart, *snapshot.denied)),
+        *unplanned_pods(snapshot.apart),
+        *denied_pods(snapshot.denied),
         *missing_objects(found, snapshot.waiting),
     )
     return GangPlanReport(

@@ -29,7 +29,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.policies.gang.registry import policy_for, policy_name
 from springtide.state.cluster_state import ClusterState, build_cluster_state
-from springtide.state.completeness import unplanned_pods
+from springtide.state.completeness import denied_pods, unplanned_pods
 from springtide.state.gang_input import build_gang_input
 from springtide.state.inputs import InvalidInputError, input_report
 from springtide.state.report import problem_reports
@@ -87,7 +87,7 @@ def simulate(
         InputProblem(source="", object=key, message=f"never started: {why}", is_blocking=True)
         for key, why in runs[0].never_started().items()
     ]
-    unplanned = unplanned_pods((*state.picture.apart, *state.picture.denied))
+    unplanned = (*unplanned_pods(state.picture.apart), *denied_pods(state.picture.denied))
     return GangSimulationReport(
         hit_rate=timeline[-1].preferred.hit_rate,
         baseline_hit_rate=timeline[-1].baseline.hit_rate,

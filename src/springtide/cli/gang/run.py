@@ -9,7 +9,7 @@ from springtide.cli.options import ClusterOptions
 from springtide.cli.output import formats
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.terminal import standard_output
-from springtide.cli.output.warning import print_problems, warn
+from springtide.cli.output.warning import warn
 from springtide.edge.files import write
 from springtide.edge.machine import MachineClock
 from springtide.state.registry import PlacementPolicies
@@ -59,8 +59,7 @@ def _read(
 
 
 def _print(report: GangPlanReport | GangSimulationReport, output: str) -> None:
-    warn(each for each in report.problems if not each.is_blocking)
-    print_problems(report.problems, output=output, has_warnings=False)
+    warn(report.problems)
     terminal = standard_output()
     if output == "table":
         terminal.write(table.render(report, terminal.width))

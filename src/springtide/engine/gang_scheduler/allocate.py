@@ -29,7 +29,11 @@ def allocate(session: Session) -> None:
 
 
 def pending_jobs(session: Session) -> list[Job]:
-    """Return the valid jobs with pending pods by priority and age, and report the invalid ones."""
+    """Return the valid jobs with pending pods by priority and age, and report the invalid ones.
+
+    Within a priority, jobs whose previous nodes are mostly free go first. An older job would
+    otherwise take those nodes, and both would pull their images.
+    """
     jobs = []
     for job in session.jobs.values():
         waiting = session.waiting.get(job.key)
@@ -39,7 +43,11 @@ def pending_jobs(session: Session) -> list[Job]:
             session.waiting[job.key] = problem
         else:
             jobs.append(job)
-    return sorted(jobs, key=lambda job: (-job.priority, not job.created, job.created, job.key))
+
+    def order(job: Job) -> tuple[int, float, bool, str, str]:
+        return -job.priority, -_returning_share(session, job), not job.created, job.created, job.key
+
+    return sorted(jobs, key=order)
 
 
 def validate_job(session: Session, job: Job) -> Waiting | None:
@@ -113,6 +121,14 @@ def explain_shortage(session: Session, job: Job) -> Waiting:
     if left:
         message += f"; {left[0].pod.name} does not: {session.evaluate(job, left[0]).summary()}"
     return Waiting(WaitReason.RESOURCES, message)
+
+
+def _returning_share(session: Session, job: Job) -> float:
+    """Return the share of pending ranks that fit their previous node, or 0 unless most do."""
+    if not session.config.prefer_previous_node:
+        return 0
+    returns = [session.can_return(job, task) for task in job.pending if task.count]
+    return sum(returns) / len(returns) if 2 * sum(returns) > len(returns) else 0
 
 
 def _attempt(

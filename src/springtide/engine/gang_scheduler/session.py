@@ -135,6 +135,11 @@ class Session:
         rows: Rows = self.by_name[self.scores(job, task)[self.by_name] > NO_FIT]
         return rows
 
+    def can_return(self, job: Job, task: Task) -> bool:
+        """Return whether a task has a previous node and fits it now."""
+        row = self.preference(job).rows.get(task.rank)
+        return row is not None and self.evaluate(job, task).fits(row)
+
     def rejection(self, job: Job, task: Task, row: int) -> str:
         """Return why a task does not fit a row, or '' if it does."""
         return self.evaluate(job, task).rejection(row)

@@ -74,6 +74,7 @@ class TopologyPolicy(msgspec.Struct, frozen=True, kw_only=True):
             return f"needs all {size} pods of a block, but some cannot be scheduled yet"
         rows = attempt(len(new))
         if isinstance(rows, str) and new and len(job.tasks) - size >= job.minimum:
+            new.sort(key=lambda block: -sum(session.can_return(job, task) for task in block))
             most = bisect_left(range(1, len(new)), 1, key=lambda n: isinstance(attempt(n), str))
             if (fewer := attempt(most)) and not isinstance(fewer, str):
                 tasks = [task for task in job.pending if task.pod.uid in fewer or not task.count]

@@ -9,11 +9,7 @@ import pytest
 from tools.replay.npu import replay
 
 RECORDINGS = Path(__file__).parents[3] / "recorded" / "npu"
-FILES = [
-    path.name
-    for path in sorted(RECORDINGS.glob("*.gz"))
-    if not any(part in path.name for part in ("super-pod", "-sp.", "multilevel"))
-]
+FILES = sorted(path.name for path in RECORDINGS.glob("*.gz"))
 
 
 def load(name):
@@ -37,3 +33,11 @@ def test_the_replay_notices_another_placement(field, value):
     differences, _ = replay(case)
 
     assert differences
+
+
+def test_the_replay_notices_another_choice_of_super_pods():
+    cases = load("chip8-node8-sp.jsonl.gz")[:10]
+    for case in cases:
+        case["initParams"]["reserve-nodes"] = "0"
+
+    assert any("uses the domains" in str(replay(case)) for case in cases)

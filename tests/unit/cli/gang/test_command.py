@@ -1,0 +1,132 @@
+"""`springtide gang plan` and `springtide gang simulate`."""
+
+import json
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from springtide.cli.main import run
+from tests.support.harness.topology_cluster import TopologyCluster, super_pods
+
+EXAMPLES = Path(__file__).parents[4] / "examples"
+
+
+@pytest.fixture
+def gang(capsys, tmp_path):
+    """Run a subcommand; an argument may be a cluster. Return the exit code, output and errors."""
+
+    def invoke(*arguments):
+        path = tmp_path / "cluster.json"
+        for each in arguments:
+            if isinstance(each, TopologyCluster):
+                path.write_text(each.dump())
+        words = [str(path if isinstance(each, TopologyCluster) else each) for each in arguments]
+        return run(["gang", *words]), *capsys.readouterr()
+
+    return invoke
+
+
+def tide(profile="0,2,0", size=2):
+    cluster = TopologyCluster(2, resource="nvidia.com/gpu")
+    cluster.add_job("train", size)
+    annotations = {"springtide.io/daily-replicas": profile}
+    cluster.add_job("serve", 2, annotations=annotations, spec={"priority": 9}, minMember=1)
+    return cluster
+
+
+def test_plan_reads_previous_nodes_from_an_earlier_dump(gang, tmp_path):
+    cluster = TopologyCluster(3)
+    cluster.remember("a02 a01")
+    cluster.place(2, super_pods(2))
+    (tmp_path / "old.json").write_text(cluster.dump())
+    cluster.delete_pods("job")
+    cluster.add_job("job", 2, annotations=super_pods(2))
+    del cluster.nodes["a01"]
+
+    code, out, _ = gang("plan", cluster, "--previous", tmp_path / "old.json", "-o", "json")
+
+    ranks = json.loads(out)["jobs"][0]["ranks"]
+    assert [(each["node"], each["miss"]) for each in ranks] == [("a02", None), ("a00", "NodeGone")]
+    assert code == 0
+
+
+def test_plan_shows_victims_and_the_places_that_they_free(gang):
+    cluster = TopologyCluster(2)
+    cluster.place(2, super_pods(2))
+    cluster.add_job("urgent", 2, annotations=super_pods(2), spec={"priority": 9})
+
+    _, out, _ = gang("plan", cluster)
+
+    assert "2 of 2 pending pods can be placed. 2 pods would be evicted." in out
+    assert "default/job-1  a01   preempted by default/urgent" in out
+
+
+def test_plan_reports_an_invalid_job_as_text_and_places_the_others(gang):
+    cluster = TopologyCluster(2)
+    cluster.add_job("bad\x1b[2J", annotations=super_pods(1, "unknown"))
+    cluster.add_job("good", chips=2)
+
+    code, out, _ = gang("plan", cluster)
+
+    assert code == 1
+    assert "schedule_policy is 'unknown'" in out
+    assert "good-0  a00   0-1" in out
+    assert "\x1b" not in out
+
+
+@pytest.mark.parametrize(("churn", "least"), [(0, 1), (0.2, 0.8)])
+def test_every_policy_reaches_the_hit_rate_on_the_tidal_example(gang, churn, least):
+    code, out, err = gang(
+        "simulate", EXAMPLES / "tidal", "--churn", churn, "--days=2", "-o", "json"
+    )
+
+    report = json.loads(out)
+    assert (code, err, len(report["policies"])) == (0, "", 5)
+    assert report["hitRate"] > report["baselineHitRate"]
+    for each in report["policies"].values():
+        assert each["preferred"]["rescheduled"] > 20
+        assert each["preferred"]["hitRate"] >= least
+
+
+@pytest.mark.parametrize(("cached", "pulls"), [(2, 0), (1, 6)])
+def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pulls):
+    _, out, _ = gang("simulate", tide(), "--days=2", "--cached-images", cached, "-o", "json")
+
+    assert json.loads(out)["total"]["preferred"] == {
+        "hitRate": 1,
+        "rescheduled": 6,
+        "returned": 6,
+        "evictions": 4,
+        "pulls": pulls,
+        "pullSeconds": 600 * pulls,
+        "pendingPodHours": 32,
+    }
+
+
+def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
+    plots = []
+    for seed in (1, 1, 2):
+        gang("simulate", tide(), "--churn=0.9", "--seed", seed, "--svg", tmp_path / "plot.svg")
+        plots.append((tmp_path / "plot.svg").read_text())
+
+    assert plots[0] == plots[1] != plots[2]
+    assert len(ET.fromstring(plots[0]).findall(".//{*}polyline")) == 8  # noqa: S314
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "message"),
+    [
+        ((tide("1,3"),), 2, "counts from 0 to 2"),
+        ((tide("many"),), 2, "default/serve: springtide.io/daily-replicas"),
+        ((tide(), "--churn=nan"), 2, "--churn"),
+        ((tide(size=500), "--days=90"), 2, "Lower --days"),
+        ((EXAMPLES / "super-pod",), 2, "Demand never changes"),
+        ((tide(size=3),), 1, "default/train: never started"),
+    ],
+)
+def test_simulate_explains_unusable_input(gang, arguments, code, message):
+    result, _, err = gang("simulate", *arguments)
+
+    assert result == code
+    assert message in err
